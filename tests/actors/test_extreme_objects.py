@@ -39,9 +39,11 @@ LEFT_OUT = {
     "apiextensions.k8s.io",
     "flowcontrol.apiserver.k8s.io",
 }
-
-
-EMPTY_CLASS = "resource name may not be empty"
+INTERNAL_ERRORS = {
+    "runtimeClassName": "resource name may not be empty",
+    "healthCheckNodePort": "Internal error occurred: failed to allocate requested HealthCheck NodePort {}: ",
+}
+"""Kubernetes, too, answers 500 to some values of these fields of a spec, with a message that begins like this."""
 
 
 class Complaints(logging.Handler):
@@ -65,39 +67,37 @@ def complaints():
     logger.removeHandler(made)
 
 
-def is_empty_class(tree, answer):
-    """Whether a pod has an empty runtimeClassName, to which Kubernetes, too, answers 500 in these words."""
-    spec = (tree or {}).get("spec") or {}
-    return spec.get("runtimeClassName") == "" and json.loads(answer)["message"] == EMPTY_CLASS
+def is_like_kubernetes(tree, answer):
+    spec, message = (tree or {}).get("spec") or {}, json.loads(answer)["message"]
+    return any(
+        field in spec and message.startswith(words.format(spec[field]))
+        for field, words in INTERNAL_ERRORS.items()
+    )
 
 
 class Sender:
-    def __init__(self, session, cluster, chance):
+    def __init__(self, session, cluster, seed):
         self.session = session
         self.url = cluster.url
-        self.extremes = Extremes(chance)
-        self.chance = chance
+        self.seed = seed
         self.faults = []
-        self.accepted = self.refused = self.spots = 0
 
     async def send(self, method, path, tree=None, headers=None):
         body = b"" if tree is None else json.dumps(tree).encode()
         data, url = io.BytesIO(body), self.url + path
         async with self.session.request(method, url, data=data, headers=headers, ssl=False) as response:
             text = await response.read()
-        if response.status >= 500 and not is_empty_class(tree, text):
+        if response.status >= 500 and not is_like_kubernetes(tree, text):
             self.faults.append(f"{method} {path}: {response.status} {text[:2000]!r}\n{body[:4000]!r}")
         return response.status, json.loads(text)
 
-    async def settle(self, method, path, resource, base, root):
+    async def settle(self, extremes, method, path, resource, base, root):
         """Send extreme objects until one is accepted. Returns the stored object, or None."""
         tree = deepcopy(base)
-        spots = self.extremes.spots(tree, resource, root, self.chance.randint(1, 16))
+        spots = extremes.spots(tree, resource, root, extremes.chance.randint(1, 16))
         for _ in range(TRIES):
             status, answer = await self.send(method, path, tree)
             if status < 300:
-                self.accepted += 1
-                self.spots += len(spots)
                 return answer
             if status >= 500 or not spots:
                 break
@@ -106,8 +106,7 @@ class Sender:
                 tree["metadata"]["resourceVersion"] = now["metadata"].get("resourceVersion", "")
                 continue
             causes = (answer.get("details") or {}).get("causes") or []
-            self.extremes.repair(tree, base, spots, [cause.get("field", "") for cause in causes])
-        self.refused += 1
+            extremes.repair(tree, base, spots, [cause.get("field", "") for cause in causes])
         return None
 
     @staticmethod
@@ -123,19 +122,24 @@ class Sender:
 
     async def one(self, resource, number):
         """Create an object, change it, update its status, and perhaps delete it."""
+        # With one source of chance for all objects, the values would depend on the order of the answers.
+        chance = random.Random(f"{self.seed} {resource.group}/{resource.version} {resource.plural} {number}")
+        extremes = Extremes(chance)
         tree, status = least(resource)
         name = f"10.96.200.{number}" if resource.plural == "ipaddresses" else f"x{number}-{resource.singular}"
         base = {"metadata": {"name": name}, **tree}
         path = self.path(resource, LIMITED if resource.plural in LIMITING or number % 4 == 0 else EXTREME)
-        made = await self.settle("POST", path, resource, base, "spec")
+        made = await self.settle(extremes, "POST", path, resource, base, "spec")
         if made is None:
             return
         path = f"{path}/{made['metadata']['name']}"
         if status is not None:
-            await self.settle("PUT", f"{path}/status", resource, {**made, "status": status}, "status")
-        if self.chance.random() < 0.5:
-            await self.settle("PUT", path, resource, made, "spec")
-        if self.chance.random() < 0.3:
+            await self.settle(
+                extremes, "PUT", f"{path}/status", resource, {**made, "status": status}, "status"
+            )
+        if chance.random() < 0.5:
+            await self.settle(extremes, "PUT", path, resource, made, "spec")
+        if chance.random() < 0.3:
             await self.send("DELETE", path)
 
 
@@ -161,10 +165,10 @@ async def test_no_object_stops_the_cluster(seed, complaints):
         Cluster(nodes=2, seed=seed, listen=("127.0.0.1", 0), tokens={"token": admin}) as cluster,
         aiohttp.ClientSession(headers={**token, "Content-Type": "application/json"}) as session,
     ):
-        sender = Sender(session, cluster, random.Random(seed))
+        sender = Sender(session, cluster, seed)
         resources = [r for r in cluster.client.resources if r.group not in LEFT_OUT and least(r) is not None]
         work = [(resource, number) for number in range(OF_EACH) for resource in resources]
-        sender.chance.shuffle(work)
+        random.Random(seed).shuffle(work)
         for name in (EXTREME, LIMITED, ORDINARY):
             await cluster.client.create(Namespace(metadata=ObjectMeta(name=name)))
         await cluster.client.create(ordinary("before"))
