@@ -85,16 +85,20 @@ class Histogram:
         self.counts[bisect_left(self.bounds, value)] += 1
         self.total += value
 
+    def observe_all(self, values: Sequence[float]) -> None:
+        """Count values that are not negative."""
+        total, first = sum(values), self.bounds[0]
+        if total <= first or max(values, default=0.0) <= first:  # often, and much faster
+            self.counts[0] += len(values)
+        else:
+            for index, number in Tally(map(partial(bisect_left, self.bounds), values)).items():
+                self.counts[index] += number
+        self.total += total
+
     def settle(self) -> None:
         """Count the recent values."""
-        recent = self.recent
-        if max(recent, default=0.0) <= self.bounds[0]:  # often, and much faster
-            self.counts[0] += len(recent)
-        else:
-            for index, number in Tally(map(partial(bisect_left, self.bounds), recent)).items():
-                self.counts[index] += number
-        self.total += sum(recent)
-        recent.clear()
+        self.observe_all(self.recent)
+        self.recent.clear()
 
     @property
     def count(self) -> int:

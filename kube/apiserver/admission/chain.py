@@ -2,13 +2,14 @@
 
 import time
 from collections.abc import Awaitable, Callable, Sequence
+from functools import cache, partial
 from types import CoroutineType
 from typing import Any
 
 from msgspec import Struct
 
 from kube.apiserver.admission.interface import Mutator, Validator
-from kube.apiserver.admission.metrics import AdmissionMetrics, Step
+from kube.apiserver.admission.metrics import Step, StepTimes
 from kube.apiserver.registry.context import Context, Reinvocation
 from kube.apiserver.storage.interface import Presence
 from kube.base.metrics import Metrics
@@ -18,14 +19,10 @@ _Key = tuple[str, str, str, str]
 
 
 class _Plan(Struct, frozen=True):
-    """What a step does for an operation on a resource.
+    """The methods of plugins that a step calls for an operation on a resource."""
 
-    ``calls`` have the name of the plugin, its method, and a function that records its seconds. ``runs`` gets the seconds of
-    the whole step.
-    """
-
-    calls: tuple[tuple[str, Callable[[Context], Any], Callable[[float], None]], ...]
-    runs: list[float]
+    calls: tuple[Callable[[Context], Any], ...]
+    times: StepTimes
 
 
 class Chain:
@@ -42,7 +39,8 @@ class Chain:
         self.mutators = tuple(mutators)
         self.validators = tuple(validators)
         self._plans: dict[Step, dict[_Key, _Plan]] = {"admit": {}, "validate": {}}
-        self._metrics = AdmissionMetrics(metrics or Metrics())
+        self._times = cache(partial(StepTimes, metrics or Metrics()))
+        """Plans with the same plugins share their times, so that their number does not grow with the resources."""
         self._stopwatch = stopwatch
         for plugin in {*self.mutators, *self.validators}:
             if (presence := getattr(plugin, "configured_by", None)) is not None:
@@ -68,31 +66,25 @@ class Chain:
         resource = ctx.resource
         key = ctx.operation, resource.group, resource.plural, ctx.subresource
         plan = self._plans[step].get(key) or self._plan(step, key)
-        if not plan.calls:
-            self._metrics.ran(plan.runs, 0.0)
-            return
-        stopwatch = self._stopwatch
-        name = ""
-        mutates, obj = step == "admit", ctx.object
-        start = began = stopwatch()
+        stopwatch, mutates = self._stopwatch, step == "admit"
+        unchanged = ctx.object if mutates else None
+        readings = [stopwatch()]
         try:
             is_due = True
             while is_due:
-                for name, call, record in plan.calls:  # noqa: B007  # the name is for a refusal
+                for call in plan.calls:
                     made = call(ctx)
-                    if made.__class__ is CoroutineType:
-                        made = await made
-                    if mutates and made is not obj:
-                        obj = ctx.object = made
-                    ended = stopwatch()
-                    record(ended - began)
-                    began = ended
+                    if made is not unchanged:
+                        if type(made) is CoroutineType:
+                            made = await made
+                        if mutates:
+                            unchanged = ctx.object = made
+                    readings.append(stopwatch())
                 is_due = mutates and ctx.reinvocation is not None and _begins_second_round(ctx.reinvocation)
         except BaseException:
-            ended = stopwatch()
-            self._metrics.refused(name, step, ctx.operation, ended - began, ended - start)
+            plan.times.refused([*readings, stopwatch()])
             raise
-        self._metrics.ran(plan.runs, began - start)
+        plan.times.passed(readings)
 
     def _plan(self, step: Step, key: _Key) -> _Plan:
         """The plan for a request, which is made once for each operation on a resource. It leaves out the plugins that no
@@ -100,6 +92,7 @@ class Chain:
         """
         operation, group, plural, subresource = key
         calls = []
+        called: list[str] = []
         idle: list[str] = []
         for plugin in self.mutators if step == "admit" else self.validators:
             if (
@@ -112,9 +105,9 @@ class Chain:
             if presence is not None and presence.is_empty:
                 idle.append(plugin.name)
             else:
-                seconds = self._metrics.plugin(plugin.name, step, operation).recent
-                calls.append((plugin.name, getattr(plugin, step), seconds.append))
-        found = _Plan(tuple(calls), self._metrics.runs(step, operation, tuple(idle)))
+                called.append(plugin.name)
+                calls.append(getattr(plugin, step))
+        found = _Plan(tuple(calls), self._times(step, operation, tuple(called), tuple(idle)))
         self._plans[step][key] = found
         return found
 

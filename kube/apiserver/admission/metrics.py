@@ -1,16 +1,25 @@
 """Upstream's metrics of admission (k8s.io/apiserver/pkg/admission/metrics)."""
 
+from itertools import cycle, pairwise
+from operator import sub
 from typing import Final, Literal
 
-from kube.base.metrics import MOST_RECENT, Histogram, Metrics
+from kube.base.metrics import MOST_RECENT, Metrics
 
 Step = Literal["admit", "validate"]
 
 _SECONDS: Final = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5)
 
 
-class AdmissionMetrics:
-    def __init__(self, metrics: Metrics) -> None:
+class StepTimes:
+    """The times of a step that calls the plugins ``called``. Those in ``idle`` are counted too, and take no time.
+
+    A run is reported as readings of a stopwatch: one before the first plugin, and one after each plugin.
+    """
+
+    def __init__(
+        self, metrics: Metrics, step: Step, operation: str, called: tuple[str, ...], idle: tuple[str, ...]
+    ) -> None:
         labels = ("type", "operation", "rejected")
         self._steps = metrics.histogram(
             "apiserver_admission_step_admission_duration_seconds",
@@ -24,36 +33,46 @@ class AdmissionMetrics:
             ("name", *labels),
             _SECONDS,
         )
-        self._runs: dict[tuple[Step, str, tuple[str, ...]], list[float]] = {}
-        self._refusals = 0
-        self._settle = metrics.settle
-        metrics.collect("admission", self._add)
+        self._labels = step, operation
+        self._called = called
+        self._idle = idle
+        self._width = len(called) + 1
+        self._recent: list[float] = []
+        """The readings of runs that are not counted yet, one run after the other."""
+        metrics.collect(f"admission {step} {operation} {called} {idle}", self._settle)
 
-    def plugin(self, name: str, step: Step, operation: str) -> Histogram:
-        """Has the runs of a plugin that did not refuse."""
-        return self._plugins.child(name, step, operation, "false")
-
-    def refused(self, name: str, step: Step, operation: str, plugin: float, whole: float) -> None:
-        """The plugin has refused the request. ``plugin`` are its seconds, and ``whole`` those of the step."""
-        self._plugins.child(name, step, operation, "true").observe(plugin)
-        self._steps.child(step, operation, "true").observe(whole)
-        self._refusals += 1
-        if self._refusals % MOST_RECENT == 0:  # the plugins before this one have recent values
+    def passed(self, readings: list[float]) -> None:
+        """Record a run in which no plugin refused the request."""
+        if len(readings) != self._width:  # a second round
+            self._observe(readings, "false")
+            return
+        self._recent += readings
+        if len(self._recent) >= MOST_RECENT * self._width:
             self._settle()
 
-    def runs(self, step: Step, operation: str, idle: tuple[str, ...]) -> list[float]:
-        """The list for the seconds of steps in which the plugins ``idle`` have nothing to do."""
-        return self._runs.setdefault((step, operation, idle), [])
+    def refused(self, readings: list[float]) -> None:
+        """Record a run whose last plugin refused the request."""
+        self._observe(readings, "true")
 
-    def ran(self, runs: list[float], seconds: float) -> None:
-        runs.append(seconds)
-        if len(runs) >= MOST_RECENT:
-            self._settle()
+    def _observe(self, readings: list[float], rejected: str) -> None:
+        *passed, last = zip(cycle(self._called), map(sub, readings[1:], readings), strict=False)
+        for name, seconds in passed:
+            self._plugins.child(name, *self._labels, "false").observe(seconds)
+        name, seconds = last
+        self._plugins.child(name, *self._labels, rejected).observe(seconds)
+        self._steps.child(*self._labels, rejected).observe(readings[-1] - readings[0])
+        for name in self._idle if rejected == "false" else ():
+            self._plugins.child(name, *self._labels, "false").observe(0.0)
 
-    def _add(self) -> None:
-        """Observe the steps. An idle plugin is counted with each of them, and takes no time."""
-        for (step, operation, idle), runs in self._runs.items():
-            self._steps.child(step, operation, "false").recent += runs
-            for name in idle:
-                self.plugin(name, step, operation).recent += [0.0] * len(runs)
-            runs.clear()
+    def _settle(self) -> None:
+        """Count the recent runs, a plugin at a time."""
+        recent, self._recent = self._recent, []
+        if not recent:
+            return
+        columns = [recent[at :: self._width] for at in range(self._width)]
+        labels = *self._labels, "false"
+        for name, (began, ended) in zip(self._called, pairwise(columns), strict=True):
+            self._plugins.child(name, *labels).observe_all(list(map(sub, ended, began)))
+        self._steps.child(*labels).observe_all(list(map(sub, columns[-1], columns[0])))
+        for name in self._idle:
+            self._plugins.child(name, *labels).observe_all([0.0] * len(columns[0]))

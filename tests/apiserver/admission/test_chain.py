@@ -2,6 +2,7 @@
 
 import itertools
 import re
+from contextlib import suppress
 
 import pytest
 from msgspec.structs import replace
@@ -11,7 +12,7 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.errors import ApiError, forbidden
 from kube.apiserver.admission.chain import Chain
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import Context, Reinvocation
 from kube.apiserver.storage.interface import Presence
 from kube.base.chance import Chance
 from kube.base.metrics import MOST_RECENT, Metrics
@@ -112,20 +113,37 @@ async def test_the_time_of_each_plug_in_is_measured(log, ctx):
     }
 
 
-async def test_few_times_are_kept_until_they_are_counted_though_all_requests_are_refused(log, ctx):
+@pytest.mark.parametrize("refuses", [False, True])
+async def test_few_times_are_kept_until_they_are_counted(log, ctx, refuses):
     metrics = Metrics()
-    chain = Chain((), [Plugin("a", log), Plugin("b", log, refuses=True)], metrics=metrics)
+    chain = Chain((), [Plugin("a", log), Plugin("b", log, refuses=refuses)], metrics=metrics)
+    for _ in range(MOST_RECENT + 1):
+        with suppress(ApiError):
+            await chain.validate(ctx)
     family = metrics.histogram(
         "apiserver_admission_controller_admission_duration_seconds",
         "",
         ("name", "type", "operation", "rejected"),
     )
-    for _ in range(MOST_RECENT + 1):
-        with pytest.raises(ApiError):
-            await chain.validate(ctx)
     passed = family.child("a", "validate", "CREATE", "false")
-    assert len(passed.recent) <= MOST_RECENT
+    assert sum(passed.counts) >= MOST_RECENT
+    metrics.settle()
     assert passed.count == MOST_RECENT + 1
+
+
+async def test_a_second_round_counts_twice_for_each_plug_in_and_once_for_the_step(log, ctx):
+    def want_again(ctx):
+        ctx.reinvocation = ctx.reinvocation or Reinvocation(is_wanted=True)
+        return ctx.object
+
+    metrics, times, webhook = Metrics(), itertools.count(), Plugin("b", log)
+    webhook.admit = want_again
+    await Chain([Plugin("a", log), webhook], metrics=metrics, stopwatch=lambda: float(next(times))).admit(ctx)
+    pattern = r'_duration_seconds_(sum|count)\{(?:name="(\w)")?.*\} (\d)'
+    assert sorted(re.findall(pattern, metrics.render().decode())) == [
+        *(("count", "", "1"), ("count", "a", "2"), ("count", "b", "2")),
+        *(("sum", "", "4"), ("sum", "a", "2"), ("sum", "b", "2")),
+    ]
 
 
 async def test_a_plug_in_is_only_counted_while_no_object_configures_it(log, ctx):
