@@ -140,10 +140,11 @@ class WatchCache:
         self.starts = self.loaded = self.changes = 0
         """How often the cache was filled, with how many objects in all, and the number of changes since."""
         self.pack = pack
-        self._fields = () if pack else tuple(fields.items())
+        self.fields = () if pack else tuple(fields.items())
+        """The indexed fields, each with the function that reads it."""
         self._searched = tuple(fields) if pack else ()
         self._spaces: dict[bytes, Shelf] = {}
-        self._shelves: dict[str, dict[str, Shelf]] = {field: {} for field, _ in self._fields}
+        self._shelves: dict[str, dict[str, Shelf]] = {field: {} for field, _ in self.fields}
 
     @property
     def indexed(self) -> Mapping[str, object]:
@@ -202,7 +203,7 @@ class WatchCache:
         if not shelf.by_key:
             del self._spaces[namespace]
             self.turned()
-        for field, getter in self._fields:
+        for field, getter in self.fields:
             self._unshelve(field, getter(prev.object), key)
         return self._record(CacheEvent(key, namespace, revision, None, prev, prev.size, time))
 
@@ -212,7 +213,7 @@ class WatchCache:
             shelf = self._spaces[namespace] = Shelf()
             self.turned()
         prev = shelf.put(entry)
-        for field, getter in self._fields:
+        for field, getter in self.fields:
             value = getter(entry.object)
             if prev is not None and (before := getter(prev.object)) != value:
                 self._unshelve(field, before, entry.key)
@@ -254,18 +255,6 @@ class WatchCache:
             self.history_bytes -= oldest.size
             self.floor = oldest.revision
         self._fresh_until = history[0].time + FRESH_SECONDS if history else 0.0
-
-    def indexed_values(self, event: CacheEvent) -> list[tuple[str, str | None, str | None]]:
-        """Each indexed field with its values before and after the event; None where the object did not exist."""
-        entry, prev = event.entry, event.prev
-        return [
-            (
-                field,
-                None if prev is None else getter(prev.object),
-                None if entry is None else getter(entry.object),
-            )
-            for field, getter in self._fields
-        ]
 
     def since(self, revision: int) -> list[CacheEvent]:
         """The changes after ``revision``, which must not be below ``floor``."""

@@ -5,6 +5,7 @@ namespace, or among those that select everything. An event is compared only with
 belongs to, so thousands of watchers of other nodes' pods cost nothing.
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
@@ -21,6 +22,9 @@ Place = bytes | tuple[str, str]
 """An object's key, a namespace, an indexed field with its value, or ANY for the watchers of all objects."""
 ANY: Final = ("", "")
 """No field has an empty name. A namespace can have any name here, because clients may ask for invalid ones."""
+
+_Change = tuple[Views, bool, bool]
+"""A change, whether its object was in a place before, and whether it is there now."""
 
 
 class Watcher:
@@ -114,7 +118,6 @@ class Watchers:
         self.make_bookmark = make_bookmark
         self._places: dict[Place, dict[Watcher, None]] = {}
         self._all: dict[Watcher, None] = {}
-        self._fields = tuple(cache.indexed)
 
     def __len__(self) -> int:
         return len(self._all)
@@ -139,7 +142,7 @@ class Watchers:
         if selection.name:
             key = self._cache.prefix + (namespace + b"/" if namespace else b"") + selection.name.encode()
             return key, selection.matches
-        if selection.index is not None and selection.index[0] in self._fields:
+        if selection.index is not None and selection.index[0] in self._cache.indexed:
             return selection.index, _within(selection.namespace, selection.residual)
         if namespace:
             return namespace, selection.matches
@@ -147,15 +150,7 @@ class Watchers:
 
     def dispatch(self, events: Sequence[CacheEvent]) -> None:
         """Deliver a batch of changes. Each watcher gets its part of the batch in one call."""
-        parts: dict[Place, list[tuple[Views, bool, bool]]] = {}
-        for event in events:
-            views = Views(event)
-            for place, was, now in self._concerned(event):
-                if place in parts:
-                    parts[place].append((views, was, now))
-                else:
-                    parts[place] = [(views, was, now)]
-        for place, part in parts.items():
+        for place, part in self._parts(events).items():
             plain = [seen for views, was, now in part if (seen := views.seen(was, now)) is not None]
             for watcher in tuple(self._places.get(place, ())):
                 batch, filter_ = plain, watcher.filter
@@ -165,28 +160,32 @@ class Watchers:
                 if batch:
                     watcher.deliver(batch)
 
-    def _concerned(self, event: CacheEvent) -> list[tuple[Place, bool, bool]]:
-        """The places of the watchers that an event concerns; whether the object was there before, and whether it
-        is now.
-        """
-        was, now = event.prev is not None, event.entry is not None
-        places = self._places
-        candidates: tuple[Place, ...] = (ANY, event.namespace, event.key)
-        found = [(place, was, now) for place in candidates if place in places]
-        if self._fields:
-            for field, before, after in self._cache.indexed_values(event):
-                if before is not None and (field, before) in places:
-                    found.append(((field, before), True, after == before))
-                if after is not None and after != before and (field, after) in places:
-                    found.append(((field, after), False, True))
-        return found
+    def _parts(self, events: Sequence[CacheEvent]) -> dict[Place, list[_Change]]:
+        """The changes that concern the watchers of each place."""
+        places, fields = self._places, self._cache.fields
+        parts: defaultdict[Place, list[_Change]] = defaultdict(list)
+        everything = parts[ANY] if ANY in places else []
+        for event in events:
+            entry, prev, views = event.entry, event.prev, Views(event)
+            change = views, prev is not None, entry is not None
+            everything.append(change)
+            if event.namespace in places:
+                parts[event.namespace].append(change)
+            if event.key in places:
+                parts[event.key].append(change)
+            for field, getter in fields:
+                before = None if prev is None else (field, getter(prev.object))
+                after = None if entry is None else (field, getter(entry.object))
+                if before is not None and before in places:
+                    parts[before].append((views, True, after == before))
+                if after is not None and after in places and after != before:
+                    parts[after].append((views, False, True))
+        return parts
 
     def seen_by(self, watcher: Watcher, event: CacheEvent) -> StoredEvent | None:
         """The event that a watcher gets of a past change, None if it gets none."""
-        for place, was, now in self._concerned(event):
-            if place == watcher.place:
-                views = Views(event)
-                return views.filtered(watcher.filter, was, now) if watcher.filter else views.seen(was, now)
+        for views, was, now in self._parts((event,)).get(watcher.place, ()):
+            return views.filtered(watcher.filter, was, now) if watcher.filter else views.seen(was, now)
         return None
 
     def bookmark(self) -> None:
