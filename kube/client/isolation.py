@@ -9,7 +9,7 @@ from functools import lru_cache
 from operator import is_not
 from typing import Any, TypeVar
 
-from msgspec.structs import replace
+from msgspec.structs import force_setattr
 
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError
@@ -47,26 +47,32 @@ class Copier:
 
     def with_own_maps(self, struct: Any) -> Any:
         """The copy of a struct, or ``struct`` itself if no maps are in it."""
-        own: dict[str, Any] = {}
+        copy = struct
         for name in _map_fields(struct.__class__):
             field = getattr(struct, name)
             if not field:
                 continue
-            kind = field.__class__
+            kind = type(field)
             if kind is dict:
-                is_flat = next(iter(field.values())).__class__ is str
-                own[name] = field.copy() if is_flat else self._deep_map(field)
-            elif kind is tuple:
-                if self._plain.get(name) is field:
-                    continue
-                items = tuple([self.with_own_maps(item) for item in field])
-                if any(map(is_not, items, field)):
-                    own[name] = items
-                else:
-                    self._plain[name] = field
-            elif (copy := self.with_own_maps(field)) is not field:
-                own[name] = copy
-        return replace(struct, **own) if own else struct
+                own = field.copy() if type(next(iter(field.values()))) is str else self._deep_map(field)
+            elif kind is not tuple:
+                own = self.with_own_maps(field)
+            elif self._plain.get(name) is field:
+                continue
+            else:
+                own = self._own_items(name, field)
+            if own is not field:
+                if copy is struct:
+                    copy = struct.__copy__()
+                force_setattr(copy, name, own)
+        return copy
+
+    def _own_items(self, name: str, items: tuple[Any, ...]) -> tuple[Any, ...]:
+        own = tuple([self.with_own_maps(item) for item in items])
+        if any(map(is_not, own, items)):
+            return own
+        self._plain[name] = items
+        return items
 
     def _deep_map(self, value: dict[str, Any]) -> dict[str, Any]:
         return {key: self.with_own_maps(item) for key, item in value.items()}

@@ -6,7 +6,7 @@ from typing import Any, Final
 from kube.api.helpers.csi_migration import migrated_plugin
 from kube.api.helpers.legacy_tokens import TYPE
 from kube.api.helpers.nodes import TTL_ANNOTATION
-from kube.api.helpers.pods import DISRUPTION_TARGET
+from kube.api.helpers.pods import DISRUPTION_TARGET, has_ephemeral_volume
 from kube.api.resources import POD_GROUPS
 from kube.apimachinery.meta.accessor import has_condition
 
@@ -29,13 +29,6 @@ def _is_disrupted(pod: Any) -> bool:
 def _is_tracked(pod: Any) -> bool:
     """Whether a job may count the pod, or did so before it was deleted."""
     return bool(pod.metadata.finalizers)
-
-
-def _has_ephemeral_volume(pod: Any) -> bool:
-    for volume in pod.spec.volumes:  # noqa: SIM110  # `any` takes twice as long, and there are many pods
-        if volume.ephemeral is not None:
-            return True
-    return False
 
 
 def _is_own_range(cidr: Any) -> bool:
@@ -62,7 +55,7 @@ def _has_csi_driver(volume: Any) -> bool:
 
 def _names_disk(pod: Any) -> bool:
     """Whether the pod names a disk of an old plugin itself, without a claim."""
-    for volume in pod.spec.volumes:  # noqa: SIM110  # as above
+    for volume in pod.spec.volumes:  # noqa: SIM110  # `any` takes twice as long, and there are many pods
         if migrated_plugin(volume) is not None:
             return True
     return False
@@ -126,7 +119,7 @@ ACTIVATION: Final[Mapping[str, Mapping[Resource, Callable[[Any], bool]]]] = {
     "pvc-protection": {_CLAIMS: _any},
     "pv-protection": {_VOLUMES: _any},
     "volumeattributesclass-protection": {("storage.k8s.io", "v1", "volumeattributesclasses"): _any},
-    "ephemeral-volume": {_PODS: _has_ephemeral_volume},
+    "ephemeral-volume": {_PODS: has_ephemeral_volume},
     "device-taint-eviction": {("resource.k8s.io", "v1", "devicetaintrules"): _any, _PODS: _claims_devices},
     "podgroup-protection": {POD_GROUPS: _any},
     "podgroup-claims": {POD_GROUPS: _shares_claims},

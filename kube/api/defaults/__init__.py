@@ -11,7 +11,7 @@ from collections.abc import Callable
 from functools import cache
 from importlib import import_module
 from importlib.util import find_spec
-from typing import Any, TypeVar, cast
+from typing import Any, TypeVar
 
 T = TypeVar("T")
 
@@ -30,4 +30,5 @@ def default(obj: T) -> T:
     """``obj`` with its defaults, or ``obj`` itself if nothing was missing. Idempotent."""
     cls: type = type(obj)
     function = defaulter(cls)
-    return obj if function is None else cast("T", function(obj))
+    made: T = obj if function is None else function(obj)
+    return made

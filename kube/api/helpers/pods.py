@@ -151,3 +151,10 @@ def group_key(pod: v1.Pod) -> str | None:
     if group is None or not group.pod_group_name:
         return None
     return f"{pod.metadata.namespace}/{group.pod_group_name}"
+
+
+def has_ephemeral_volume(pod: v1.Pod) -> bool:
+    for volume in pod.spec.volumes:  # noqa: SIM110  # `any` takes twice as long, and there are many pods
+        if volume.ephemeral is not None:
+            return True
+    return False

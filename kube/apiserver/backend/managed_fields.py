@@ -25,6 +25,7 @@ from kube.apimachinery.managedfields.schema import Node
 from kube.apimachinery.managedfields.transitions import Transitions
 from kube.apimachinery.managedfields.updater import MissingVersionError, Updater
 from kube.apimachinery.managedfields.validation import complaint, problems
+from kube.apimachinery.meta.accessor import with_metadata
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry, ObjectMeta
 from kube.apimachinery.serializer import DecodeError, encode
 from kube.apimachinery.time import Time, from_seconds
@@ -144,7 +145,7 @@ class ManagedFields:
         if not entries:
             return new
         owned = _owned(entries[0], manager or entries[0].manager, from_seconds(now))
-        return replace(new, metadata=replace(meta, managed_fields=owned))
+        return with_metadata(new, "managed_fields", owned)
 
     def _of_new(self, new: Any) -> Entries:
         """The entry of a new object, without its manager and time.

@@ -112,9 +112,10 @@ class Strategy:
         """Texts without the prefix ``Warning:``. One about a field has the form ``path.to.field: message``."""
         found = warnings(obj.__class__).create
         texts = found(obj) if found is not None else []
-        if not self.unattended:
-            return texts
-        return [*texts, *(each.warning for each in self.unattended if each.concerns(obj))]
+        for each in self.unattended:
+            if each.concerns(obj):
+                texts = [*texts, each.warning]
+        return texts
 
     def canonicalize(self, obj: Any) -> Any:
         """The form to store, after validation."""

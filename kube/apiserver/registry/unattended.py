@@ -7,6 +7,7 @@ from msgspec import Struct
 
 from kube.api.helpers.jobs import external_manager
 from kube.api.helpers.legacy_tokens import TYPE
+from kube.api.helpers.pods import has_ephemeral_volume
 
 
 def _always(_: Any) -> bool:
@@ -33,11 +34,8 @@ def _has_selector(service: Any) -> bool:
 
 
 def _has_claim_templates(pod: Any) -> bool:
-    return any(each.resource_claim_template_name is not None for each in pod.spec.resource_claims)
-
-
-def _has_ephemeral_volumes(pod: Any) -> bool:
-    return any(volume.ephemeral is not None for volume in pod.spec.volumes)
+    claims = pod.spec.resource_claims
+    return bool(claims) and any(each.resource_claim_template_name is not None for each in claims)
 
 
 UNATTENDED: Final[Mapping[tuple[str, str], tuple[Unattended, ...]]] = {
@@ -49,7 +47,7 @@ UNATTENDED: Final[Mapping[tuple[str, str], tuple[Unattended, ...]]] = {
     ),
     ("", "pods"): (
         Unattended("resourceclaim", "the pod will wait for its devices", _has_claim_templates),
-        Unattended("ephemeral-volume", "the pod will wait for its ephemeral volumes", _has_ephemeral_volumes),
+        Unattended("ephemeral-volume", "the pod will wait for its ephemeral volumes", has_ephemeral_volume),
     ),
     ("", "replicationcontrollers"): (Unattended("replicationcontroller", _NO_PODS),),
     ("", "resourcequotas"): (Unattended("resourcequota", "the quota will limit nothing"),),
