@@ -15,7 +15,6 @@ from kube.api.helpers.volumes import (
     capacity,
     class_of_claim,
     class_of_volume,
-    is_bound_to,
     is_candidate,
     is_fully_bound,
     request,
@@ -45,6 +44,9 @@ _AFFINITY, _NOT_FOUND, _NO_VOLUME, _NO_ROOM = (bit for bit, _ in REASONS)
 
 Options = list[tuple[PersistentVolumeClaim, list[tuple[PersistentVolume, Bools]]]]
 
+_Shelf = tuple[str, str, str]
+"""The class of volumes, and the namespace and name of the claim that they are meant for; empty for free ones."""
+
 
 class Verdict(Struct, eq=False):
     """Why each node does not do for ``pod`` and pods like it (0: it does), and the choices of the claims."""
@@ -69,19 +71,18 @@ class Volumes:
         """The node chosen for a claim, by the claim's uid, until the cache shows it."""
         self.taken: dict[str, str] = {}
         """The uid of the claim that gets a volume, by the volume's name, until the cache shows it."""
-        self._free: dict[str, dict[str, PersistentVolume]] = {}
-        """The volumes that wait for a claim, by class and name."""
+        self._shelves: dict[_Shelf, dict[str, PersistentVolume]] = {}
+        """The volumes that a claim can get, by name."""
         for volume in self.volumes:
             self.note(None, volume)
 
     def note(self, old: PersistentVolume | None, new: PersistentVolume | None) -> None:
-        if old is not None:
-            of_class = self._free.get(class_of_volume(old), {})
-            of_class.pop(old.metadata.name, None)
-            if not of_class:
-                self._free.pop(class_of_volume(old), None)
-        if new is not None and new.status.phase == AVAILABLE:
-            self._free.setdefault(class_of_volume(new), {})[new.metadata.name] = new
+        if old is not None and (shelf := _shelf_of(old)) in self._shelves:
+            self._shelves[shelf].pop(old.metadata.name, None)
+            if not self._shelves[shelf]:
+                del self._shelves[shelf]
+        if new is not None and (new.spec.claim_ref is not None or new.status.phase == AVAILABLE):
+            self._shelves.setdefault(_shelf_of(new), {})[new.metadata.name] = new
 
     def gets_new_volume(self, claim: PersistentVolumeClaim) -> bool:
         """Whether the claim has neither a volume nor a node, no volume is free, and a new one can have any size."""
@@ -92,7 +93,7 @@ class Volumes:
             and not metadata.owner_references
             and SELECTED_NODE not in metadata.annotations
             and metadata.uid not in self.selected
-            and class_of_claim(claim) not in self._free
+            and self._shelves.keys().isdisjoint(_shelves_for(claim))
             and self._waits_for_pod(claim)
             and storage_class is not None
             and not self._capacities.are_reported(storage_class)
@@ -107,10 +108,18 @@ class Volumes:
         for claim in claims:
             if claim not in waiting:
                 self._judge_bound(verdict, claim, columns)
+        # A node is refused for the first claim that can't get a volume there. Those with a node come first.
+        nodes = [(claim, self._selected_node(claim)) for claim in waiting]
+        for _, name in nodes:
+            if name:
+                verdict.codes[np.arange(columns.size) != columns.row_of.get(name, -1)] |= _NOT_FOUND
         taken: dict[str, Bools] = {}
-        for claim in sorted(waiting, key=request):
-            self._judge_waiting(verdict, claim, columns, taken)
+        for claim, name in sorted(nodes, key=lambda each: -1 if each[1] else request(each[0])):
+            self._judge_waiting(verdict, claim, () if name else self._candidates(claim), columns, taken)
         return verdict
+
+    def _selected_node(self, claim: PersistentVolumeClaim) -> str | None:
+        return self.selected.get(claim.metadata.uid, claim.metadata.annotations.get(SELECTED_NODE))
 
     def _waits_for_pod(self, claim: PersistentVolumeClaim) -> bool:
         found = self.classes.get("", class_of_claim(claim))
@@ -125,43 +134,46 @@ class Volumes:
             verdict.codes[~_reach(volume, columns)] |= _AFFINITY
 
     def _judge_waiting(
-        self, verdict: Verdict, claim: PersistentVolumeClaim, columns: Columns, taken: dict[str, Bools]
+        self,
+        verdict: Verdict,
+        claim: PersistentVolumeClaim,
+        candidates: Iterable[PersistentVolume],
+        columns: Columns,
+        taken: dict[str, Bools],
     ) -> None:
         """``taken`` has the rows where another claim of the pod gets the volume."""
         options: list[tuple[PersistentVolume, Bools]] = []
-        left = np.ones(columns.size, np.bool_)
-        selected = self.selected.get(claim.metadata.uid, claim.metadata.annotations.get(SELECTED_NODE))
-        if selected:
-            left[:] = False
-            if selected in columns.row_of:
-                left[columns.row_of[selected]] = True
-            verdict.codes[~left] |= _NOT_FOUND
-        else:
-            for volume in self._candidates(claim):
-                name = volume.metadata.name
-                rows = left & _reach(volume, columns)
-                if name in taken:
-                    rows &= ~taken[name]
-                options.append((volume, rows))
-                taken[name] = taken[name] | rows if name in taken else rows
-                left = left & ~rows
+        left = verdict.codes & (_NOT_FOUND | _NO_ROOM) == 0
+        for volume in candidates:
+            name = volume.metadata.name
+            rows = left & _reach(volume, columns)
+            if name in taken:
+                rows &= ~taken[name]
+            options.append((volume, rows))
+            taken[name] = taken[name] | rows if name in taken else rows
+            left = left & ~rows
         possible = self._can_provision(claim, columns)
         verdict.codes[left & ~possible] |= _NOT_FOUND
         storage_class = self.classes.get("", class_of_claim(claim))
         if storage_class is not None and self._capacities.are_reported(storage_class):
             has_room = self._capacities.suffice(claim, storage_class, columns)
-            verdict.codes[left & possible & ~has_room & (verdict.codes & _NOT_FOUND == 0)] |= _NO_ROOM
+            verdict.codes[left & possible & ~has_room] |= _NO_ROOM
         verdict.options.append((claim, options))
 
     def _candidates(self, claim: PersistentVolumeClaim) -> Sequence[PersistentVolume]:
-        """The free volumes, smallest first, or the one that was made for the claim."""
+        """The free volumes, smallest first, or the one that is meant for the claim.
+
+        A volume that was chosen for another pod with this claim is meant for it, although the cache does not show
+        that yet. Otherwise the pods of one claim would go to the nodes of different volumes.
+        """
         uid = claim.metadata.uid
         found = [
             volume
-            for volume in self._free.get(class_of_claim(claim), {}).values()
+            for shelf in _shelves_for(claim)
+            for volume in self._shelves.get(shelf, {}).values()
             if is_candidate(volume, claim) and self.taken.get(volume.metadata.name, uid) == uid
         ]
-        own = [volume for volume in found if is_bound_to(volume, claim)]
+        own = [each for each in found if each.spec.claim_ref is not None or each.metadata.name in self.taken]
         return own[:1] or sorted(found, key=lambda volume: (capacity(volume), volume.metadata.name))
 
     def _can_provision(self, claim: PersistentVolumeClaim, columns: Columns) -> Bools:
@@ -182,6 +194,20 @@ class Volumes:
             ),
             columns,
         )
+
+
+def _shelf_of(volume: PersistentVolume) -> _Shelf:
+    claim = volume.spec.claim_ref
+    return (
+        (class_of_volume(volume), "", "")
+        if claim is None
+        else (class_of_volume(volume), claim.namespace, claim.name)
+    )
+
+
+def _shelves_for(claim: PersistentVolumeClaim) -> tuple[_Shelf, _Shelf]:
+    of_class = class_of_claim(claim)
+    return (of_class, claim.metadata.namespace, claim.metadata.name), (of_class, "", "")
 
 
 def _reach(volume: PersistentVolume, columns: Columns) -> Bools:

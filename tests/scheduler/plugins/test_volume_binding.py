@@ -1,7 +1,10 @@
 """VolumeBinding chooses nodes by the volumes of a pod. Whole clusters with claims are in tests/controllers/volume."""
 
 import pytest
+from msgspec.structs import replace
 from volume_objects import BOUND, claim, disk, placed, scheduler
+
+from kube.api.helpers.volumes import bound_volume
 
 CASES = {
     "where its volume is": ([claim("c", volume_name="d", **BOUND), disk("d", "south")], "b"),
@@ -47,3 +50,17 @@ def test_the_claims_of_a_pod_get_different_volumes():
         claim("c"), claim("d"), disk("one", "south"), disk("two", "south", "2Gi"), disk("n", "north")
     )
     assert placed(core, "c", "d") == "b"
+
+
+def test_the_pods_of_one_claim_go_to_the_volume_that_the_first_one_got():
+    core = scheduler(claim("c"), disk("south", "south"), disk("north", "north"))
+    assert len({placed(core, "c") for _ in range(6)}) == 1
+
+
+@pytest.mark.parametrize("phase", ["Pending", "Available", "Bound"])
+def test_a_volume_that_names_the_claim_comes_before_free_ones(phase):
+    """The binder writes the volume first, so a volume can be Bound while its claim is still Pending."""
+    meant = bound_volume(disk("meant", "south", "2Gi"), claim("c"))
+    meant = replace(meant, status=replace(meant.status, phase=phase))
+    core = scheduler(claim("c"), meant, disk("free", "north"))
+    assert {placed(core, "c") for _ in range(6)} == {"b"}
