@@ -6,7 +6,10 @@ import os
 import random
 
 import pytest
+from crowded_cluster import CrowdedCluster
+from equipped_cluster import EquippedCluster
 from msgspec.structs import replace
+from oracle.preemption import choices
 from oracle.profile import MODELS, judge
 from random_cluster import RandomCluster
 from scheduler_objects import reasons
@@ -21,8 +24,7 @@ SEEDS = 1000 if os.environ.get("HYPOTHESIS_PROFILE") == "search" else 30
 STEPS = 30
 KINDS = 6
 """So many kinds of pods are judged again and again, so that answers are reused."""
-WITHOUT_MODEL = {"VolumeBinding"}
-"""Plugins with tests of their own only."""
+DESCRIBED_IN_THEIR_TESTS = {"NodeVolumeLimits", "VolumeZone"}
 
 
 def cycles(cluster):
@@ -106,13 +108,59 @@ def test_pods_go_to_one_of_the_best_nodes_or_get_every_reason(seed):
         cluster.change()
 
 
+@pytest.mark.parametrize("seed", range(SEEDS))
+def test_pods_get_the_volumes_and_devices_of_the_description(seed):
+    cluster = EquippedCluster(seed)
+    scheduler = cluster.scheduler
+    for _ in range(STEPS):
+        each = cluster.random_pod()
+        found = judge(each, cluster)
+        scheduler.pod_changed(None, each, 0.0)
+        nodes = scheduler.explain(each).nodes
+        assert {node.name: node.status for node in nodes if not node.status.is_success} == found.rejected
+        assert {node.name: node.total for node in nodes if node.status.is_success} == found.totals
+        decision = scheduler.schedule_one(0.0)
+        assert decision.pod is each
+        scheduler.queue.delete(each.metadata.uid)
+        assert isinstance(decision, Bind) == bool(found.totals)
+        if found.totals:
+            assert found.totals[decision.node_name] == max(found.totals.values())
+            for model in MODELS.values():
+                model.reserve(each, cluster.nodes[decision.node_name], cluster)
+            cluster.place(each, decision.node_name)
+        cluster.change()
+
+
+def test_preemption_chooses_the_node_and_the_victims_of_the_description():
+    preemptions = 0
+    for seed in range(SEEDS):
+        cluster = CrowdedCluster(seed)
+        kinds = [cluster.random_pod() for _ in range(KINDS)]
+        for number in range(STEPS):
+            cluster.change()
+            kind = cluster.chance.choice(kinds)
+            each = replace(kind, metadata=replace(kind.metadata, uid=f"new-{number}"))
+            if judge(each, cluster).totals:
+                continue
+            cluster.scheduler.pod_changed(None, each, 0.0)
+            decision = cluster.scheduler.schedule_one(0.0)
+            best = choices(each, cluster) or {"": []}
+            assert list(decision.victims) == best.get(decision.nominated or ""), f"seed {seed}"
+            cluster.scheduler.pod_changed(each, None, 0.0)
+            preemptions += bool(decision.victims)
+    assert preemptions >= SEEDS
+
+
 def test_every_plugin_that_chooses_nodes_has_a_description():
-    (cycle, _) = cycles(RandomCluster(0))
+    cluster = EquippedCluster(0)
+    for _ in range(100):  # some plugins come with the first pod that needs them
+        cluster.scheduler.prepare(cluster.random_pod())
+    (cycle, _) = cycles(cluster)
     framework = cycle.framework
     choosing = {plugin.name for plugin in framework.filters} | {
         each.plugin.name for each in framework.scorers
     }
-    assert choosing - WITHOUT_MODEL == MODELS.keys()
+    assert choosing - DESCRIBED_IN_THEIR_TESTS == MODELS.keys()
     assert {name: model.weight for name, model in MODELS.items() if model.weight} == {
         each.plugin.name: each.weight for each in framework.scorers
     }

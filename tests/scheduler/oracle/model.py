@@ -27,6 +27,9 @@ class Model:
         """From the numbers of all fitting nodes to scores from 0 to 100."""
         return scores
 
+    def reserve(self, pod, node, cluster):
+        """Note in the cluster what the pod takes from others on this node, beside its place."""
+
 
 def in_proportion(scores):
     """The highest number becomes 100."""

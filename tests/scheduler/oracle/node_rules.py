@@ -123,3 +123,12 @@ class ImageLocality(Model):
 
     def size(self, image, node):
         return next((each.size_bytes for each in node.status.images if image in each.names), 0)
+
+
+class NodeDeclaredFeatures(Model):
+    def filter(self, pod, node, cluster):
+        rules = [rule for container in pod.spec.containers for rule in container.restart_policy_rules]
+        is_needed = any(rule.action == "RestartAllContainers" for rule in rules)
+        if is_needed and "RestartAllContainersOnContainerExits" not in node.status.declared_features:
+            return unresolvable("node(s) didn't match Pod's required features")
+        return None

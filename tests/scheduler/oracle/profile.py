@@ -3,9 +3,11 @@
 from msgspec import Struct
 
 from kube.scheduler.framework.status import unresolvable
+from oracle.devices import DynamicResources
 from oracle.node_rules import (
     ImageLocality,
     NodeAffinity,
+    NodeDeclaredFeatures,
     NodeName,
     NodePorts,
     NodeUnschedulable,
@@ -14,6 +16,7 @@ from oracle.node_rules import (
 from oracle.pod_affinity import InterPodAffinity
 from oracle.resources import NodeResourcesBalancedAllocation, NodeResourcesFit
 from oracle.topology_spread import PodTopologySpread
+from oracle.volumes import VolumeBinding, VolumeRestrictions
 
 MODELS = {
     model.__name__: model()
@@ -24,10 +27,14 @@ MODELS = {
         NodeAffinity,
         NodePorts,
         NodeResourcesFit,
+        VolumeRestrictions,
+        VolumeBinding,
         PodTopologySpread,
         InterPodAffinity,
+        DynamicResources,
         NodeResourcesBalancedAllocation,
         ImageLocality,
+        NodeDeclaredFeatures,
     )
 }
 """In the order in which they filter: the first one that rejects a node gives the reason."""
