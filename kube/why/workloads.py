@@ -44,6 +44,8 @@ _WANTED: Final[Mapping[str, Callable[[Any, int], int | None]]] = {
 KINDS: Final = tuple(_WANTED)
 _FAILURES: Final = ("ReplicaFailure", "Failed", "Suspended")
 """Conditions that say why there are no pods."""
+_NOT_STARTED: Final = ("FailedCreate", "MissSchedule")
+"""Events that say why a CronJob has not started a job."""
 
 
 class Group(Struct, frozen=True, rename="camel"):
@@ -95,10 +97,7 @@ async def workload(
 async def _pods(client: TypedClient, kind: str, obj: Any) -> list[Pod]:
     namespace = obj.metadata.namespace
     if kind == "CronJob":
-        jobs = [
-            job for job in (await client.list(Job, namespace=namespace)).items if is_controlled_by(job, obj)
-        ]
-        return [pod for job in jobs for pod in await _pods(client, "Job", job)]
+        return [pod for job in await _jobs_of(client, obj) for pod in await _pods(client, "Job", job)]
     selector = _selector(obj.spec.selector)
     if not selector.selectable or (kind == "Service" and selector.empty):
         return []
@@ -109,6 +108,11 @@ async def _pods(client: TypedClient, kind: str, obj: Any) -> list[Pod]:
         for pod in listed.items
         if kind == "Job" or not is_pod_terminal(pod) or not pod.metadata.owner_references
     ]
+
+
+async def _jobs_of(client: TypedClient, cron_job: CronJob) -> list[Job]:
+    listed = await client.list(Job, namespace=cron_job.metadata.namespace)
+    return [job for job in listed.items if is_controlled_by(job, cron_job)]
 
 
 def _selector(selector: Any) -> Selector:
@@ -124,6 +128,8 @@ async def _missing(
     client: TypedClient, kind: str, obj: Any, wanted: int | None, present: int
 ) -> tuple[Finding, ...]:
     """Why the controller has not made all pods, or why none are wanted."""
+    if not present and kind == "CronJob" and (hindered := await _hindered_run(client, obj)):
+        return hindered
     if not present and not wanted and kind in _IDLE:
         return (_IDLE[kind](obj),)
     found = []
@@ -140,16 +146,40 @@ async def _missing(
         return (Finding("MissingPods", text, f"Check that {manager} runs."),)
     if present and kind == "StatefulSet" and obj.spec.pod_management_policy != "Parallel":
         return (Finding("MissingPods", f"{number} Each pod is made when those before it are ready."),)
+    failures = [each for each in await _events(client, obj) if each.reason == "FailedCreate"]
+    if failures:
+        return (_refused("FailedCreate", failures[-1].message),)
+    text = f"{number} The controller of {kind}s has not created the others yet."
+    return (Finding("MissingPods", text),)
+
+
+async def _events(client: TypedClient, obj: Any) -> list[Event]:
+    """The latest one is the last."""
     events = await client.list(
         Event,
         namespace=obj.metadata.namespace,
         field_selector=f"involvedObject.name={obj.metadata.name},involvedObject.uid={obj.metadata.uid}",
     )
-    failures = sorted((each for each in events.items if each.reason == "FailedCreate"), key=last_seen)
-    if failures:
-        return (_refused("FailedCreate", failures[-1].message),)
-    text = f"{number} The controller of {kind}s has not created the others yet."
-    return (Finding("MissingPods", text),)
+    return sorted(events.items, key=last_seen)
+
+
+async def _hindered_run(client: TypedClient, cron_job: CronJob) -> tuple[Finding, ...]:
+    """Why its running job has no pods, or why the last job that was due did not start."""
+    for job in await _jobs_of(client, cron_job):
+        succeeded = job.status.succeeded or 0
+        if not _has_ended(job) and (
+            found := await _missing(client, "Job", job, _wanted_by_job(job, succeeded), succeeded)
+        ):
+            return found
+    if cron_job.spec.suspend:
+        return ()
+    for event in reversed(await _events(client, cron_job)):
+        if event.reason == "SuccessfulCreate":
+            break
+        is_of_this_schedule = f": {cron_job.spec.schedule} :" in event.message
+        if event.reason in _NOT_STARTED or (event.reason == "InvalidSchedule" and is_of_this_schedule):
+            return (_refused(event.reason, event.message),)
+    return ()
 
 
 def _refused(reason: str, message: str) -> Finding:
