@@ -58,8 +58,8 @@ MUTANTS = (
     _mutant(
         "pods-not-told-of-their-volumes",
         "scheduler/plugins/volume_binding.py",
-        "            if status is _WAIT:\n                continue\n            self._end(plan)\n",
-        "            self._end(plan)\n            if status is _WAIT:\n                continue\n",
+        "            if status is WAIT:\n                continue\n            self._end(plan)\n",
+        "            self._end(plan)\n            if status is WAIT:\n                continue\n",
         "the cluster converges once faults stop: pods wait for the volumes that they have",
     ),
     _mutant(

@@ -6,21 +6,18 @@ Semantics: pkg/scheduler/framework/plugins/volumebinding.
 from functools import partial
 from typing import Any, Final
 
-from msgspec import Struct, field
-
 from kube.api.helpers.volumes import (
     LOST,
     SELECTED_NODE,
     bound_volume,
     claims_of,
     class_of_claim,
-    is_fully_bound,
 )
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
 from kube.api.types.storage_v1 import CSIDriver, StorageClass
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.accessor import is_controlled_by
-from kube.client.keys import meta_namespace_key
+from kube.client.keys import key_of, meta_namespace_key
 from kube.scheduler.cache.columns import Ints, View
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
@@ -31,19 +28,9 @@ from kube.scheduler.framework.status import SKIP, SUCCESS, Code, Status, unresol
 from kube.scheduler.plugins.storage_capacity import has_grown
 from kube.scheduler.plugins.volume_choice import REASONS, Options, Verdict, Volumes
 from kube.scheduler.plugins.volume_hints import claim_event
+from kube.scheduler.plugins.volume_plan import WAIT, Plan, progress
 
 _CHANGED: Final = Action.ADD | Action.UPDATE_OTHER
-_WAIT: Final = Status(Code.WAIT)
-
-
-class Plan(Struct, eq=False):
-    """The node for a pod, and its claims that are not bound, each with its volume, or None for a new one."""
-
-    pod: Pod
-    node: str
-    chosen: list[tuple[PersistentVolumeClaim, PersistentVolume | None]]
-    versions: dict[str, str] = field(default_factory=dict)
-    """The version of each claim, by key, that PreBind has written."""
 
 
 class VolumeBinding(VectorPlugin):
@@ -147,8 +134,8 @@ class VolumeBinding(VectorPlugin):
                 await self._write(plan, claim, volume)
         except ApiError as error:
             return Status(Code.ERROR, (str(error),))
-        status = self._look(plan)
-        if status is _WAIT:
+        status = progress(plan, self._known, self._handle.columns)
+        if status is WAIT:
             for claim, _ in plan.chosen:
                 self._waiting.setdefault(meta_namespace_key(claim), {})[pod.metadata.uid] = plan
         return status
@@ -159,6 +146,7 @@ class VolumeBinding(VectorPlugin):
         assert client is not None, "a scheduler without a client cannot bind volumes"
         if volume is not None:
             written = await client.update(bound_volume(volume, claim))
+            plan.versions[volume.metadata.name] = written.metadata.resource_version
             forget = partial(self._known.taken.pop, volume.metadata.name, None)
             self._known.volumes.when_reached(written.metadata.resource_version, forget)
             return
@@ -170,33 +158,20 @@ class VolumeBinding(VectorPlugin):
         forget = partial(self._known.selected.pop, metadata.uid, None)
         self._known.claims.when_reached(patched.metadata.resource_version, forget)
 
-    def _look(self, plan: Plan) -> Status:
-        """Whether all claims are bound, or one can't be, or the pod must wait."""
-        for old, _ in plan.chosen:
-            key = meta_namespace_key(old)
-            if not self._known.claims.reached(plan.versions.get(key, "0")):
-                return _WAIT
-            claim = self._known.claims.get_by_key(key)
-            if claim is None or claim.metadata.uid != old.metadata.uid:
-                return _failed(
-                    f'failed to check provisioning pvc: could not find v1.PersistentVolumeClaim "{key}"'
-                )
-            if key in plan.versions and claim.metadata.annotations.get(SELECTED_NODE) != plan.node:
-                return _failed(f'provisioning failed for PVC "{old.metadata.name}"')
-            if not is_fully_bound(claim):
-                return _WAIT
-        return SUCCESS
-
     def object_changed(self, old: Any, new: Any) -> None:
-        """Note free volumes, and look again at the pods that wait for a claim."""
-        obj = old if new is None else new
-        if isinstance(obj, PersistentVolume):
+        """Note free volumes, and look again at the pods that wait for a claim or for its volume."""
+        keys: list[str] = []
+        for obj in (old, new):
+            if isinstance(obj, PersistentVolumeClaim):
+                keys.append(meta_namespace_key(obj))
+            elif isinstance(obj, PersistentVolume) and (claim := obj.spec.claim_ref) is not None:
+                keys.append(key_of(claim.namespace, claim.name))
+        if isinstance(old or new, PersistentVolume):
             self._known.note(old, new)
-        if not isinstance(obj, PersistentVolumeClaim):
-            return
-        for uid, plan in tuple(self._waiting.get(meta_namespace_key(obj), {}).items()):
-            status = self._look(plan)
-            if status is _WAIT:
+        plans = {uid: plan for key in keys for uid, plan in self._waiting.get(key, {}).items()}
+        for uid, plan in plans.items():
+            status = progress(plan, self._known, self._handle.columns)
+            if status is WAIT:
                 continue
             self._end(plan)
             waiting = self._handle.waiting_pods.get(uid)
@@ -248,7 +223,3 @@ def _reaches_elsewhere(_: Pod, old: StorageClass | None, new: StorageClass) -> b
 def _counts_no_room(_: Pod, old: CSIDriver, new: CSIDriver) -> bool:
     """Whether the driver has stopped reporting its capacity."""
     return bool(old.spec.storage_capacity) and not new.spec.storage_capacity
-
-
-def _failed(message: str) -> Status:
-    return Status(Code.ERROR, (f"binding volumes: {message}",))

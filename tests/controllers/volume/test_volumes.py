@@ -1,23 +1,28 @@
 """Volumes in a whole cluster: pods with claims run, and released volumes go."""
 
+import pytest
 from claims import RWX, claim, storage_class, user, volume
 from msgspec.structs import replace
 from running import said
 
 from kube import Cluster
-from kube.api.helpers.volumes import PROVISIONED_BY, SELECTED_NODE
+from kube.api.helpers.volumes import NO_PROVISIONER, PROVISIONED_BY, SELECTED_NODE
 from kube.api.types.core_v1 import (
     EphemeralVolumeSource,
     Event,
     LimitRange,
     LimitRangeItem,
     LimitRangeSpec,
+    NodeSelector,
+    NodeSelectorRequirement,
+    NodeSelectorTerm,
     ObjectReference,
     PersistentVolume,
     PersistentVolumeClaim,
     PersistentVolumeClaimTemplate,
     Pod,
     Volume,
+    VolumeNodeAffinity,
 )
 from kube.api.types.storage_v1 import StorageClass, VolumeAttributesClass
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -138,13 +143,56 @@ async def test_a_pod_waits_for_a_provisioner_that_does_not_run():
         assert pod.spec.node_name == asked.metadata.annotations["volume.kubernetes.io/selected-node"]
 
 
+def is_asked_for(claim):
+    return SELECTED_NODE in claim.metadata.annotations
+
+
+def has_failed(pod):
+    return any(each.reason == "SchedulerError" for each in pod.status.conditions)
+
+
+def on_node(name):
+    only = NodeSelectorRequirement(key="kubernetes.io/hostname", operator="In", values=(name,))
+    terms = (NodeSelectorTerm(match_expressions=(only,)),)
+    return VolumeNodeAffinity(required=NodeSelector(node_selector_terms=terms))
+
+
+async def test_a_pod_follows_a_volume_that_the_provisioner_has_made_on_another_node():
+    async with Cluster(nodes=2) as cluster:
+        client = cluster.client
+        await client.create(storage_class("other", provisioner="example.com/none"))
+        await client.create(claim("data", storage_class_name="other"))
+        await client.create(user("web", "data"))
+        asked = await client.wait_for(PersistentVolumeClaim, "data", is_asked_for)
+        (other,) = cluster.nodes.keys() - {asked.metadata.annotations[SELECTED_NODE]}
+        of = ("data", asked.metadata.uid)
+        await client.create(volume(of=of, storage_class_name="other", node_affinity=on_node(other)))
+        pod = await client.wait_for(Pod, "web", running)
+        assert pod.spec.node_name == other
+
+
+@pytest.mark.parametrize(
+    ("is_deleted", "words"), [(False, 'ClaimRef got reset for pv "disk"'), (True, 'PersistentVolume "disk"')]
+)
+async def test_a_pod_stops_waiting_for_a_volume_that_is_taken_from_its_claim(is_deleted, words):
+    async with Cluster(nodes=1, controllers=("*", "-persistentvolume-binder", "-pv-protection")) as cluster:
+        client = cluster.client
+        await client.create(storage_class("local", provisioner=NO_PROVISIONER))
+        free = await client.create(volume("disk", storage_class_name="local"))
+        await client.update_status(replace(free, status=replace(free.status, phase="Available")))
+        await client.create(claim("data", storage_class_name="local"))
+        await client.create(user("web", "data"))
+        await client.wait_for(PersistentVolume, "disk", lambda found: found.spec.claim_ref is not None)
+        if is_deleted:
+            await client.patch(PersistentVolume, "disk", {"metadata": {"finalizers": None}})
+            await client.delete(PersistentVolume, "disk")
+        else:
+            await client.patch(PersistentVolume, "disk", {"spec": {"claimRef": None}})
+        pod = await client.wait_for(Pod, "web", has_failed)
+        assert pod.status.conditions[0].message.endswith(words)
+
+
 async def test_a_pod_backs_off_when_a_provisioner_can_make_no_volume_on_its_node():
-    def is_asked_for(claim):
-        return SELECTED_NODE in claim.metadata.annotations
-
-    def has_failed(pod):
-        return any(each.reason == "SchedulerError" for each in pod.status.conditions)
-
     async with Cluster(nodes=1) as cluster:
         client = cluster.client
         await client.create(storage_class("other", provisioner="example.com/none"))

@@ -1,0 +1,77 @@
+"""The volumes that VolumeBinding has chosen for a pod, and whether its claims have got them.
+
+Semantics: checkBindings of pkg/scheduler/framework/plugins/volumebinding.
+"""
+
+from typing import Final
+
+from msgspec import Struct, field
+
+from kube.api.helpers.node_affinity import matches_selector
+from kube.api.helpers.volumes import SELECTED_NODE, is_fully_bound
+from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
+from kube.client.keys import meta_namespace_key
+from kube.scheduler.cache.columns import Columns
+from kube.scheduler.framework.status import SUCCESS, Code, Status
+from kube.scheduler.plugins.volume_choice import Volumes
+
+WAIT: Final = Status(Code.WAIT)
+
+
+class Plan(Struct, eq=False):
+    """The node for a pod, and its claims that are not bound, each with its volume, or None for a new one."""
+
+    pod: Pod
+    node: str
+    chosen: list[tuple[PersistentVolumeClaim, PersistentVolume | None]]
+    versions: dict[str, str] = field(default_factory=dict)
+    """The versions that PreBind has written: of claims by their keys, and of volumes by their names."""
+
+
+def progress(plan: Plan, known: Volumes, columns: Columns) -> Status:
+    """Whether all claims are bound, or one can't be, or the pod must wait."""
+    for claim, volume in plan.chosen:
+        status = SUCCESS if volume is None else _of_volume(plan, known, volume.metadata.name)
+        if status is SUCCESS:
+            status = _of_claim(plan, known, columns, claim)
+        if status is not SUCCESS:
+            return status
+    return SUCCESS
+
+
+def _of_volume(plan: Plan, known: Volumes, name: str) -> Status:
+    """Whether a free volume that was chosen still belongs to a claim."""
+    if not known.volumes.reached(plan.versions[name]):
+        return WAIT
+    volume = known.volumes.get("", name)
+    if volume is None:
+        return _failed(f'failed to check binding: could not find v1.PersistentVolume "{name}"')
+    reference = volume.spec.claim_ref
+    return SUCCESS if reference and reference.uid else _failed(f'ClaimRef got reset for pv "{name}"')
+
+
+def _of_claim(plan: Plan, known: Volumes, columns: Columns, old: PersistentVolumeClaim) -> Status:
+    """Whether the claim is bound to a volume that the node can use. A provisioner may make it elsewhere."""
+    key = meta_namespace_key(old)
+    if not known.claims.reached(plan.versions.get(key, "0")):
+        return WAIT
+    claim = known.claims.get_by_key(key)
+    if claim is None or claim.metadata.uid != old.metadata.uid:
+        return _failed(f'failed to check provisioning pvc: could not find v1.PersistentVolumeClaim "{key}"')
+    if key in plan.versions and claim.metadata.annotations.get(SELECTED_NODE) != plan.node:
+        return _failed(f'provisioning failed for PVC "{old.metadata.name}"')
+    volume = known.volumes.get("", claim.spec.volume_name) if is_fully_bound(claim) else None
+    if volume is None:
+        return WAIT
+    affinity = volume.spec.node_affinity
+    node = columns.nodes[columns.row_of[plan.node]] if plan.node in columns.row_of else None
+    if node is None:
+        return _failed(f'failed to get node "{plan.node}": node "{plan.node}" not found')
+    if affinity is None or affinity.required is None or matches_selector(affinity.required, node):
+        return SUCCESS
+    where = f'pv "{volume.metadata.name}" node affinity doesn\'t match node "{plan.node}"'
+    return _failed(f"{where}: no matching NodeSelectorTerms")
+
+
+def _failed(message: str) -> Status:
+    return Status(Code.ERROR, (f"binding volumes: {message}",))
