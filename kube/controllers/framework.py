@@ -5,7 +5,7 @@ work queue.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Final, Generic, Protocol, TypeVar
 
 from msgspec import Struct, field
 
@@ -20,6 +20,7 @@ from kube.client.typed import TypedClient
 from kube.client.workqueue import Result
 
 __all__ = [
+    "NOT_CACHED",
     "Controller",
     "Environment",
     "Gather",
@@ -34,6 +35,10 @@ __all__ = [
 T = TypeVar("T", bound=HasMetadata)
 R = TypeVar("R")
 
+NOT_CACHED: Final = Result(5.0)
+"""The result of waiting for an object that the server has and the cache lacks. No event may ever come for it: a cache
+that lists again does not see what was created and deleted meanwhile.
+"""
 
 Keys = Callable[[T | None, T | None], Iterable[str]]
 """Maps a change (old, new) to the keys to reconcile. It must be quick, because it runs once for every change.

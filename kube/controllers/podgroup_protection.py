@@ -12,7 +12,7 @@ from kube.api.helpers.pods import group_key, is_pod_terminal
 from kube.api.types.core_v1 import Pod
 from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.client.lister import Lister
-from kube.controllers.framework import Environment, Result, Watch, own_key
+from kube.controllers.framework import NOT_CACHED, Environment, Result, Watch, own_key
 
 FINALIZER: Final = "scheduling.k8s.io/podgroup-protection"
 _MEMBERS: Final = "podgroup/members"
@@ -57,15 +57,12 @@ class PodGroupProtection:
 
     async def reconcile(self, key: str) -> Result:
         group = self._groups.get_by_key(key)
-        if group is not None and _is_leaving(group) and not await self._has_members(key, group):
-            metadata = group.metadata
-            finalizers = tuple(each for each in metadata.finalizers if each != FINALIZER)
-            await self._client.update(replace(group, metadata=replace(metadata, finalizers=finalizers)))
+        if group is None or not _is_leaving(group) or any(self._pods.by_index(_MEMBERS, key)):
+            return Result()
+        metadata = group.metadata
+        listed = await self._client.list(Pod, namespace=metadata.namespace)  # the cache may lack new pods
+        if any(key in _member_keys(pod) for pod in listed.items):
+            return NOT_CACHED
+        finalizers = tuple(each for each in metadata.finalizers if each != FINALIZER)
+        await self._client.update(replace(group, metadata=replace(metadata, finalizers=finalizers)))
         return Result()
-
-    async def _has_members(self, key: str, group: PodGroup) -> bool:
-        """The server is asked, too, because the cache may lack new pods."""
-        if any(self._pods.by_index(_MEMBERS, key)):
-            return True
-        listed = await self._client.list(Pod, namespace=group.metadata.namespace)
-        return any(key in _member_keys(pod) for pod in listed.items)

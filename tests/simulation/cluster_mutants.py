@@ -469,8 +469,8 @@ MUTANTS = (
     _of_administrators(
         "claims-deleted-in-use",
         "controllers/volume/protection.py",
-        "        if claim.metadata.deletion_timestamp is None or not await self._is_used(claim):",
-        "        if True:",
+        "        if claim.metadata.deletion_timestamp is not None:",
+        "        if False:",
         "nothing disappears while it is in use",
         controller="pvc-protection",
     ),
@@ -485,8 +485,8 @@ MUTANTS = (
     _of_administrators(
         "attributes-classes-deleted-in-use",
         "controllers/volume/protection.py",
-        "        if found.metadata.deletion_timestamp is None or not await self._is_used(key):",
-        "        if True:",
+        "        if found.metadata.deletion_timestamp is not None:",
+        "        if False:",
         "nothing disappears while it is in use",
         controller="volumeattributesclass-protection",
     ),
@@ -517,8 +517,8 @@ MUTANTS = (
     _of_administrators(
         "groups-deleted-in-use",
         "controllers/podgroup_protection.py",
-        " and not await self._has_members(key, group):",
-        ":",
+        "    return () if key is None or is_pod_terminal(pod) else (key,)",
+        "    return ()",
         "nothing disappears while it is in use",
         controller="podgroup-protection",
     ),

@@ -1,5 +1,7 @@
 """Keeps claims that pods use, volumes that claims use, and the attributes classes of both from being deleted.
 
+Before an object is let go, the server is asked, because the caches may lack its new users.
+
 Semantics: pkg/controller/volume/pvcprotection, pvprotection and vacprotection.
 """
 
@@ -12,9 +14,9 @@ from kube.api.helpers.volumes import BOUND, claims_of
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
 from kube.api.types.storage_v1 import VolumeAttributesClass
 from kube.apimachinery.meta.accessor import is_controlled_by
-from kube.client.keys import HasMetadata, meta_namespace_key
+from kube.client.keys import HasMetadata
 from kube.client.lister import Lister
-from kube.controllers.framework import Environment, Result, Watch, own_key
+from kube.controllers.framework import NOT_CACHED, Environment, Result, Watch, own_key
 from kube.controllers.volume.pods import BY_CLAIM, INDEX, claim_keys, is_shut_down
 
 CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
@@ -70,16 +72,14 @@ class ClaimProtection:
         claim = self._claims.get_by_key(key)
         if claim is None or not _own_key(CLAIM_FINALIZER)(None, claim):
             return Result()
-        if claim.metadata.deletion_timestamp is None or not await self._is_used(claim):
-            await self._client.update(_protected(claim, CLAIM_FINALIZER))
+        if claim.metadata.deletion_timestamp is not None:
+            if any(_uses(pod, claim) for pod in self._pods.by_index(BY_CLAIM, key)):
+                return Result()
+            listed = await self._client.list(Pod, namespace=claim.metadata.namespace)
+            if any(_uses(pod, claim) for pod in listed.items):
+                return NOT_CACHED
+        await self._client.update(_protected(claim, CLAIM_FINALIZER))
         return Result()
-
-    async def _is_used(self, claim: PersistentVolumeClaim) -> bool:
-        """The server is asked, too, because the cache may lack new pods."""
-        if any(_uses(pod, claim) for pod in self._pods.by_index(BY_CLAIM, meta_namespace_key(claim))):
-            return True
-        listed = await self._client.list(Pod, namespace=claim.metadata.namespace)
-        return any(_uses(pod, claim) for pod in listed.items)
 
 
 def _uses(pod: Pod, claim: PersistentVolumeClaim) -> bool:
@@ -124,6 +124,10 @@ class AttributesClassProtection:
     def __init__(self, environment: Environment) -> None:
         self._client = environment.client
         self._classes: Lister[VolumeAttributesClass] = environment.listers.lister(VolumeAttributesClass)
+        self._users: tuple[Lister[Any], ...] = (
+            environment.listers.lister(PersistentVolumeClaim),
+            environment.listers.lister(PersistentVolume),
+        )
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
@@ -136,15 +140,15 @@ class AttributesClassProtection:
         found = self._classes.get("", key)
         if found is None or not _own_key(CLASS_FINALIZER)(None, found):
             return Result()
-        if found.metadata.deletion_timestamp is None or not await self._is_used(key):
-            await self._client.update(_protected(found, CLASS_FINALIZER))
+        if found.metadata.deletion_timestamp is not None:
+            if any(key in _classes_of(user) for cache in self._users for user in cache):
+                return Result()
+            claims = await self._client.list(PersistentVolumeClaim)
+            volumes = await self._client.list(PersistentVolume)
+            if any(key in _classes_of(user) for listed in (claims, volumes) for user in listed.items):
+                return NOT_CACHED
+        await self._client.update(_protected(found, CLASS_FINALIZER))
         return Result()
-
-    async def _is_used(self, name: str) -> bool:
-        """The server is asked, because the caches may lack new objects."""
-        claims = await self._client.list(PersistentVolumeClaim)
-        volumes = await self._client.list(PersistentVolume)
-        return any(name in _classes_of(user) for found in (claims, volumes) for user in found.items)
 
 
 def _classes_of(user: PersistentVolume | PersistentVolumeClaim) -> set[str]:
