@@ -73,6 +73,8 @@ class ResourceQuotaController:
         """The usage of deleted objects that is not subtracted yet, by the key of the quota."""
         self._seen: dict[str, str] = {}
         """The version of each quota at its last reconcile."""
+        self._resting: set[str] = set()
+        """The quotas that were counted at rest, so that no further count is due."""
 
     def watches(self) -> Sequence[Watch[Any]]:
         rows = self._client.resources.storages()
@@ -91,11 +93,21 @@ class ResourceQuotaController:
     def _changed(self, row: Resource, old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
         """Note what an object no longer uses: it is gone, is smaller or has ended."""
         if old is None:
+            if new is not None and self._resting:
+                self._expect_count(row, new)
             return ()
         quotas = self._quotas.list(namespace=old.metadata.namespace)
         for quota in quotas:
             self._expect_end(quota, new)
         return [meta_namespace_key(quota) for quota in quotas if self._free(quota, row, old, new)]
+
+    def _expect_count(self, row: Resource, new: HasMetadata) -> None:
+        """Count again after a new object has arrived, because a cache that is late may have lacked it at the last count."""
+        for quota in self._quotas.list(namespace=new.metadata.namespace):
+            key = meta_namespace_key(quota)
+            if key in self._resting and concerned(row, quota.spec.hard, self._extended(row)):
+                self._resting.remove(key)
+                self._environment.enqueue_after(key, REST)
 
     def _reclassified(self, old: Any | None, new: Any | None) -> Iterable[str]:
         """Count again when a class comes, goes or gets another extended resource."""
@@ -138,6 +150,7 @@ class ResourceQuotaController:
 
     async def reconcile(self, key: str) -> Result:
         freed = self._freed.pop(key, {})
+        self._resting.discard(key)
         quota = self._quotas.get_by_key(key)
         if quota is None:
             self._seen.pop(key, None)
@@ -150,6 +163,8 @@ class ResourceQuotaController:
         is_new = not is_known or key not in self._seen
         is_at_rest = not is_new and not freed and self._seen[key] == version
         held = quota.status.used
+        if is_at_rest:
+            self._resting.add(key)
         if is_new or is_at_rest:
             used, like = self._count(quota)
         else:

@@ -4,6 +4,7 @@ import pytest
 from claims import claim
 from msgspec.structs import replace
 from objects import meta, template
+from running import start
 
 from kube import Cluster
 from kube.api.types.core_v1 import (
@@ -29,6 +30,7 @@ from kube.api.types.resource_v1 import (
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.controllers.initializers import INITIALIZERS
 
 
 def quota(name="quota", scopes=(), **hard):
@@ -109,6 +111,20 @@ async def test_all_is_counted_again_when_a_quota_is_at_rest(cluster, monkeypatch
         ResourceQuota, "quota", {"metadata": {"labels": {"touched": "yes"}}}, namespace="default"
     )
     await cluster.until(is_counted)
+
+
+async def test_an_object_that_reaches_the_cache_after_the_count_at_rest_is_counted(cluster, monkeypatch):
+    monkeypatch.setattr("kube.controllers.resourcequota.REST", 0.01)
+    await start(cluster, {"configmaps": 0.3}, resourcequota=INITIALIZERS["resourcequota"])
+    await cluster.client.create(quota(configmaps=5))
+
+    async def counts(number):
+        held = await cluster.client.get(ResourceQuota, "quota", namespace="default")
+        return held.status.used == {"configmaps": number}
+
+    await cluster.until(lambda: counts("0"))
+    await cluster.client.create(ConfigMap(metadata=meta()))
+    await cluster.until(lambda: counts("1"))
 
 
 async def test_a_deleted_pod_that_a_lost_node_keeps_is_not_counted_for_ever(cluster):
