@@ -83,10 +83,7 @@ def new_volume(
     path = f"/var/local-path-provisioner/{name}_{metadata.namespace}_{metadata.name}"
     affinity = None
     if node is not None and not SHARED.intersection(spec.access_modes):
-        hostname = node.metadata.labels.get(HOSTNAME_LABEL, node.metadata.name)
-        here = NodeSelectorRequirement(key=HOSTNAME_LABEL, operator="In", values=(hostname,))
-        terms = (NodeSelectorTerm(match_expressions=(here,)),)
-        affinity = VolumeNodeAffinity(required=NodeSelector(node_selector_terms=terms))
+        affinity = VolumeNodeAffinity(required=NodeSelector(node_selector_terms=(_only(node),)))
     return PersistentVolume(
         metadata=ObjectMeta(name=name, annotations={PROVISIONED_BY: storage_class.provisioner}),
         spec=PersistentVolumeSpec(
@@ -219,3 +216,13 @@ def _released(_: PersistentVolume | None, volume: PersistentVolume | None) -> tu
 def _first_namespace(old: Namespace | None, new: Namespace | None) -> tuple[str, ...]:
     """The start of the controller, at which it sees the namespace ``default`` for the first time."""
     return ("",) if old is None and new is not None and new.metadata.name == "default" else ()
+
+
+def _only(node: Node) -> NodeSelectorTerm:
+    """The term that selects a node. One that a user has created may lack the label with its host name."""
+    hostname = node.metadata.labels.get(HOSTNAME_LABEL)
+    if hostname is None:
+        named = NodeSelectorRequirement(key="metadata.name", operator="In", values=(node.metadata.name,))
+        return NodeSelectorTerm(match_fields=(named,))
+    labelled = NodeSelectorRequirement(key=HOSTNAME_LABEL, operator="In", values=(hostname,))
+    return NodeSelectorTerm(match_expressions=(labelled,))

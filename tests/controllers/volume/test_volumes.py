@@ -13,14 +13,17 @@ from kube.api.types.core_v1 import (
     LimitRange,
     LimitRangeItem,
     LimitRangeSpec,
+    Node,
     NodeSelector,
     NodeSelectorRequirement,
     NodeSelectorTerm,
+    NodeStatus,
     ObjectReference,
     PersistentVolume,
     PersistentVolumeClaim,
     PersistentVolumeClaimTemplate,
     Pod,
+    Toleration,
     Volume,
     VolumeNodeAffinity,
 )
@@ -141,6 +144,21 @@ async def test_a_pod_waits_for_a_provisioner_that_does_not_run():
         )
         pod = await client.wait_for(Pod, "web", running, namespace="default")
         assert pod.spec.node_name == asked.metadata.annotations["volume.kubernetes.io/selected-node"]
+
+
+async def test_a_node_without_a_label_for_its_host_name_can_use_its_volumes():
+    async with Cluster(nodes=0) as cluster:
+        client = cluster.client
+        await client.create(
+            Node(metadata=ObjectMeta(name="bare"), status=NodeStatus(allocatable={"pods": "2"}))
+        )
+        await client.create(claim("data"))
+        for name in ("first", "second"):
+            pod = user(name, "data")
+            await client.create(
+                replace(pod, spec=replace(pod.spec, tolerations=(Toleration(operator="Exists"),)))
+            )
+            await client.wait_for(Pod, name, lambda found: found.spec.node_name == "bare")
 
 
 def is_asked_for(claim):

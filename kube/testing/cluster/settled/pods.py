@@ -83,7 +83,8 @@ def _home(pod: Pod, view: View) -> str:
     for volume in view.of(PersistentVolume):
         affinity = volume.spec.node_affinity
         if volume.metadata.name in names and affinity is not None and affinity.required is not None:
-            return affinity.required.node_selector_terms[0].match_expressions[0].values[0]
+            term = affinity.required.node_selector_terms[0]
+            return (term.match_expressions or term.match_fields)[0].values[0]
     return ""
 
 
