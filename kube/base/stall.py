@@ -55,8 +55,7 @@ class StallGuard:
     def monotonic(self) -> float:
         if self._timer is None:
             return self._counted
-        elapsed = self._clock.monotonic() - self._anchor
-        return self._counted + (min(self._limit, elapsed))  # `min` takes longer
+        return self._counted + min(self._clock.monotonic() - self._anchor, self._limit)
 
     async def sleep(self, seconds: float) -> None:
         """Sleep until this clock has advanced by `seconds`. Time that is not counted extends the sleep."""
