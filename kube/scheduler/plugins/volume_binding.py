@@ -98,9 +98,12 @@ class VolumeBinding(VectorPlugin):
             volume = next((volume for volume, rows in options if rows[row]), None)
             plan.chosen.append((claim, volume))
             if volume is None:
-                self._known.selected[claim.metadata.uid] = node_name
+                choices, key, choice = self._known.selected, claim.metadata.uid, node_name
             else:
-                self._known.taken[volume.metadata.name] = claim.metadata.uid
+                choices, key, choice = self._known.taken, volume.metadata.name, claim.metadata.uid
+            if key not in choices:
+                choices[key] = choice
+                plan.held.append((choices, key))
         self._plans[pod.metadata.uid] = plan
         return SUCCESS
 
@@ -116,11 +119,8 @@ class VolumeBinding(VectorPlugin):
         if plan is None:
             return
         self._end(plan)
-        for claim, volume in plan.chosen:
-            if volume is None:
-                self._known.selected.pop(claim.metadata.uid, None)
-            else:
-                self._known.taken.pop(volume.metadata.name, None)
+        for choices, key in plan.held:
+            choices.pop(key, None)
 
     def post_bind(self, state: CycleState, pod: Pod, node_name: str) -> None:  # noqa: ARG002  # the protocol's
         self._plans.pop(pod.metadata.uid, None)

@@ -24,6 +24,8 @@ class Plan(Struct, eq=False):
     pod: Pod
     node: str
     chosen: list[tuple[PersistentVolumeClaim, PersistentVolume | None]]
+    held: list[tuple[dict[str, str], str]] = field(default_factory=list)
+    """The entries that this pod has added to ``Volumes.selected`` and ``taken``. Other pods of a claim add none."""
     versions: dict[str, str] = field(default_factory=dict)
     """The versions that PreBind has written: of claims by their keys, and of volumes by their names."""
 

@@ -2,9 +2,10 @@
 
 import pytest
 from msgspec.structs import replace
-from volume_objects import BOUND, claim, disk, placed, scheduler
+from volume_objects import BOUND, claim, disk, placed, scheduler, user
 
 from kube.api.helpers.volumes import bound_volume
+from kube.scheduler.framework.status import Code, Status
 
 CASES = {
     "where its volume is": ([claim("c", volume_name="d", **BOUND), disk("d", "south")], "b"),
@@ -64,3 +65,13 @@ def test_a_volume_that_names_the_claim_comes_before_free_ones(phase):
     meant = replace(meant, status=replace(meant.status, phase=phase))
     core = scheduler(claim("c"), meant, disk("free", "north"))
     assert {placed(core, "c") for _ in range(6)} == {"b"}
+
+
+@pytest.mark.parametrize("of", ["local", "any"])
+def test_a_pod_that_fails_leaves_the_choice_of_an_earlier_pod_of_its_claim(of):
+    core = scheduler(claim("c", of), disk("south", "south"), disk("north", "north"))
+    first = placed(core, "c")
+    core.pod_changed(None, second := user("c"), 0.0)
+    core.bind_failed(core.schedule_one(0.0), Status(Code.ERROR, ("conflict",)), 0.0, None)
+    core.pod_changed(second, None, 0.0)
+    assert placed(core, "c") == first
