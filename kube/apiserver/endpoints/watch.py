@@ -8,7 +8,7 @@ watches after their time.
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 from time import perf_counter
 from typing import TYPE_CHECKING, Any, Final
 
@@ -41,8 +41,6 @@ MAX_PENDING: Final = 10_000
 _LOG: Final = get_logger(__name__)
 _WRITE: Final = 256 * 1024
 """Bytes of one write. The rest follows in the next turn of the event loop."""
-_JOINED: Final = 64
-"""Up to so many events are written together, which all streams with the same events do only once."""
 _TURN_SECONDS: Final = 0.001
 _TURN_SECONDS_PER_EVENT: Final = 0.00002
 """Additional time for each waiting event, so that streams with many events can catch up."""
@@ -54,6 +52,14 @@ _MAX_REST_SECONDS: Final = 0.02
 class _Event(Struct, frozen=True):
     type: str
     object: Raw
+
+
+class _Write(Struct, frozen=True):
+    """Some events, and the messages that a stream sends for them in one turn."""
+
+    events: list[StoredEvent]
+    messages: Sequence[bytes]
+    is_full: bool
 
 
 def _plain_line(event: StoredEvent) -> bytes:
@@ -106,7 +112,7 @@ class Frames:
         `chunked` frames are parts of one body and may be written together. Otherwise each frame is a message.
         `gzipped` frames become a chunk only when they are packed for a write.
         """
-        self.chunked = chunked
+        self._chunked = chunked
         self._gzipped = gzipped
         wrapped = chunked and not gzipped
         self._wrap: Callable[[bytes], bytes] = chunk if wrapped else bytes
@@ -137,18 +143,30 @@ class Frames:
     @property
     def shared(self) -> tuple[Any, ...] | None:
         """The key of streams that write the same frames for the same events; None if there are none."""
-        return self._key if self.chunked and not self._first else None
+        return self._key if self._chunked and not self._first else None
 
-    def frame(self, event: StoredEvent) -> bytes:
+    def write_of(self, events: list[StoredEvent]) -> _Write:
+        """The write with as many of the first events as fit into it, and at least one."""
+        frames: list[bytes] = []
+        size = 0
+        for event in events:
+            frames.append(self._frame(event))
+            size += len(frames[-1])
+            if size >= _WRITE:
+                break
+        messages = [self._pack(b"".join(frames))] if self._chunked else frames
+        return _Write(events[: len(frames)], messages, size >= _WRITE)
+
+    def _frame(self, event: StoredEvent) -> bytes:
         if self._first:
             self._first = False
             return self._wrap(self._table_line(event, columns=True))
         return event.view(self._key, self._make)
 
     def error(self, error: ApiError) -> bytes:
-        return self.pack(self._wrap(self._line("ERROR", encode(error.to_status()))))
+        return self._pack(self._wrap(self._line("ERROR", encode(error.to_status()))))
 
-    def pack(self, frames: bytes) -> bytes:
+    def _pack(self, frames: bytes) -> bytes:
         """The joined frames of one write, as they are sent."""
         return chunk(gzip_member(frames)) if self._gzipped else frames
 
@@ -167,9 +185,9 @@ class Flusher:
     """Schedules the writes of all streams, so that other work gets its turns too.
 
     As long as writing is cheap, streams write in the next turn of the event loop. If many streams have
-    events, each turn writes as many as its time allows. After a round there is a pause as long as the round
-    took. Events of the pause are written in the next round, with one write per stream, so the cost per event
-    falls with the load.
+    events, each turn writes as many as its time allows. If further events arrive during such a round, a pause
+    follows that is as long as the round took. The next round has the events of both in one write per stream, so
+    the cost per event falls with the load.
     """
 
     def __init__(self) -> None:
@@ -179,8 +197,8 @@ class Flusher:
         """The streams of the next round, after the pause."""
         self._scheduled = False
         self._spent = 0.0
-        self._joined: dict[tuple[Any, ...], tuple[tuple[StoredEvent, ...], bytes]] = {}
-        """The last frames that were written, by the common key of their streams."""
+        self._last: dict[tuple[Any, ...], _Write] = {}
+        """The last write of this round, by the common key of the streams that could use it."""
 
     def schedule(self, stream: "WatchStream") -> None:
         """Write the stream's events soon."""
@@ -219,30 +237,22 @@ class Flusher:
         if due:
             loop.call_soon(self._turn)
             return
-        self._joined.clear()
-        rest = self._spent if self._spent >= _CHEAP_SECONDS else 0.0
-        if self._next or rest:
-            loop.call_later(min(rest, _MAX_REST_SECONDS), self._rested)
-        else:
-            self._scheduled = False
-
-    def _rested(self) -> None:
+        self._last.clear()
         if self._next:
-            self._begin()
+            rest = self._spent if self._spent >= _CHEAP_SECONDS else 0.0
+            loop.call_later(min(rest, _MAX_REST_SECONDS), self._begin)
         else:
             self._scheduled = False
 
-    def join(self, frames: Frames, events: tuple[StoredEvent, ...]) -> bytes:
-        """The joined frames of some events, made once in each round for all equal streams."""
+    def next_write(self, frames: Frames, events: list[StoredEvent]) -> _Write:
+        """The write that begins with these events. Equal streams that follow each other share it."""
         key = frames.shared
         if key is None:
-            return frames.pack(b"".join(map(frames.frame, events)))
-        known = self._joined.get(key)
-        if known is not None and known[0] == events:
-            return known[1]
-        made = frames.pack(b"".join(map(frames.frame, events)))
-        self._joined[key] = (events, made)
-        return made
+            return frames.write_of(events)
+        last = self._last.get(key)
+        if last is None or last.events != (events[: len(last.events)] if last.is_full else events):
+            last = self._last[key] = frames.write_of(events)
+        return last
 
 
 class WatchStream:
@@ -257,7 +267,7 @@ class WatchStream:
         self._sent = sent
         self._frames = frames
         self._flusher = flusher
-        self._pending: deque[StoredEvent] = deque()
+        self._pending: list[StoredEvent] = []
         self._limit = ByteLimit(StoredEvent.kept_bytes)
         self._initial = 0
         self._live = False
@@ -339,7 +349,8 @@ class WatchStream:
         if writer is None or writer.congested:
             return
         try:
-            self._write(writer)
+            if self._pending:
+                self._write(writer)
         except Exception as error:  # noqa: BLE001  # without this the stream would stay open and silent
             _LOG.error("watch event could not be encoded", exc_info=error)
             self.lost()
@@ -352,28 +363,14 @@ class WatchStream:
             self._end(writer)
 
     def _write(self, writer: StreamWriter) -> None:
-        pending, frame = self._pending, self._frames.frame
-        if self._frames.chunked and _can_be_joined(pending):
-            events = tuple(pending)
-            pending.clear()
-            self._initial = max(self._initial - len(events), 0)
-            self._sent.inc(len(events))
-            if events:
-                writer.write(self._flusher.join(self._frames, events))
-            return
-        parts: list[bytes] = []
-        size = 0
-        while pending and size < _WRITE:
-            made = frame(pending.popleft())
-            parts.append(made)
-            size += len(made)
-        self._initial = max(self._initial - len(parts), 0)
-        self._sent.inc(len(parts))
-        if self._frames.chunked and parts:
-            writer.write(self._frames.pack(b"".join(parts)))
-        else:
-            for part in parts:
-                writer.write(part)
+        write = self._flusher.next_write(self._frames, self._pending)
+        count = len(write.events)
+        del self._pending[:count]
+        if self._initial:
+            self._initial = max(self._initial - count, 0)
+        self._sent.inc(count)
+        for message in write.messages:
+            writer.write(message)
 
     def _end(self, writer: StreamWriter) -> None:
         if isinstance(self._error, ConnectionDroppedError):
@@ -385,15 +382,3 @@ class WatchStream:
         finish, self._finish, self._writer = self._finish, None, None
         if finish is not None:
             finish()
-
-
-def _can_be_joined(events: Collection[StoredEvent]) -> bool:
-    """Whether writing the events takes little time. One event is written at once, whatever its size."""
-    if len(events) < 2:
-        return True
-    return len(events) <= _JOINED and sum(map(_size, events)) <= _WRITE
-
-
-def _size(event: StoredEvent) -> int:
-    """An object that is not stored in this form may have any size."""
-    return event.entry.size or _WRITE
