@@ -6,21 +6,17 @@ calls of built-in functions count, so that the versions of Python and of the lib
 """
 
 import asyncio
-import json
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
 from pathlib import Path
 from types import FrameType
 from typing import Any
 
 import kube
 from kube.actors.cluster.cluster import Cluster
-from kube.api.types.authentication_v1 import UserInfo
-from kube.apiserver.http.connection import Connection, Shared
 from kube.base.clock import LoopClock
-from kube.base.tasks import TaskOwner
 from kube.simulation.loop import run
+from tests.apiserver.wire import served
 
 ROUNDS = 10
 """Each operation runs so often to fill the caches, and then as often while the calls are counted."""
@@ -38,38 +34,6 @@ MERGE, APPLY = "application/merge-patch+json", "application/apply-patch+yaml"
 
 Operation = Callable[[int], Awaitable[object]]
 """Takes the number of the round."""
-
-
-class Wire(asyncio.Transport):
-    """The connection of a client with a token, in memory."""
-
-    def __init__(self, shared: Shared) -> None:
-        super().__init__()
-        self.answers: asyncio.Queue[bytes] = asyncio.Queue()
-        self.connection = Connection(shared, asyncio.get_running_loop())
-        self.connection.connection_made(self)
-
-    async def send(self, method: str, path: str, body: object = None, kind: str = "application/json") -> None:
-        """Returns when the answer has begun."""
-        data = b"" if body is None else json.dumps(body).encode()
-        head = (
-            f"{method} {path} HTTP/1.1\r\nHost: kubernetes\r\nUser-Agent: operator/1\r\nAccept: application/json\r\n"
-            f"Authorization: Bearer secret\r\nContent-Type: {kind}\r\nContent-Length: {len(data)}\r\n\r\n"
-        )
-        await asyncio.sleep(0.001)
-        self.answers = asyncio.Queue()
-        self.connection.data_received(head.encode() + data)
-        answer = await self.answers.get()
-        assert answer.startswith(b"HTTP/1.1 20"), answer
-
-    def write(self, data: Any) -> None:
-        self.answers.put_nowait(data)
-
-    def is_closing(self) -> bool:
-        return False
-
-    def close(self) -> None:
-        pass
 
 
 def pod_spec(number: int) -> dict[str, Any]:
@@ -119,30 +83,20 @@ def widget_definition() -> dict[str, Any]:
     return manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", "widgets.example.com", spec=spec)
 
 
-@asynccontextmanager
-async def started(**settings: Any) -> AsyncIterator[Cluster]:
-    async with Cluster(seed=1, replicas=3, clock=LoopClock(1_700_000_000.0), **settings) as cluster:
-        yield cluster
+def started(**settings: Any) -> Cluster:
+    return Cluster(seed=1, replicas=3, clock=LoopClock(1_700_000_000.0), **settings)
 
 
 async def of_the_api_server() -> AsyncIterator[tuple[str, Operation]]:
     """The requests of a user whom RBAC allows everything."""
-    tokens = {"secret": UserInfo(username="operator")}
-    async with started(nodes=0, scheduler=False, controllers=["serviceaccount"], tokens=tokens) as cluster:
-        role, subjects = (
-            {"kind": "ClusterRole", "name": "cluster-admin"},
-            [{"kind": "User", "name": "operator"}],
-        )
-        rbac = "rbac.authorization.k8s.io/v1"
-        await cluster.client.create(
-            manifest(rbac, "ClusterRoleBinding", "a", roleRef=role, subjects=subjects)
-        )
+    async with served() as (cluster, connect):
         await cluster.client.create(widget_definition())
         await asyncio.sleep(1)
-        assert cluster.loopback.instance is not None
-        tasks = TaskOwner("connections")
-        shared = Shared(cluster.loopback.instance._front().handler, LoopClock(0), tasks)
-        send = Wire(shared).send
+        wire = connect("operator")
+
+        async def send(*request: Any) -> None:
+            assert await wire.send(*request) in (200, 201), wire.received
+
         yield "store put", lambda n: cluster.store.put(b"/other/%d" % n, b"value")
         yield "create a pod", lambda n: send("POST", PODS, manifest("v1", "Pod", f"p{n}", spec=pod_spec(n)))
         yield "get a pod", lambda n: send("GET", f"{PODS}/p{n}")
@@ -161,12 +115,11 @@ async def of_the_api_server() -> AsyncIterator[tuple[str, Operation]]:
             ),
         )
         for _ in range(WATCHERS):
-            await Wire(shared).send("GET", f"{MAPS}?watch=1")
+            assert await connect("operator").send("GET", f"{MAPS}?watch=1") == 200
         yield (
             f"a write to {WATCHERS} watchers",
             lambda n: send("POST", MAPS, manifest("v1", "ConfigMap", f"m{n}")),
         )
-        await tasks.aclose()
 
 
 async def of_the_components() -> AsyncIterator[tuple[str, Operation]]:

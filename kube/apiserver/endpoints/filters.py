@@ -6,7 +6,7 @@ k8s.io/apiserver/pkg/server's DefaultBuildHandlerChain. Components of this proce
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final, Protocol
 
@@ -287,9 +287,12 @@ class FilterChain:
         started = arrived if waiter is None else self._clock.monotonic()
         exchange.observation.waited += started - arrived
         try:
-            return await inner(exchange)
+            answer = await inner(exchange)
         finally:
             self._flows.leave(flow, waiter, self._clock.monotonic() - started)
+        if isinstance(answer, HttpResponse) and isinstance(answer.body, Iterator):
+            answer.body = self._flows.counted(flow, answer.body)
+        return answer
 
     async def _authorize_and_serve(self, exchange: Exchange) -> Answer:
         """The end of the chain. The route decides whether the permission is checked here or by the backend."""

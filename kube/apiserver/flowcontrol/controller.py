@@ -1,11 +1,15 @@
 """Gives each HTTP request a seat of its priority level, lets it wait for one, or rejects it.
 
 The configuration comes from the server's watch caches, and is read again when they have changed.
+
+Seats alone would not notice an overloaded processor, because a GET gives its seat back before the next request begins. So
+a level also has a limit of work in each turn of the event loop. Requests beyond it wait in the same queues.
 """
 
 import asyncio
-from collections.abc import Sequence
-from typing import Final
+import time
+from collections.abc import Iterator, Sequence
+from typing import Final, TypeVar
 
 from kube.api.types.flowcontrol_v1 import FlowSchema, PriorityLevelConfiguration
 from kube.apimachinery.errors import ApiError
@@ -24,8 +28,20 @@ from kube.base.metrics import Metrics
 from kube.base.tasks import TaskOwner
 from kube.client.typed import TypedClient
 
+T = TypeVar("T")
+
+STEPS_PER_TURN: Final = 64
+"""The most requests of one level that begin in a turn of the event loop, together with the pieces of its long answers."""
 WAIT_SECONDS: Final = 15.0
 """The most seconds in a queue: a quarter of a request's time."""
+OVERLOAD_WAIT_SECONDS: Final = 0.5
+"""The same in an overload, so that little work is left when it ends."""
+BURST_SECONDS: Final = 2.0
+"""A level is overloaded if its requests still have to wait after this much processor time. Requests that wait for a slow
+webhook take hardly any.
+"""
+_CALM_SECONDS: Final = 1.0
+"""A burst or an overload is over when no request has joined a queue for this long."""
 _MANAGER: Final = "api-priority-and-fairness-config-consumer-v1"
 _MAX_FLOWS: Final = 1024
 """The most kinds of requests whose flow is cached."""
@@ -70,7 +86,8 @@ class FlowController:
         self._tasks = tasks
         self._clock = clock
         self._read: tuple[object, object] = (None, None)
-        self._seats = Seats()
+        self._seats = Seats(STEPS_PER_TURN)
+        self._is_turn_scheduled = False
         self._order: list[FlowSchema] = []
         self._by_name: dict[str, Level] = {}
         self._flows: LruCache[Digest, Flow] = LruCache(_MAX_FLOWS)
@@ -125,7 +142,27 @@ class FlowController:
         else:
             waiter = await self._wait(flow)
         flow.metrics.dispatched.inc()
+        if level.steps:
+            self._schedule_turn()
         return waiter
+
+    def counted(self, flow: Flow, pieces: Iterator[T]) -> Iterator[T]:
+        """The pieces of a long answer. They count as work of the level, but hold no seat, because a client may stop reading."""
+        for piece in pieces:
+            if not flow.level.exempt:
+                flow.level.pieces += 1
+                self._schedule_turn()
+            yield piece
+
+    def _schedule_turn(self) -> None:
+        if not self._is_turn_scheduled:
+            self._is_turn_scheduled = True
+            asyncio.get_running_loop().call_soon(self._next_turn)
+
+    def _next_turn(self) -> None:
+        self._is_turn_scheduled = False
+        if self._seats.next_turn():
+            self._schedule_turn()
 
     def leave(self, flow: Flow, waiter: Waiter | None, seconds: float) -> None:
         """The request has ended after so many seconds."""
@@ -143,16 +180,19 @@ class FlowController:
         metrics.lengths.observe(len(waiter.queue.requests))
         metrics.waiting.inc()
         began = self._clock.monotonic()
+        self._schedule_turn()
         try:
-            async with asyncio.timeout(WAIT_SECONDS):
+            async with asyncio.timeout(_patience(level, began)):
                 await waiter.future
-        except BaseException as error:
+        except TimeoutError:
+            if waiter.future.cancelled():  # otherwise the seat came in the same turn
+                level.queue.remove(waiter)
+                raise self._rejection(flow, "time-out") from None
+        except BaseException:
             if waiter.future.cancelled():
                 level.queue.remove(waiter)
-            else:  # the seat came in the same turn
+            else:
                 self._seats.release(level)
-            if isinstance(error, TimeoutError):
-                raise self._rejection(flow, "time-out") from None
             raise
         finally:
             metrics.waiting.dec()
@@ -162,3 +202,12 @@ class FlowController:
     def _rejection(self, flow: Flow, reason: str) -> RejectedError:
         self._metrics.rejected(flow.level.name, flow.schema, reason)
         return RejectedError()
+
+
+def _patience(level: Level, now: float) -> float:
+    """Note that a request joins a queue of the level, and return the seconds for which it may wait."""
+    used = time.process_time()
+    if now - level.last_wait > _CALM_SECONDS:
+        level.crowded_since = used
+    level.last_wait = now
+    return WAIT_SECONDS if used - level.crowded_since < BURST_SECONDS else OVERLOAD_WAIT_SECONDS

@@ -72,7 +72,9 @@ class FairQueue:
         return waiter
 
     def remove(self, waiter: Waiter) -> None:
-        """Take out a request."""
+        """Take out a request, if it is still there."""
+        if waiter not in waiter.queue.requests:
+            return
         waiter.queue.requests.remove(waiter)
         self.waiting -= 1
         if not waiter.queue.requests:

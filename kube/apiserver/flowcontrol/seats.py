@@ -1,5 +1,6 @@
 """The server's seats, which the requests of all priority levels share."""
 
+import math
 from collections.abc import Iterable, Mapping
 from typing import Final
 
@@ -42,8 +43,6 @@ def _per_cent(seats: int, part: int) -> int:
 class Level:
     """A priority level with its requests."""
 
-    __slots__ = ("exempt", "in_use", "limits", "name", "queue", "rejects", "uid")
-
     def __init__(self, name: str) -> None:
         self.name = name
         self.uid = ""
@@ -53,12 +52,22 @@ class Level:
         self.rejects = False
         """Whether requests that find no seat are rejected at once."""
         self.queue = FairQueue()
+        self.steps = 0
+        """The work of this turn of the event loop: requests that have begun, and long answers that are being sent."""
+        self.pieces = 0
+        """The pieces of long answers in this turn. They count as steps of the next one."""
+        self.last_wait = -math.inf
+        """The monotonic time at which a request last had to wait."""
+        self.crowded_since = 0.0
+        """The processor time since which requests have had to wait again and again."""
 
 
 class Seats:
     """Distributes the seats. Each level always has its lower limit, and may borrow what others leave."""
 
-    def __init__(self) -> None:
+    def __init__(self, steps_per_turn: float = math.inf) -> None:
+        """After so many steps, the requests of a level wait for `next_turn`, even if there are seats."""
+        self._steps_per_turn = steps_per_turn
         self._levels: dict[str, Level] = {}
         self._size = 0
         self._committed = 0
@@ -107,7 +116,17 @@ class Seats:
         if self._is_crowded:
             self._dispatch()
 
+    def next_turn(self) -> bool:
+        """Begin a turn of the event loop. Returns whether it has steps already."""
+        for level in self._levels.values():
+            level.steps, level.pieces = level.pieces, 0
+        if self._is_crowded:
+            self._dispatch()
+        return any(level.steps for level in self._levels.values())
+
     def _has_room(self, level: Level) -> bool:
+        if level.steps >= self._steps_per_turn:
+            return False
         if level.exempt or level.in_use < level.limits.lower:
             return True
         return level.in_use < level.limits.upper and self._committed < self._size
@@ -116,11 +135,13 @@ class Seats:
         if level.in_use >= level.limits.lower:
             self._committed += 1
         level.in_use += 1
+        level.steps += not level.exempt
 
     def _dispatch(self) -> None:
         for level in self._levels.values():
             while level.queue.waiting and self._has_room(level):
                 waiter: Waiter = level.queue.next()
-                self._occupy(level)
-                waiter.future.set_result(None)
+                if not waiter.future.cancelled():  # its time may have run out in this turn
+                    self._occupy(level)
+                    waiter.future.set_result(None)
         self._is_crowded = any(level.queue.waiting for level in self._levels.values())

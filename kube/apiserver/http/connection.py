@@ -43,6 +43,10 @@ HEAD_SECONDS: Final = 32.0
 """The number of seconds in which the rest of a request's head has to arrive (upstream's ReadHeaderTimeout)."""
 _MAX_HEAD: Final = 1024 * 1024 + 4096
 """The maximum size of a request's head, as in Go's server."""
+_SLICE: Final = 32 * 1024
+"""The most bytes that the transport gets at once. The TLS buffer of a connection keeps the size of its largest write, and
+growing it takes a quarter of the time of a burst to 1,000 watchers.
+"""
 _LINGER_SECONDS: Final = 0.5
 """The number of seconds for which a client can continue to send after its last answer. Closing a connection
 with unread data would discard that answer.
@@ -467,7 +471,10 @@ class Connection(asyncio.Protocol):
     # -- StreamWriter
 
     def write(self, frame: bytes) -> None:
-        if self._transport is not None and not self._transport.is_closing():
+        if len(frame) > _SLICE:
+            for start in range(0, len(frame), _SLICE):
+                self.write(frame[start : start + _SLICE])
+        elif self._transport is not None and not self._transport.is_closing():
             self._transport.write(frame)
 
     @property
