@@ -1,61 +1,126 @@
-"""Compare this checkout with another one: ``python -m benchmarks.compare ../before store/puts --runs 1``.
+"""Say what has changed beyond the noise between two results of a benchmark."""
 
-The benchmark runs in both checkouts by turns, each with its own `.venv`, so that whatever else the machine does meets
-both alike. The table gives the medians of every row, and the processor time of the whole run.
-"""
-
-import argparse
 import json
-import os
-import statistics
 import subprocess
 import sys
-from collections import defaultdict
+from math import sqrt
 from pathlib import Path
+from statistics import NormalDist
 
-HERE = Path(__file__).parents[1]
-PROCESSOR_TIME = "processor time of the run, s"
+import msgspec
+from msgspec.structs import replace
 
+from benchmarks.processes import KUBE
+from benchmarks.results import Result, Row, figure
+from kube.base import text
+from kube.cli.errors import CommandError
 
-def measure(checkout: Path, benchmark: str, arguments: list[str]) -> dict[str, float]:
-    """Run the benchmark once; return the median of each of its rows, and the processor time."""
-    command = [str(checkout / ".venv/bin/python"), "-m", "benchmarks.harness", benchmark, *arguments]
-    before = os.times()
-    done = subprocess.run(command, cwd=checkout, capture_output=True, text=True, check=False)
-    after = os.times()
-    if done.returncode:
-        sys.exit(f"{' '.join(command)} failed in {checkout}:\n{done.stderr}")
-    results = checkout / "benchmarks" / "results" / f"{benchmark.replace('/', '-')}.json"
-    rows = json.loads(results.read_text())["rows"]
-    taken = {f"{row['name']}, {row['unit']}": statistics.median(row["samples"]) for row in rows}
-    used = after.children_user + after.children_system - before.children_user - before.children_system
-    return taken | {PROCESSOR_TIME: used}
+CHANCE = 0.05
+LEAST_CHANGE = 0.03
+METHOD = (
+    "A row has changed if its medians differ by 3 percent or more, and the Mann-Whitney U test gives the difference "
+    "between its samples a chance below 0.05. That takes about four runs on each side."
+)
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+def read(path: Path) -> Result:
+    """Raises CommandError."""
+    try:
+        return msgspec.json.decode(_checked(text.decode(path.read_bytes())), type=Result)
+    except OSError as error:
+        raise CommandError(f"cannot read {path}: {error.strerror}") from None
+    except json.JSONDecodeError as error:
+        why = f"line {error.lineno} is not JSON: {error.msg}"
+    except (text.EncodingError, msgspec.DecodeError, RecursionError) as error:
+        why = str(error)
+    raise CommandError(f"{path} is not a result of kube bench: {why}")
+
+
+def _checked(content: str) -> str:
+    """Python's parser names the line of a mistake, and msgspec's only the byte."""
+    json.loads(content)
+    return content
+
+
+def chance(before: list[float], after: list[float]) -> float:
+    """How likely samples this far apart are if nothing has changed: the U test in its normal approximation."""
+    pairs = len(before) * len(after)
+    above = sum((new > old) + (new == old) / 2 for old in before for new in after)
+    deviation = sqrt(pairs * (len(before) + len(after) + 1) / 12)
+    return 2 * NormalDist().cdf((0.5 - abs(above - pairs / 2)) / deviation)
+
+
+def verdict(before: Row, after: Row) -> str:
+    if chance([0.0] * len(before.samples), [1.0] * len(after.samples)) >= CHANCE:
+        return "too few runs"
+    change = after.median - before.median
+    if abs(change) <= LEAST_CHANGE * abs(before.median) or chance(before.samples, after.samples) >= CHANCE:
+        return "noise"
+    return "better" if (change < 0) == (after.better == "less") else "worse"
+
+
+def compare(before: Result, after: Result) -> Result:
+    """A result with both sides of each row, and the changes as its summary. Raises CommandError."""
+    if before.benchmark != after.benchmark:
+        raise CommandError(
+            f"these are results of different benchmarks: {before.benchmark} and {after.benchmark}"
+        )
+    old, new = ({(row.name, row.unit): row for row in result.rows} for result in (before, after))
+    pairs = [(old[key], row) for key, row in new.items() if key in old]
+    if not pairs:
+        raise CommandError("the results have no row in common; run the benchmark twice with the same options")
+    rows, summary = [], [["", "before", "after", "unit", "change", "verdict"]]
+    for first, second in pairs:
+        change = f"{100 * (second.median - first.median) / abs(first.median):+.1f} %" if first.median else ""
+        summary.append(
+            [
+                second.name,
+                figure(first.median),
+                figure(second.median),
+                second.unit,
+                change,
+                verdict(first, second),
+            ]
+        )
+        rows.append(replace(second, name=f"{second.name}, before", samples=first.samples, side=1))
+        rows.append(replace(second, name=f"{second.name}, after", side=0))
+    notes = [*dict.fromkeys(before.notes + after.notes), *_differences(before, after)]
+    for side, alone in (("first", old.keys() - new.keys()), ("second", new.keys() - old.keys())):
+        if alone:
+            notes.append(f"Only the {side} result has: {'; '.join(sorted(name for name, _ in alone))}.")
+    if any(line[-1] == "too few runs" for line in summary):
+        notes.append("To tell a change from noise, a row needs about four runs on each side.")
+    return replace(
+        after,
+        description=f"{after.description} {METHOD}",
+        rows=rows,
+        summary=summary,
+        notes=notes,
+        timelines=[],
     )
-    parser.add_argument("before", type=Path, help="the other checkout, with its .venv")
-    parser.add_argument("benchmark")
-    parser.add_argument("--rounds", type=int, default=10, help="how often each checkout runs it")
-    options, arguments = parser.parse_known_args()
-    samples: dict[Path, dict[str, list[float]]] = {}
-    for number in range(options.rounds):
-        pair = (options.before.resolve(), HERE)
-        for checkout in pair if number % 2 else reversed(pair):
-            rows = samples.setdefault(checkout, defaultdict(list))
-            for name, value in measure(checkout, options.benchmark, arguments).items():
-                rows[name].append(value)
-    before, after = samples[options.before.resolve()], samples[HERE]
-    width = max(map(len, after))
-    print(f"{'':{width}} {'before':>12} {'after':>12} {'change':>8}")
-    for name in after:
-        if name in before:
-            old, new = statistics.median(before[name]), statistics.median(after[name])
-            change = f"{(new / old - 1) * 100:+.1f} %" if old else ""
-            print(f"{name:{width}} {old:>12,.4g} {new:>12,.4g} {change:>8}")
 
 
-if __name__ == "__main__":
-    main()
+def _differences(before: Result, after: Result) -> list[str]:
+    """What makes two results hard to compare."""
+    old, new = before.settings | before.machine, after.settings | after.machine
+    return [
+        f"The results differ in {key}: {old[key]} and {value}."
+        for key, value in new.items()
+        if key not in {"load", "runs", "rounds"} and old.get(key, value) != value
+    ]
+
+
+def merged(results: list[Result]) -> Result:
+    """One result whose samples are the medians of these."""
+    rows: dict[tuple[str, str], Row] = {}
+    for row in (row for result in results for row in result.rows):
+        rows.setdefault((row.name, row.unit), replace(row, samples=[])).samples.append(row.median)
+    notes = list(dict.fromkeys(note for result in results for note in result.notes))
+    return replace(results[-1], rows=list(rows.values()), notes=notes, summary=[], timelines=[])
+
+
+if (
+    __name__ == "__main__"
+):  # the command of release 0.2.0: python -m benchmarks.compare CHECKOUT NAME [--rounds N] ...
+    arguments = ["--turns" if each == "--rounds" else each for each in sys.argv[1:]]
+    sys.exit(subprocess.call([*KUBE, "bench", "--turns=10", "--against", *arguments]))

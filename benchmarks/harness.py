@@ -1,152 +1,220 @@
-"""The frame of every benchmark: samples, a table, a JSON file and a plot.
+"""The frame of every benchmark: its options, its progress, and the report that collects its rows.
 
-A benchmark is a module with ``DESCRIPTION`` (what was built before the clock started, and what is checked) and
-``run(report, arguments)``; it adds rows to the report. ``kube bench NAME`` finds it by its path below ``benchmarks/``.
+A benchmark is a module with
+
+- a docstring, whose first line is its title;
+- ``DESCRIPTION``: what is built before the clock starts, and what is checked;
+- ``add_options(parser)``, and ``POSITIONAL`` if some of these options may be given without their names;
+- ``run(report, options)``, which adds rows to the report.
+
+This module imports nothing from ``kube``, so that it also runs with the Python of an older checkout.
 """
 
-import html
-import json
+import argparse
 import os
 import platform
-import statistics
+import shutil
+import signal
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass, field
-from importlib.metadata import version
+from contextlib import contextmanager, suppress
+from importlib import import_module
+from importlib.metadata import PackageNotFoundError, version
+from math import inf
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
-RESULTS = Path(__file__).parent / "results"
-PACKAGES = ("aiohttp", "msgspec", "numpy", "uvloop")
+from benchmarks.results import Result, Row, Timeline
+
+PACKAGES = ("kube-actors", "aiohttp", "msgspec", "numpy", "uvloop")
+EXTRA = {"google": "protobuf", "google.protobuf": "protobuf", "grpc": "grpcio", "hpack": "hpack"}
+"""The packages that only some benchmarks need, by their modules."""
+STOP_SIGNALS = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name)]
 
 
-@dataclass
-class Row:
-    """One measurement. ``bar`` is the project's target; ``better`` says whether "less" or "more" meets it."""
-
-    name: str
-    unit: str
-    samples: list[float] = field(default_factory=list)
-    bar: float | None = None
-    better: str = "less"
-
-    @property
-    def met(self) -> bool | None:
-        if self.bar is None:
-            return None
-        middle = statistics.median(self.samples)
-        return middle <= self.bar if self.better == "less" else middle >= self.bar
+class BenchmarkError(Exception):
+    """A benchmark cannot run, or its result is wrong. The message is for the user."""
 
 
 class Report:
-    def __init__(self, name: str, settings: dict[str, Any]) -> None:
-        self.name = name
-        self.settings = settings
-        self.rows: list[Row] = []
+    """Collects the result of a benchmark, and shows its progress."""
 
-    def row(self, name: str, unit: str, *, bar: float | None = None, better: str = "less") -> Row:
-        row = Row(name, unit, bar=bar, better=better)
-        self.rows.append(row)
-        return row
+    def __init__(self, result: Result) -> None:
+        self.result = result
+        self._began = time.monotonic()
 
-    def document(self) -> dict[str, Any]:
-        return {
-            "benchmark": self.name,
-            "settings": self.settings,
-            "machine": {
-                "cpus": os.cpu_count(),
-                "processor": platform.processor() or platform.machine(),
-                "system": platform.platform(),
-                "python": platform.python_version(),
-                "load": os.getloadavg() if hasattr(os, "getloadavg") else None,
-            },
-            "packages": {name: version(name) for name in PACKAGES},
-            "rows": [
-                {"name": r.name, "unit": r.unit, "bar": r.bar, "better": r.better, "samples": r.samples}
-                for r in self.rows
-            ],
-        }
+    def row(self, name: str, unit: str, **fields: Any) -> Row:
+        """The row of this name, which is added if it is new. ``fields`` are those of ``Row``."""
+        for row in self.result.rows:
+            if (row.name, row.unit) == (name, unit):
+                return row
+        self.result.rows.append(Row(name, unit, [], **fields))
+        return self.result.rows[-1]
 
-    def table(self) -> str:
-        width = max([40, *(len(row.name) for row in self.rows)])
-        lines = [f"{'':{width}} {'median':>12} {'min':>12} {'max':>12}  unit   bar"]
-        for row in self.rows:
-            middle = statistics.median(row.samples)
-            mark = {True: "met", False: "missed", None: ""}[row.met]
-            bar = "" if row.bar is None else f"{row.bar:,.10g} {mark}"
-            lines.append(
-                f"{row.name:{width}} {middle:>12,.4g} {min(row.samples):>12,.4g} {max(row.samples):>12,.4g}  "
-                f"{row.unit:6} {bar}"
-            )
-        return "\n".join(lines)
+    def timeline(self, title: str, unit: str, period: float, series: dict[str, list[float]]) -> None:
+        self.result.timelines.append(Timeline(title, unit, period, series))
 
-    def save(self) -> Path:
-        """Write NAME.json and NAME.html below ``benchmarks/results``."""
-        path = RESULTS / f"{self.name.replace('/', '-')}.json"
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(json.dumps(self.document(), indent=1))
-        path.with_suffix(".html").write_text(self.plot())
-        return path
+    def note(self, text: str) -> None:
+        if text not in self.result.notes:
+            self.result.notes.append(text)
 
-    def plot(self) -> str:
-        """A strip of every sample for each row, with its bar, as one HTML page."""
-        width, step = 640, 56
-        parts = []
-        for number, row in enumerate(self.rows):
-            y = number * step + 40
-            top = max([*row.samples, row.bar or 0]) or 1
-            points = "".join(
-                f'<circle cx="{10 + sample / top * (width - 20):.1f}" cy="{y}" r="4" fill="#268" opacity=".6"/>'
-                for sample in row.samples
-            )
-            bar = ""
-            if row.bar is not None:
-                x = 10 + row.bar / top * (width - 20)
-                bar = f'<line x1="{x:.1f}" x2="{x:.1f}" y1="{y - 12}" y2="{y + 12}" stroke="#c33"/>'
-            middle = statistics.median(row.samples)
-            label = html.escape(f"{row.name}: median {middle:,.4g} {row.unit} (full width {top:,.4g})")
-            parts.append(f'<text x="10" y="{y - 16}" font-size="13">{label}</text>{points}{bar}')
-        height = len(self.rows) * step + 40
-        return (
-            f"<!doctype html><meta charset=utf-8><title>{html.escape(self.name)}</title>"
-            f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{height}" '
-            f'font-family="sans-serif">{"".join(parts)}</svg>'
-        )
+    def progress(self, text: str) -> None:
+        """Say what begins now. Nothing is drawn in between, because that would disturb the measurement."""
+        minutes, seconds = divmod(int(time.monotonic() - self._began), 60)
+        line = f"[{minutes}:{seconds:02}] {self.result.benchmark}: {text}"
+        if sys.stderr.isatty():
+            width = shutil.get_terminal_size().columns - 1
+            print(f"\r{line[:width]:{width}}", end="", file=sys.stderr, flush=True)
+        else:
+            print(line, file=sys.stderr, flush=True)
+
+    def runs(self, count: int, what: str = "") -> Iterator[int]:
+        """Like ``range``, with progress."""
+        for number in range(count):
+            self.progress(f"{what}{', ' if what else ''}run {number + 1} of {count}")
+            yield number
 
 
 @contextmanager
-def timed(row: Row, *, scale: float = 1.0) -> Iterator[None]:
-    """Add the seconds that the block takes, times ``scale``."""
+def timed(row: Row) -> Iterator[None]:
+    """Add the seconds that the block takes."""
     start = time.perf_counter()
     yield
-    row.samples.append((time.perf_counter() - start) * scale)
+    row.samples.append(time.perf_counter() - start)
 
 
-def names() -> list[str]:
-    root = Path(__file__).parent
-    return sorted(
-        str(path.relative_to(root).with_suffix(""))
-        for path in root.glob("*/*.py")
-        if "DESCRIPTION" in path.read_text() and path.name != "__init__.py"
+def count(text: str) -> int:
+    """The type of an option that takes 0 or more."""
+    if not text.isdecimal():
+        raise argparse.ArgumentTypeError(f"{text!r} is not a whole number of 0 or more")
+    return int(text)
+
+
+def positive(text: str) -> int:
+    """The type of an option that takes 1 or more."""
+    if not text.isdecimal() or not int(text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a whole number of 1 or more")
+    return int(text)
+
+
+def amount(text: str) -> float:
+    """The type of an option that takes any number above 0."""
+    with suppress(ValueError):
+        if 0 < float(text) < inf:
+            return float(text)
+    raise argparse.ArgumentTypeError(f"{text!r} is not a number above 0")
+
+
+class Parser(argparse.ArgumentParser):
+    """Shows defaults in the help, and reports a mistake as the other commands do."""
+
+    def option(self, flag: str, default: Any, text: str, **settings: Any) -> None:
+        """Add an option. Unless ``settings`` say otherwise, it takes a positive number, or several if the default is a list."""
+        if isinstance(default, list):
+            settings.setdefault("nargs", "+")
+        if "choices" not in settings:
+            settings = {"type": positive, "metavar": "N"} | settings
+        shown = " ".join(map(str, default)) if isinstance(default, list) else default
+        self.add_argument(flag, default=default, help=f"{text} [{shown}]" if shown else text, **settings)
+
+    def runs(self, default: int) -> None:
+        self.option("--runs", default, "how often everything is measured")
+
+    def error(self, message: str) -> Any:
+        self.exit(2, f"Error: {message}\nTry '{self.prog} --help' for help.\n")
+
+
+def common_options() -> Parser:
+    """The options of every benchmark, which `command.py` carries out."""
+    parser = Parser(prog="kube bench", add_help=False, allow_abbrev=False)
+    group = parser.add_argument_group("options of every benchmark")
+    group.add_argument(
+        "--results",
+        type=Path,
+        default=Path("benchmarks/results"),
+        metavar="DIR",
+        help="the folder for the JSON file and the HTML report [%(default)s]",
     )
+    group.add_argument(
+        "-o", "--output", choices=("text", "json"), default="text", help="what to print [text]"
+    )
+    group.add_argument(
+        "--against",
+        type=Path,
+        metavar="DIR",
+        help="also measure the kube-actors of this virtual environment or checkout, by turns, and compare",
+    )
+    group.add_argument(
+        "--turns", type=positive, metavar="N", help="the turns of each side with --against [5]"
+    )
+    return parser
 
 
-def run(name: str, arguments: list[str]) -> Report:
-    """Run one benchmark; prints its table and writes its files. Raises LookupError for an unknown name."""
-    from importlib import import_module  # noqa: PLC0415  # a benchmark is imported when it runs
+def parse(name: str, module: ModuleType, arguments: list[str]) -> argparse.Namespace:
+    parser = Parser(
+        prog=f"kube bench {name}",
+        usage="%(prog)s [OPTIONS]",
+        description=module.__doc__,
+        epilog=f"Method: {module.DESCRIPTION}",
+        parents=[common_options()],
+    )
+    module.add_options(parser)
+    _, unnamed = parser.parse_known_args(arguments)
+    flags = getattr(module, "POSITIONAL", ())
+    if not unnamed or not flags or any(each.startswith("-") for each in unnamed):
+        return parser.parse_args(arguments)
+    named = [word for pair in zip(flags, unnamed, strict=False) for word in pair]
+    return parser.parse_args([*named, *unnamed[len(flags) :]], parser.parse_known_args(arguments)[0])
 
-    if name not in names():
-        raise LookupError(name)
-    module = import_module(f"benchmarks.{name.replace('/', '.')}")
-    report = Report(name, {"arguments": arguments})
-    print(f"{name}: {module.DESCRIPTION}", file=sys.stderr)
-    module.run(report, arguments)
-    print(report.table())
-    print(f"\n{report.save()}", file=sys.stderr)
-    return report
+
+def load(name: str) -> ModuleType:
+    """Raises BenchmarkError if a package is missing."""
+    try:
+        return import_module(f"benchmarks.{name.replace('/', '.')}")
+    except ModuleNotFoundError as error:
+        if error.name in EXTRA:
+            needed = f"the package {EXTRA[error.name]}: pip install hpack grpcio protobuf"
+            raise BenchmarkError(f"{name} needs {needed}") from None
+        if (error.name or "").startswith("kube."):
+            raise BenchmarkError(
+                f"{name} needs {error.name}, which the kube-actors of {sys.prefix} lacks"
+            ) from None
+        if error.name in {"uvloop", "resource"}:
+            raise BenchmarkError(f"{name} needs Linux or macOS") from None
+        raise
 
 
-if __name__ == "__main__":
-    run(sys.argv[1], sys.argv[2:])
+def measure(name: str, arguments: list[str]) -> Result:
+    """Raises BenchmarkError."""
+    module = load(name)
+    options = parse(name, module, arguments)
+    common = vars(common_options().parse_args([]))
+    result = Result(
+        benchmark=name,
+        description=f"{module.__doc__.splitlines()[0]} {module.DESCRIPTION}",
+        settings={key: value for key, value in vars(options).items() if key not in common},
+        machine={
+            "cpus": os.cpu_count(),
+            "processor": platform.processor() or platform.machine(),
+            "system": platform.platform(),
+            "python": platform.python_version(),
+            "load": os.getloadavg() if hasattr(os, "getloadavg") else None,
+        },
+        packages=dict(_versions()),
+        rows=[],
+    )
+    try:
+        module.run(Report(result), options)
+    finally:
+        if sys.stderr.isatty():
+            print(file=sys.stderr)
+    result.rows = [row for row in result.rows if row.samples]
+    return result
+
+
+def _versions() -> Iterator[tuple[str, str]]:
+    for name in PACKAGES:
+        with suppress(PackageNotFoundError):  # there is no uvloop for Windows
+            yield name, version(name)

@@ -8,9 +8,9 @@ from typing import Any, Final, TypeVar
 
 import uvloop
 
-from kube.cli.up.process import GC_THRESHOLDS
-
 T = TypeVar("T")
+GC_THRESHOLDS: Final = (20_000, 125, 100)
+"""Those of `kube up`. They are repeated here because older checkouts keep them in another module."""
 
 
 @contextmanager
@@ -37,3 +37,4 @@ LOOPS: Final[Mapping[str, Callable[[Coroutine[Any, Any, Any]], Any]]] = {
     "asyncio": asyncio.run,
     "as kube up": run_as_kube_up,
 }
+PLAIN_LOOPS: Final = {"asyncio": asyncio.run, "uvloop": uvloop.run}

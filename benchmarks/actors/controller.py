@@ -1,21 +1,17 @@
-"""Reconciles per second through the controller actor with a reconciler that does nothing.
+"""Reconciles through the controller actor, with a reconciler that does nothing."""
 
-`python benchmarks/actors/controller.py [--loop uvloop] [--runs 5] [--keys 1000 10000 100000]`. Each run tells every key
-once, in turns of at most 1,000, and checks that every key was reconciled.
-"""
-
-import argparse
 import asyncio
 import gc
-import statistics
-import sys
 import time
-from typing import Any
+from argparse import Namespace
 
+from benchmarks.harness import Parser, Report
+from benchmarks.loops import PLAIN_LOOPS
 from kube.actors.controller import Controller
 from kube.actors.runtime.system import ActorSystem
 from kube.client.workqueue import Result
 
+DESCRIPTION = "Each key is queued once, in bursts of 1,000. Checked: every key was reconciled."
 DONE = Result()
 BURST = 1000
 
@@ -48,28 +44,15 @@ async def measure(keys: int, workers: int) -> float:
         return keys / (time.perf_counter() - begin)
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--loop", choices=("asyncio", "uvloop"), default="asyncio")
-    parser.add_argument("--runs", type=int, default=5)
-    parser.add_argument("--keys", type=int, nargs="+", default=[1_000, 10_000, 100_000])
-    options = parser.parse_args()
-    factory: Any = asyncio.new_event_loop
-    if options.loop == "uvloop":
-        import uvloop  # noqa: PLC0415  # optional
-
-        factory = uvloop.new_event_loop
-    print(
-        f"Python {sys.version.split()[0]}, {options.loop}, {options.runs} runs: median (min, max) per second"
-    )
-    with asyncio.Runner(loop_factory=factory) as runner:
-        for keys in options.keys:
-            for workers in (1, 5):
-                rates = sorted(runner.run(measure(keys, workers)) for _ in range(options.runs))
-                print(
-                    f"{keys:>8} keys, {workers} workers {statistics.median(rates):>12,.0f} ({rates[0]:,.0f}, {rates[-1]:,.0f})"
-                )
+def add_options(parser: Parser) -> None:
+    parser.runs(5)
+    parser.option("--keys", [1000, 10_000, 100_000], "the keys")
+    parser.option("--loop", "asyncio", "the event loop", choices=PLAIN_LOOPS)
 
 
-if __name__ == "__main__":
-    main()
+def run(report: Report, options: Namespace) -> None:
+    for keys in options.keys:
+        for workers in (1, 5):
+            row = report.row(f"{keys} keys, {workers} workers", "1/s", better="more")
+            for _ in report.runs(options.runs, row.name):
+                row.samples.append(PLAIN_LOOPS[options.loop](measure(keys, workers)))

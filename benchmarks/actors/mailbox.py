@@ -1,22 +1,19 @@
-"""Messages through one mailbox, in one process: `python benchmarks/actors/mailbox.py [--loop uvloop] [--runs 5]`.
+"""Messages through one actor's mailbox."""
 
-Each run sends and handles 400,000 messages in bursts of 1,000 and checks that every one arrived, in order, once.
-"""
-
-import argparse
 import asyncio
 import gc
-import statistics
-import sys
 import time
+from argparse import Namespace
 from collections.abc import Awaitable, Callable
-from typing import Any
 
+from benchmarks.harness import Parser, Report
+from benchmarks.loops import PLAIN_LOOPS
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ask import Request
 from kube.actors.runtime.mailbox import MailboxSpec, Overflow
 from kube.actors.runtime.system import ActorSystem
 
+DESCRIPTION = "400,000 messages in bursts of 1,000. Checked: each one arrived, once and in order."
 MESSAGES = 400_000
 BURST = 1_000  # messages that wait at the same time, as in a bounded mailbox
 ASKS = 50_000
@@ -114,24 +111,13 @@ async def measure(case: Callable[[ActorSystem], Awaitable[int]]) -> float:
         return count / (time.perf_counter() - begin)
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--loop", choices=("asyncio", "uvloop"), default="asyncio")
-    parser.add_argument("--runs", type=int, default=5)
-    options = parser.parse_args()
-    factory: Any = asyncio.new_event_loop
-    if options.loop == "uvloop":
-        import uvloop  # noqa: PLC0415  # optional
-
-        factory = uvloop.new_event_loop
-    print(
-        f"Python {sys.version.split()[0]}, {options.loop}, {options.runs} runs: median (min, max) per second"
-    )
-    with asyncio.Runner(loop_factory=factory) as runner:
-        for name, case in CASES.items():
-            rates = sorted(runner.run(measure(case)) for _ in range(options.runs))
-            print(f"{name:34} {statistics.median(rates):>12,.0f} ({rates[0]:,.0f}, {rates[-1]:,.0f})")
+def add_options(parser: Parser) -> None:
+    parser.runs(5)
+    parser.option("--loop", "asyncio", "the event loop", choices=PLAIN_LOOPS)
 
 
-if __name__ == "__main__":
-    main()
+def run(report: Report, options: Namespace) -> None:
+    for name, case in CASES.items():
+        row = report.row(name, "1/s", better="more")
+        for _ in report.runs(options.runs, name):
+            row.samples.append(PLAIN_LOOPS[options.loop](measure(case)))

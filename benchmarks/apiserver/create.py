@@ -1,33 +1,37 @@
-"""Pods created over HTTPS: authenticated by certificate, allowed by RBAC, admitted, committed by all replicas.
+"""Pods that are created over HTTPS."""
 
-`kube bench apiserver/create [--connections 1 16 64] [--before 0 1000 10000] [--runs 5] [--requests 3000]`. Checks at the end
-that every pod is there.
-"""
+from argparse import Namespace
 
-from benchmarks.apiserver.load import Rows, Server, count_pods, creates, fill, measure, parser
-from benchmarks.harness import Report
+from benchmarks.apiserver.target import add_pod_options, targets
+from benchmarks.harness import Parser, Report, count
 
 DESCRIPTION = (
-    "an API server with RBAC and the default admission chain, three replicas, a client with its TLS connections in "
-    "another process; at the end every pod is there"
+    "Each connection sends its next request when the last one is answered. Requests pass authentication, RBAC and "
+    "the default admission plugins. The pods name a scheduler that does not exist. Checked: every pod is there."
 )
 BARS = {1: 1500.0, 16: 2500.0, 64: 2500.0}
+WARM_UP = 200
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    settings = parser(3000, [1, 16, 64])
-    settings.add_argument(
-        "--before", type=int, nargs="+", default=[0, 1000, 10_000], help="pods that are there"
+def add_options(parser: Parser) -> None:
+    parser.runs(5)
+    parser.option("--requests", 3000, "the pods that each run creates")
+    parser.option(
+        "--connections", [1, 16, 64], "the connections; 16 with all but the first number of --before"
     )
-    options = settings.parse_args(arguments)
-    report.settings.update(vars(options))
+    parser.option("--before", [0, 1000, 10_000], "the pods that are there before", type=count)
+    add_pod_options(parser)
+
+
+def run(report: Report, options: Namespace) -> None:
+    new_target = targets(options)
     for before in options.before:
         for connections in options.connections if before == options.before[0] else (16,):
-            rows = Rows(report, f"{connections} connections, {before} pods before", BARS.get(connections))
-            for _ in range(options.runs):
-                with Server(options) as server:
-                    fill(server, "before", max(before, 200), options.size)
-                    rows.add(measure(server, creates("pod", options.requests, options.size), connections))
-                    found, expected = count_pods(server), max(before, 200) + options.requests
-                    if found != expected:
-                        raise SystemExit(f"{found} pods are there, {expected} were created")
+            name = f"{connections} connections, {before} pods before"
+            for _ in report.runs(options.runs, name):
+                with new_target() as target:
+                    there = max(before, min(WARM_UP, options.requests))
+                    target.fill("before", there)
+                    sample = target.send(target.creates("pod", options.requests), connections)
+                    sample.add_to(report, name, BARS.get(connections))
+                    target.check_count(target.pods, there + options.requests)

@@ -1,32 +1,33 @@
-"""One pod read over HTTPS: authenticated by certificate, allowed by RBAC, as fresh as the store.
+"""One pod that is read over HTTPS."""
 
-`kube bench apiserver/get [--connections 1 64] [--before 100 1000 10000] [--runs 5] [--requests 10000]`.
-"""
+from argparse import Namespace
 
-from itertools import repeat
-
-from benchmarks.apiserver.load import PODS, Rows, Server, fill, measure, parser, request
-from benchmarks.harness import Report
+from benchmarks.apiserver.target import add_pod_options, targets
+from benchmarks.harness import Parser, Report
 
 DESCRIPTION = (
-    "an API server with RBAC, three replicas and so many pods, a client with its TLS connections in another process; every "
-    "answer is 200 and whole"
+    "Each connection sends its next request when the last one is answered. Requests pass authentication and RBAC, and "
+    "ask for the newest version. Checked: every answer is 200 and complete."
 )
 BARS = {1: 3000.0, 64: 9000.0}
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    settings = parser(10_000, [1, 64])
-    settings.add_argument(
-        "--before", type=int, nargs="+", default=[100, 1000, 10_000], help="pods that are there"
-    )
-    options = settings.parse_args(arguments)
-    report.settings.update(vars(options))
+def add_options(parser: Parser) -> None:
+    parser.runs(5)
+    parser.option("--requests", 10_000, "the requests of each run")
+    parser.option("--connections", [1, 64], "the connections")
+    parser.option("--before", [100, 1000, 10_000], "the pods that are there")
+    add_pod_options(parser)
+
+
+def run(report: Report, options: Namespace) -> None:
+    new_target = targets(options)
     for before in options.before:
-        with Server(options) as server:
-            fill(server, "pod", before, options.size)
-            get = request("GET", f"{PODS}/pod-{before // 2}")
+        with new_target() as target:
+            report.progress(f"creating {before} pods")
+            target.fill("pod", before)
+            gets = [target.endpoint.request("GET", f"{target.pods}/pod-{before // 2}")] * options.requests
             for connections in options.connections:
-                rows = Rows(report, f"{connections} connections, {before} pods", BARS.get(connections))
-                for _ in range(options.runs):
-                    rows.add(measure(server, repeat(get, options.requests), connections))
+                name = f"{connections} connections, {before} pods"
+                for _ in report.runs(options.runs, name):
+                    target.send(gets, connections).add_to(report, name, BARS.get(connections))

@@ -1,36 +1,33 @@
-"""All pods of a namespace read over HTTPS by one connection, as fresh as the store, without compression.
+"""All pods of a namespace, listed over HTTPS."""
 
-`kube bench apiserver/list [--before 100 1000 10000] [--runs 5]`. Checks that every answer has all pods.
-"""
+from argparse import Namespace
 
-import json
-import time
+from benchmarks.apiserver.recording import whole_list
+from benchmarks.apiserver.target import add_pod_options, targets
+from benchmarks.harness import Parser, Report
 
-from benchmarks.apiserver.load import PODS, Server, fill, parser
-from benchmarks.harness import Report
-
-DESCRIPTION = "an API server with RBAC, three replicas and so many pods, one open TLS connection; from the request to the last byte; every answer has all pods"
+DESCRIPTION = (
+    "From the request to the last byte, on an open connection, without compression, after one list that is not "
+    "counted. Checked: every answer has all pods."
+)
 BARS = {1000: 10.0, 10_000: 80.0}
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    settings = parser(1, [1])
-    settings.add_argument(
-        "--before", type=int, nargs="+", default=[100, 1000, 10_000], help="pods that are there"
-    )
-    options = settings.parse_args(arguments)
-    report.settings.update(vars(options))
-    for before in options.before:
-        row = report.row(f"{before} pods", "ms", bar=BARS.get(before))
-        with Server(options) as server:
-            fill(server, "pod", before, options.size)
-            connection = server.connect()
-            for _ in range(options.runs + 1):
-                begin = time.perf_counter()
-                connection.request("GET", PODS, headers={"Accept": "application/json"})
-                body = connection.getresponse().read()
-                row.samples.append((time.perf_counter() - begin) * 1e3)
-                if (found := len(json.loads(body)["items"])) != before:
-                    raise SystemExit(f"{found} pods in a list of {before}")
-            del row.samples[0]
-            connection.close()
+def add_options(parser: Parser) -> None:
+    parser.runs(5)
+    parser.option("--before", [100, 1000, 10_000], "the pods that are there")
+    add_pod_options(parser)
+
+
+def run(report: Report, options: Namespace) -> None:
+    new_target = targets(options)
+    for pods in options.before:
+        row = report.row(f"{pods} pods", "ms", bar=BARS.get(pods), chart="Until the last byte")
+        with new_target() as target:
+            report.progress(f"creating {pods} pods")
+            target.fill("pod", pods)
+            whole_list(target, pods)
+            for _ in report.runs(options.runs, row.name):
+                sample = whole_list(target, pods)
+                row.samples.append(sample.milliseconds(50))
+                sample.add_costs_to(report, row.name)

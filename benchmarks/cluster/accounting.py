@@ -31,6 +31,7 @@ from typing import Any, Final
 
 import msgspec
 
+from benchmarks.processes import megabytes
 from kube.cli.main import main
 
 EVENTS: Final = b"/registry/events/"
@@ -209,26 +210,18 @@ def allocated() -> tuple[int, int]:
     return small + heap.uordblks + heap.hblkhd, small_free + heap.fordblks
 
 
-def resident(pid: int | str = "self") -> dict[str, int]:
-    """Bytes by kind, as Linux counts them: VmRSS, RssAnon, RssFile, RssShmem."""
-    status = Path(f"/proc/{pid}/status").read_text()
-    return {
-        name: int(kilobytes) * 1024 for name, kilobytes in re.findall(r"(VmRSS|Rss\w+):\s*(\d+) kB", status)
-    }
-
-
 def statement(pid: int) -> dict[str, float]:
     """Megabytes (2**20 bytes) by part, which add up to the resident set of ``pid``, whose copy this process is."""
-    has = resident(pid)
+    resident, anonymous = megabytes(pid) * 2**20, megabytes(pid, "RssAnon") * 2**20
     in_use, free = allocated()
     gc.collect()
     garbage = in_use - allocated()[0]
     parts = dict(account().bytes)
     parts["garbage that is not collected yet"] = garbage
     parts["free, held by the allocators"] = free
-    parts["files in memory: Python, libraries"] = has["VmRSS"] - has["RssAnon"]
-    parts["not accounted for"] = has["VmRSS"] - sum(parts.values())
-    return {part: taken / 2**20 for part, taken in parts.items()} | {"all": has["VmRSS"] / 2**20}
+    parts["files in memory: Python, libraries"] = resident - anonymous
+    parts["not accounted for"] = resident - sum(parts.values())
+    return {part: taken / 2**20 for part, taken in parts.items()} | {"all": resident / 2**20}
 
 
 def write_statement(path: Path, *_: object) -> None:

@@ -1,22 +1,23 @@
-"""An idle hour of three nodes with ``Cluster.advance``, beside the same hour on virtual time."""
+"""An idle hour of three nodes with `Cluster.advance`, beside the same hour on virtual time."""
 
 import asyncio
 import time
+from argparse import Namespace
 from typing import Any
 
 import uvloop
 
-from benchmarks.harness import Report
+from benchmarks.harness import Parser, Report
 from kube import Cluster
 from kube.base.clock import LoopClock
 from kube.simulation.loop import run as run_virtually
 
 DESCRIPTION = (
-    "processor time, with the loops alternating. On asyncio and uvloop the cluster listens for HTTPS. The first minute is not "
+    "Processor time, with the loops alternating. On asyncio and uvloop the cluster listens for HTTPS. The first minute is not "
     "measured. Checked: no node was ever NotReady."
 )
 
-RUNS = 3
+POSITIONAL = ("--runs",)
 
 
 async def hour(*, is_virtual: bool = False) -> float:
@@ -30,11 +31,15 @@ async def hour(*, is_virtual: bool = False) -> float:
     return taken
 
 
-def run(report: Report, arguments: list[str]) -> None:
+def add_options(parser: Parser) -> None:
+    parser.runs(3)
+
+
+def run(report: Report, options: Namespace) -> None:
     virtual = report.row("on virtual time", "s")
     loops = {"asyncio": asyncio.run, "uvloop": uvloop.run}
-    rows = {name: report.row(f"on {name}", "x virtual time", bar=2.0) for name in loops}
-    for _ in range(int(arguments[0]) if arguments else RUNS):
+    rows = {name: report.row(f"on {name}", "times", bar=2.0, chart="Beside virtual time") for name in loops}
+    for _ in report.runs(options.runs):
         virtual.samples.append(run_virtually(hour(is_virtual=True)))
         for name, run_on_loop in loops.items():
             rows[name].samples.append(run_on_loop(hour()) / virtual.samples[-1])

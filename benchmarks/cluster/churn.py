@@ -1,17 +1,17 @@
-"""Memory while pods come and go fast, under virtual time: ``kube bench cluster/churn [minutes]``."""
+"""Memory while pods come and go fast, on virtual time."""
 
 import asyncio
 import gc
-import time
+from argparse import Namespace
 
-from benchmarks.cluster.accounting import resident
-from benchmarks.harness import Report
+from benchmarks.harness import Parser, Report
+from benchmarks.loops import GC_THRESHOLDS
+from benchmarks.processes import megabytes
 from kube import Client, Cluster
 from kube.api.types.core_v1 import Container, Pod, PodSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.clock import LoopClock
 from kube.cli.heap import tend_heap
-from kube.cli.up.process import GC_THRESHOLDS
 from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.loop import run as run_in_virtual_time
 
@@ -21,12 +21,12 @@ DESCRIPTION = (
     "`kube up` does; its resident set at the end of each minute."
 )
 
-MINUTES = 60
+POSITIONAL = ("--minutes",)
 PODS = 100
 ROUNDS_PER_MINUTE = 210
 
 
-async def churn(minutes: int) -> list[float]:
+async def churn(report: Report, minutes: int) -> list[float]:
     """Megabytes at the end of each minute."""
     loop = asyncio.get_running_loop()
     assert isinstance(loop, VirtualTimeLoop)
@@ -41,8 +41,8 @@ async def churn(minutes: int) -> list[float]:
             for number in range(ROUNDS_PER_MINUTE):
                 await _come_and_go(cluster.client, f"{minute}-{number}")
                 await asyncio.sleep(begun + 60 * (minute + (number + 1) / ROUNDS_PER_MINUTE) - loop.time())
-            sizes.append(resident()["VmRSS"] / 2**20)
-            print(f"minute {minute + 1}: {sizes[-1]:.0f} MB, {time.process_time():.0f} s of CPU", flush=True)
+            sizes.append(megabytes())
+            report.progress(f"minute {minute + 1} of {minutes}: {sizes[-1]:.0f} MB")
         tending.cancel()
     return sizes
 
@@ -58,8 +58,12 @@ async def _come_and_go(client: Client, name: str) -> None:
     assert not (await client.list(Pod)).items
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    minutes = int(arguments[0]) if arguments else MINUTES
-    sizes = run_in_virtual_time(churn(minutes))
-    report.row(f"at the end of each of {minutes} minutes", "MB", bar=600).samples.extend(sizes)
+def add_options(parser: Parser) -> None:
+    parser.option("--minutes", 60, "the virtual minutes")
+
+
+def run(report: Report, options: Namespace) -> None:
+    sizes = run_in_virtual_time(churn(report, options.minutes))
+    report.timeline("Memory", "MB", 60, {"resident set": sizes})
+    report.row("the most at the end of a minute", "MB", bar=600).samples.append(max(sizes))
     report.row("in the end", "MB", bar=600).samples.append(sizes[-1])

@@ -1,11 +1,12 @@
-"""Memory over a day of ordinary work, under virtual time: `kube bench cluster/day [hours]`."""
+"""Memory over a day of ordinary work, on virtual time."""
 
 import asyncio
 import gc
+from argparse import Namespace
 
-from benchmarks.cluster.accounting import resident
 from benchmarks.cluster.rollout import deployment
-from benchmarks.harness import Report
+from benchmarks.harness import BenchmarkError, Parser, Report
+from benchmarks.processes import megabytes
 from kube import Client, Cluster
 from kube.api.types.apps_v1 import Deployment
 from kube.api.types.batch_v1 import Job, JobSpec
@@ -22,7 +23,7 @@ DESCRIPTION = (
     "growth counts from the second hour on, when the first hour's Events have expired."
 )
 
-HOURS = 24
+POSITIONAL = ("--hours",)
 WARM = 2
 """Hours after which everything that is kept for a limited time has reached its limit."""
 
@@ -45,7 +46,7 @@ async def work(client: Client, minute: int) -> None:
     await client.delete(Job, job.metadata.name, propagation_policy="Background")
 
 
-async def day(hours: int) -> list[float]:
+async def day(report: Report, hours: int) -> list[float]:
     """Megabytes at the end of each hour."""
     loop = asyncio.get_running_loop()
     assert isinstance(loop, VirtualTimeLoop)
@@ -63,14 +64,23 @@ async def day(hours: int) -> list[float]:
                 gc.collect()
                 if trim is not None:
                     trim(0)
-                sizes.append(resident()["VmRSS"] / 2**20)
-                print(f"hour {len(sizes)}: {sizes[-1]:.1f} MB", flush=True)
+                sizes.append(megabytes())
+                report.progress(f"hour {len(sizes)} of {hours}: {sizes[-1]:.1f} MB")
     return sizes
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    hours = int(arguments[0]) if arguments else HOURS
-    sizes = run_in_virtual_time(day(hours))
+def add_options(parser: Parser) -> None:
+    parser.option("--hours", 24, "the virtual hours")
+
+
+def run(report: Report, options: Namespace) -> None:
+    hours = options.hours
+    if hours <= WARM:
+        raise BenchmarkError(
+            f"--hours must be {WARM + 1} or more, because growth counts after the first {WARM}"
+        )
+    sizes = run_in_virtual_time(day(report, hours))
+    report.timeline("Memory", "MB", 3600, {"resident set": sizes})
     report.row(f"after {WARM} hours", "MB").samples.append(sizes[WARM - 1])
     report.row(f"after {hours} hours", "MB").samples.append(sizes[-1])
     growth = (sizes[-1] / sizes[WARM - 1]) ** (1 / (hours - WARM)) - 1

@@ -1,24 +1,25 @@
-"""An idle cluster on the virtual-time loop: how many of its seconds pass in one second of processor time."""
+"""How many times as fast as real time an idle cluster runs on virtual time."""
 
 import asyncio
 import time
+from argparse import Namespace
 
-from benchmarks.harness import Report
+from benchmarks.harness import Parser, Report
 from kube import Cluster
 from kube.base.clock import LoopClock
 from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.loop import run as run_virtually
 
 DESCRIPTION = (
-    "three store members, every component; heartbeats are written as ever. The first minute, in which the start settles, is "
+    "Three store members, every component; heartbeats are written as ever. The first minute, in which the start settles, is "
     "not measured. Checked: each node has renewed its lease to the end."
 )
 
-SECONDS = 600
-RUNS = 5
+BARS = {3: 600.0, 100: 300.0}
+POSITIONAL = ("--runs",)
 
 
-async def idle(nodes: int, seconds: int = SECONDS) -> float:
+async def idle(nodes: int, seconds: int) -> float:
     """How many seconds pass in one of processor time."""
     loop = asyncio.get_running_loop()
     assert isinstance(loop, VirtualTimeLoop)
@@ -44,9 +45,14 @@ async def _check(cluster: Cluster, clock: LoopClock, nodes: int) -> None:
         assert clock.now() - to_seconds(lease.spec.renew_time) < 20
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    runs = int(arguments[0]) if arguments else RUNS
-    for nodes, bar in ((3, 600.0), (100, 300.0)):
-        row = report.row(f"{nodes} nodes", "x real time", bar=bar, better="more")
-        for _ in range(runs):
-            row.samples.append(run_virtually(idle(nodes)))
+def add_options(parser: Parser) -> None:
+    parser.runs(5)
+    parser.option("--nodes", [3, 100], "the nodes")
+    parser.option("--seconds", 600, "the virtual seconds that are measured")
+
+
+def run(report: Report, options: Namespace) -> None:
+    for nodes in options.nodes:
+        row = report.row(f"{nodes} nodes", "x real time", bar=BARS.get(nodes), better="more", chart="Speed")
+        for _ in report.runs(options.runs, row.name):
+            row.samples.append(run_virtually(idle(nodes, options.seconds)))

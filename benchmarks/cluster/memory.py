@@ -1,9 +1,5 @@
-"""The memory of ``kube up`` with many nodes and pods, by part.
+"""The memory of `kube up` with many nodes and pods, by part."""
 
-``kube bench cluster/memory [RUNS] [--fraction 0.1]``: a tenth of the large cluster's nodes and pods.
-"""
-
-import argparse
 import asyncio
 import gc
 import json
@@ -14,29 +10,31 @@ import subprocess
 import sys
 import tempfile
 import time
+from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from benchmarks.cluster.accounting import resident, statement
+from benchmarks.cluster.accounting import statement
 from benchmarks.cluster.rollout import deployment
-from benchmarks.harness import Report
+from benchmarks.harness import Parser, Report, count
+from benchmarks.loops import GC_THRESHOLDS
+from benchmarks.processes import megabytes, require_linux
 from kube import Client, Cluster
 from kube.api.types.apps_v1 import Deployment
 from kube.base.clock import LoopClock
 from kube.cli.heap import tend_heap
-from kube.cli.up.process import GC_THRESHOLDS
 from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.loop import run as run_in_virtual_time
 
 DESCRIPTION = (
-    "a fresh process of 'kube up --nodes 100 --replicas 3'; its resident set after the start, and when 1,000 pods of a Deployment "
+    "A fresh process of 'kube up --nodes 100 --replicas 3'; its resident set after the start, and when 1,000 pods of a Deployment "
     "are Ready and have been for 3 s, the history of all their changes and their Events included. Below it, indented, what that is "
     "made of; up to a tenth, most of it C libraries' own, is not accounted for. Then a cluster of 5,000 nodes on virtual time, whose "
     "Deployment gets 500 pods a second; the process collects garbage and gives memory back as `kube up` does."
 )
 
-RUNS = 3
+POSITIONAL = ("--runs",)
 NODES = 100
 PODS = 1_000
 QUIET_SECONDS = 3.0
@@ -90,7 +88,9 @@ def kube_up(*arguments: str) -> Iterator[Process]:
             "0",
         ]
         command += ["--kubeconfig", str(kubeconfig), *arguments]
-        process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
+        process = subprocess.Popen(
+            command, stdout=subprocess.PIPE, text=True, env=os.environ | {"HOME": home}
+        )
         assert process.stdout is not None
         try:
             assert re.search("ready at", process.stdout.readline()), "kube up did not start"
@@ -101,36 +101,43 @@ def kube_up(*arguments: str) -> Iterator[Process]:
             process.stdout.close()
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    settings = argparse.ArgumentParser(prog="kube bench cluster/memory")
-    settings.add_argument("runs", type=int, nargs="?", default=RUNS, help="of the small cluster")
-    settings.add_argument("--fraction", type=float, default=1.0, help="of the large cluster; 0 leaves it out")
-    chosen = settings.parse_args(arguments)
-    if chosen.runs:
-        _measure_small(report, chosen.runs)
-    if chosen.fraction > 0:
-        _measure_large(report, chosen.fraction)
+def add_options(parser: Parser) -> None:
+    parser.option("--runs", 3, "the runs of the small cluster; 0 leaves it out", type=count)
+    parser.option(
+        "--fraction",
+        1.0,
+        "the part of the large cluster's nodes and pods; 0 leaves it out",
+        type=float,
+        metavar="X",
+    )
+
+
+def run(report: Report, options: Namespace) -> None:
+    require_linux()
+    if options.runs:
+        _measure_small(report, options.runs)
+    if options.fraction > 0:
+        _measure_large(report, options.fraction)
 
 
 def _measure_small(report: Report, runs: int) -> None:
     idle = report.row(f"{NODES} nodes, no pods", "MB")
     busy = report.row(f"{NODES} nodes, {PODS:,} pods Running", "MB", bar=150)
-    parts = {}
-    for _ in range(runs):
+    for _ in report.runs(runs, busy.name):
         with kube_up("--nodes", str(NODES)) as process:
             idle.samples.append(process.statement()["all"])
             asyncio.run(_roll_out(process.kubeconfig))
             statement = process.statement()
         busy.samples.append(statement.pop("all"))
         for part, taken in statement.items():
-            if part not in parts:
-                parts[part] = report.row(f"    {part}", "MB")
-            parts[part].samples.append(taken)
+            report.row(
+                f"    {part}", "MB", chart=f"What the memory of {NODES} nodes is made of"
+            ).samples.append(taken)
 
 
 def _measure_large(report: Report, fraction: float) -> None:
     nodes, pods = round(LARGE_NODES * fraction), round(LARGE_PODS * fraction)
-    sizes, parts = run_in_virtual_time(_grow(nodes, [round(pods * step) for step in STEPS]))
+    sizes, parts = run_in_virtual_time(_grow(report, nodes, [round(pods * step) for step in STEPS]))
     before, last = 0, sizes[0]
     for running, size in sizes.items():
         bar = LARGE_BAR if running == LARGE_PODS else None
@@ -140,10 +147,12 @@ def _measure_large(report: Report, fraction: float) -> None:
             grown.samples.append((size - last) * 1024 / (running - before))
         before, last = running, size
     for part, taken in parts.items():
-        report.row(f"    {part}", "MB").samples.append(taken)
+        report.row(
+            f"    {nodes:,} nodes: {part}", "MB", chart="What the large cluster's memory is made of"
+        ).samples.append(taken)
 
 
-async def _grow(nodes: int, steps: list[int]) -> tuple[dict[int, float], dict[str, float]]:
+async def _grow(report: Report, nodes: int, steps: list[int]) -> tuple[dict[int, float], dict[str, float]]:
     """Megabytes by the number of pods, and in the end by part."""
     loop = asyncio.get_running_loop()
     assert isinstance(loop, VirtualTimeLoop)
@@ -163,10 +172,8 @@ async def _grow(nodes: int, steps: list[int]) -> tuple[dict[int, float], dict[st
             await asyncio.sleep(LARGE_QUIET_SECONDS)
             found = await cluster.client.get(Deployment, "web")
             assert found.status.ready_replicas == step, found.status
-            sizes[step] = resident()["VmRSS"] / 2**20
-            print(
-                f"{step:,} pods: {sizes[step]:,.0f} MB, {time.process_time():.0f} s of CPU", file=sys.stderr
-            )
+            sizes[step] = megabytes()
+            report.progress(f"{nodes:,} nodes, {step:,} of {steps[-1]:,} pods: {sizes[step]:,.0f} MB")
         tending.cancel()
         parts = statement(os.getpid())
         del parts["all"]

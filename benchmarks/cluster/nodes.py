@@ -1,10 +1,11 @@
-"""Thousands of simulated nodes: `kube bench cluster/nodes [RUNS]`."""
+"""Thousands of simulated nodes: their start, and what they cost when idle."""
 
 import asyncio
 import time
+from argparse import Namespace
 
 from benchmarks.cluster.idle import idle
-from benchmarks.harness import Report
+from benchmarks.harness import Parser, Report
 from benchmarks.loops import collector_of_kube_up, run_as_kube_up
 from kube import Cluster
 from kube.api.helpers.nodes import is_node_ready
@@ -12,41 +13,46 @@ from kube.api.types.core_v1 import Node
 from kube.simulation.loop import run as run_virtually
 
 DESCRIPTION = (
-    "three store members, every component, uvloop and garbage collector as in `kube up`. The start counts from nothing until every node "
-    "is Ready and takes pods. Idle nodes are measured for a minute of real time, which begins 15 s after the start, and for an hour "
+    "Three store members, every component, uvloop and garbage collector as in `kube up`. The start counts from nothing until every node "
+    "is Ready and takes pods. Idle nodes are measured in real time from 15 s after the start, and for an hour "
     "of virtual time. Checked: all nodes are Ready, and each has renewed its lease to the end."
 )
 
-NODES = 5_000
 SETTLED = 15
 """Seconds after the start, when each node has its lease and the events of the start are written."""
-SECONDS = 60
-HOUR_NODES = 1_000
-RUNS = 3
+POSITIONAL = ("--runs",)
 
 
-async def start_and_idle() -> tuple[float, float]:
+async def start_and_idle(count: int, seconds: int) -> tuple[float, float]:
     """Seconds until all nodes are Ready, and then the processor time of idle nodes in percent of a core."""
     start = time.perf_counter()
-    async with Cluster(nodes=NODES, replicas=3) as cluster:
+    async with Cluster(nodes=count, replicas=3) as cluster:
         taken = time.perf_counter() - start
         nodes = (await cluster.client.list(Node)).items
-        assert sum(map(is_node_ready, nodes)) == NODES
+        assert sum(map(is_node_ready, nodes)) == count
         del nodes
         await asyncio.sleep(SETTLED)
         began, used = time.perf_counter(), time.process_time()
-        await asyncio.sleep(SECONDS)
+        await asyncio.sleep(seconds)
         share = (time.process_time() - used) / (time.perf_counter() - began)
     return taken, 100 * share
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    runs = int(arguments[0]) if arguments else RUNS
-    ready = report.row(f"{NODES:,} nodes until Ready", "s", bar=5)
-    share = report.row(f"{NODES:,} idle nodes", "% of a core", bar=10)
-    hour = report.row(f"an hour of {HOUR_NODES:,} idle nodes, processor time", "s", bar=60)
-    for _ in range(runs):
-        for row, sample in zip((ready, share), run_as_kube_up(start_and_idle()), strict=True):
+def add_options(parser: Parser) -> None:
+    parser.runs(3)
+    parser.option("--nodes", 5000, "the nodes on real time")
+    parser.option("--seconds", 60, "the real seconds for which they are measured")
+    parser.option("--hour-nodes", 1000, "the nodes on virtual time")
+
+
+def run(report: Report, options: Namespace) -> None:
+    ready = report.row(f"{options.nodes:,} nodes until Ready", "s", bar=5)
+    share = report.row(f"{options.nodes:,} idle nodes", "% of a core", bar=10)
+    hour = report.row(f"an hour of {options.hour_nodes:,} idle nodes, processor time", "s", bar=60)
+    for _ in report.runs(options.runs):
+        for row, sample in zip(
+            (ready, share), run_as_kube_up(start_and_idle(options.nodes, options.seconds)), strict=True
+        ):
             row.samples.append(sample)
         with collector_of_kube_up():
-            hour.samples.append(3600 / run_virtually(idle(HOUR_NODES, 3600)))
+            hour.samples.append(3600 / run_virtually(idle(options.hour_nodes, 3600)))

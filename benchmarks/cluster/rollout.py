@@ -1,13 +1,11 @@
-"""A Deployment on simulated nodes, embedded: from its creation until all its pods are Running.
-
-`kube bench cluster/rollout [RUNS [REPLICAS]]`: without a number of replicas, all three sizes, the largest one twice.
-"""
+"""A Deployment in an embedded cluster, from its creation until all its pods run."""
 
 import asyncio
 import gc
 import time
+from argparse import Namespace
 
-from benchmarks.harness import Report
+from benchmarks.harness import Parser, Report
 from benchmarks.loops import LOOPS
 from kube import Cluster
 from kube.api.types.apps_v1 import Deployment, DeploymentSpec
@@ -15,14 +13,12 @@ from kube.api.types.core_v1 import Container, Event, Pod, PodSpec, PodTemplateSp
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
 
 DESCRIPTION = (
-    "the cluster, its nodes and their caches are there before the clock starts; pods, their statuses and their Events are "
+    "The cluster, its nodes and their caches are there before the clock starts; pods, their statuses and their Events are "
     "created in it, and the Events that are still being written when the last pod runs are waited for outside of it. "
     "Checked: as many pods Running as asked for, spread over all nodes, with as many Scheduled events."
 )
 
-RUNS = 5
-SIZES = ((10, 100), (100, 1000), (100, 5000))
-"""Nodes and replicas."""
+POSITIONAL = ("--runs", "--replicas")
 BARS = {1000: 0.9, 5000: 5.0}
 """Seconds, by the number of replicas."""
 
@@ -46,20 +42,21 @@ def deployment(replicas: int) -> Deployment:
     )
 
 
-async def rollout(nodes: int, replicas: int, store_replicas: int) -> float:
-    async with Cluster(nodes=nodes, replicas=store_replicas) as cluster:
+async def rollout(nodes: int, replicas: int) -> tuple[float, float]:
+    """Elapsed seconds, and processor time."""
+    async with Cluster(nodes=nodes, replicas=3) as cluster:
         client = cluster.client
         running: set[str] = set()
         version = (await client.list(Pod)).resource_version
         async with client.watch(Pod, resource_version=version, buffer=100_000) as events:
-            start = time.perf_counter()
+            start, used = time.perf_counter(), time.process_time()
             await client.create(deployment(replicas))
             async for event in events:
                 if event.object.status.phase == "Running":
                     running.add(event.object.metadata.name)
                     if len(running) == replicas:
                         break
-            taken = time.perf_counter() - start
+            taken = time.perf_counter() - start, time.process_time() - used
         ready = await client.wait_for(
             Deployment, "web", lambda found: found.status.ready_replicas == replicas
         )
@@ -76,14 +73,25 @@ async def rollout(nodes: int, replicas: int, store_replicas: int) -> float:
     return taken
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    runs = int(arguments[0]) if arguments else RUNS
-    only = int(arguments[1]) if len(arguments) > 1 else None
-    for nodes, replicas in SIZES:
-        if only not in {None, replicas}:
-            continue
-        for loop, run_loop in LOOPS.items():
-            row = report.row(f"{replicas} replicas, {nodes} nodes, {loop}", "s", bar=BARS.get(replicas))
-            for _ in range(runs if only or replicas <= 1000 else 2):
+def add_options(parser: Parser) -> None:
+    parser.runs(5)
+    parser.option(
+        "--replicas",
+        [100, 1000, 5000],
+        "the pods; up to 100 get 10 nodes, and more get 100 or one for 50 pods",
+    )
+    parser.option("--loops", list(LOOPS), "the event loops", choices=LOOPS)
+
+
+def run(report: Report, options: Namespace) -> None:
+    for replicas in options.replicas:
+        nodes = 10 if replicas <= 100 else max(100, replicas // 50)
+        for loop in options.loops:
+            name = f"{replicas} replicas, {nodes} nodes, {loop}"
+            row = report.row(name, "s", bar=BARS.get(replicas), chart="Until all pods run")
+            used = report.row(f"{name}, processor time", "s", chart="Processor time")
+            for _ in report.runs(options.runs, name):
                 gc.collect()
-                row.samples.append(run_loop(rollout(nodes, replicas, 3)))
+                seconds, processor = LOOPS[loop](rollout(nodes, replicas))
+                row.samples.append(seconds)
+                used.samples.append(processor)

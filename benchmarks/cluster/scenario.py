@@ -1,22 +1,22 @@
-"""An hour of a busy cluster as `kube simulate` runs it: `kube bench cluster/scenario [RUNS [NODES]]`."""
+"""An hour of a busy cluster, as `kube simulate` runs it."""
 
 import gc
 import tempfile
 import time
+from argparse import Namespace
 from pathlib import Path
 
-from benchmarks.harness import Report
+from benchmarks.harness import Parser, Report
+from benchmarks.loops import GC_THRESHOLDS
 from kube import simulate
-from kube.cli.up.process import GC_THRESHOLDS
 
 DESCRIPTION = (
-    "a Deployment with two pods for each node, and one more pod for every three nodes each minute, which runs for 3 to 20 minutes; "
+    "A Deployment with two pods for each node, and one more pod for every three nodes each minute, which runs for 3 to 20 minutes; "
     "one of three zones fails for a quarter of an hour. Processor time, the start of the cluster included. Checked: all pods "
     "have got a node, apart from those of the last seconds."
 )
 
-RUNS = 3
-SIZES = (30, 300)
+POSITIONAL = ("--runs", "--nodes")
 SCENARIO = """
 duration: 1h
 nodes:
@@ -44,16 +44,20 @@ failures:
 """
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    runs = int(arguments[0]) if arguments else RUNS
+def add_options(parser: Parser) -> None:
+    parser.runs(3)
+    parser.option("--nodes", [30, 300], "the nodes")
+
+
+def run(report: Report, options: Namespace) -> None:
     gc.freeze()
     gc.set_threshold(*GC_THRESHOLDS)
     with tempfile.TemporaryDirectory() as folder:
-        for nodes in (int(arguments[1]),) if len(arguments) > 1 else SIZES:
-            row = report.row(f"{nodes} nodes, {nodes * 22:,} pods", "s", bar=60)
+        for nodes in options.nodes:
+            row = report.row(f"{nodes} nodes, {nodes * 22:,} pods", "s", bar=60, chart="Processor time")
             path = Path(folder) / "scenario.yaml"
             path.write_text(SCENARIO.format(nodes=nodes, replicas=2 * nodes, rate=nodes / 3))
-            for _ in range(runs):
+            for _ in report.runs(options.runs, row.name):
                 start = time.process_time()
                 result = simulate(path)
                 row.samples.append(time.process_time() - start)

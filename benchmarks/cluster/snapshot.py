@@ -1,18 +1,19 @@
-"""The start of a prepared cluster's copy, beside that of an empty cluster. Argument: RUNS."""
+"""The start of a prepared cluster's copy, beside that of an empty cluster."""
 
 import asyncio
 import time
+from argparse import Namespace
 from typing import Any
 
-from benchmarks.harness import Report
+from benchmarks.harness import Parser, Report
 from kube import Cluster
 
 DESCRIPTION = (
-    "processor time, by turns in one process, after one round that is not counted. Both clusters have 3 nodes. The copy has "
+    "Processor time, by turns in one process, after one round that is not counted. Both clusters have 3 nodes. The copy has "
     "50 definitions of 25 KB with one object each, and what a chart installs: 5 Deployments of 2 pods, each with a Service, "
     "a ServiceAccount, a ConfigMap and a Secret."
 )
-RUNS = 15
+POSITIONAL = ("--runs",)
 
 
 def definition(number: int) -> list[dict[str, Any]]:
@@ -70,11 +71,17 @@ async def measure(report: Report, runs: int) -> None:
         await cluster.settled()
         snapshot = await cluster.snapshot()
     rows = report.row("empty cluster", "ms"), report.row("copy", "ms"), report.row("copy / empty", "x", bar=2)
-    for counted in (False, *[True] * runs):
+    await start(nodes=3)
+    await start(snapshot=snapshot)
+    for _ in report.runs(runs):
         empty, copy = await start(nodes=3), await start(snapshot=snapshot)
         for row, sample in zip(rows, (empty, copy, copy / empty), strict=True):
-            row.samples += [sample] * counted
+            row.samples.append(sample)
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    asyncio.run(measure(report, int(arguments[0]) if arguments else RUNS))
+def add_options(parser: Parser) -> None:
+    parser.runs(15)
+
+
+def run(report: Report, options: Namespace) -> None:
+    asyncio.run(measure(report, options.runs))

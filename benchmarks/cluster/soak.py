@@ -1,9 +1,10 @@
-"""Memory and descriptors under a repeated mixed load: `kube bench cluster/soak [ROUNDS]`."""
+"""Memory and descriptors under a repeated mixed load."""
 
 import asyncio
 import gc
 import json
 import sys
+from argparse import Namespace
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -12,8 +13,8 @@ from typing import Any, NamedTuple
 import aiohttp
 from aiohttp import web
 
-from benchmarks.cluster.accounting import resident
-from benchmarks.harness import Report
+from benchmarks.harness import Parser, Report
+from benchmarks.processes import megabytes
 from kube import Cluster
 from kube.cli.heap import trimmer
 from kube.client.tls import tls_context
@@ -21,13 +22,13 @@ from kube.cri.programs.program import PodProgram
 from kube.cri.programs.rules import ImageRule
 
 DESCRIPTION = (
-    "in a round, each of five clients makes a namespace and a definition with new names, over HTTPS: custom resources, a "
+    "In a round, each of five clients makes a namespace and a definition with new names, over HTTPS: custom resources, a "
     "ConfigMap of 1 MB with patches, a watch that reads and one that does not, pods, logs that are followed and dropped, exec, and the proxy to a pod "
     "and a node. Then it deletes them. Measured after each round, with the store's history compacted as it would be ten minutes "
     "later; the clients share the process. Growth counts in the second half. Checked: every answer."
 )
 
-ROUNDS = 100
+POSITIONAL = ("--rounds",)
 CLIENTS = 5
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 MERGE = {"Content-Type": "application/merge-patch+json"}
@@ -184,7 +185,7 @@ async def at_rest(cluster: Cluster) -> Use:
     if (trim := trimmer()) is not None:
         trim(0)
     return Use(
-        megabytes=resident()["VmRSS"] / 2**20,
+        megabytes=megabytes(),
         objects=sys.getallocatedblocks(),
         descriptors=descriptors(),
         tasks=len(asyncio.all_tasks()),
@@ -196,7 +197,7 @@ def descriptors() -> int:
     return len(list(Path("/proc/self/fd").iterdir()))
 
 
-async def soak(rounds: int) -> list[Use]:
+async def soak(report: Report, rounds: int) -> list[Use]:
     uses = []
     async with new_cluster() as cluster:
         for number in range(1, rounds + 1):
@@ -208,13 +209,17 @@ async def soak(rounds: int) -> list[Use]:
                 ]
                 await asyncio.gather(*(load.run() for load in loads))
             uses.append(await at_rest(cluster))
-            print(f"round {number}: {uses[-1]}", file=sys.stderr, flush=True)
+            report.progress(f"round {number} of {rounds}: {uses[-1]}")
     return uses
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    rounds = max(int(arguments[0]) if arguments else ROUNDS, 2)
-    uses = asyncio.run(soak(rounds))
+def add_options(parser: Parser) -> None:
+    parser.option("--rounds", 100, "the rounds, at least two")
+
+
+def run(report: Report, options: Namespace) -> None:
+    rounds = max(options.rounds, 2)
+    uses = asyncio.run(soak(report, rounds))
     half, last = uses[rounds // 2 - 1], uses[-1]
     for number, use in ((1, uses[0]), (rounds // 2, half), (rounds, last)):
         report.row(f"after round {number}", "MB").samples.append(use.megabytes)

@@ -1,8 +1,6 @@
-"""The longest turn of the event loop while one request makes work for thousands of objects.
+"""The longest turn of the event loop while one request makes work for thousands of objects."""
 
-`kube bench cluster/stalls [RUNS [CASE...]]`: without names, all of CASES.
-"""
-
+import argparse
 import asyncio
 import gc
 import json
@@ -12,7 +10,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import partial
 from typing import Any
 
-from benchmarks.harness import Report
+from benchmarks.harness import Parser, Report
 from kube import Cluster
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.apps_v1 import DaemonSet, ReplicaSet, StatefulSet
@@ -22,11 +20,12 @@ from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
 
 DESCRIPTION = (
-    "the objects that a case deletes exist before the clock starts. A turn is the processor time between two steps of a task "
+    "The objects that a case deletes exist before the clock starts. A turn is the processor time between two steps of a task "
     "that never waits, which is how long a request would stand still. Python's garbage collector is off, because its "
     "pauses depend on the program's settings. Checked: each case reaches its end."
 )
 
+POSITIONAL = ("--runs", "--cases")
 BAR = 20.0
 """Milliseconds."""
 
@@ -213,8 +212,13 @@ async def longest_turn(samples: list[float]) -> AsyncIterator[None]:
     samples.append(longest * 1000)
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    for name in arguments[1:] or CASES:
-        row = report.row(name, "ms", bar=BAR)
-        for _ in range(int(arguments[0]) if arguments else 3):
+def add_options(parser: Parser) -> None:
+    parser.runs(3)
+    parser.option("--cases", list(CASES), "what to measure", choices=CASES, metavar="CASE")
+
+
+def run(report: Report, options: argparse.Namespace) -> None:
+    for name in options.cases:
+        row = report.row(name, "ms", bar=BAR, chart="The longest turn")
+        for _ in report.runs(options.runs, name):
             asyncio.run(CASES[name](partial(longest_turn, row.samples)))  # type: ignore[arg-type]  # it is a coroutine

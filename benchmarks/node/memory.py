@@ -1,4 +1,4 @@
-"""The memory of a joined node's process, without pods and with 100 that run real containers."""
+"""The memory of a joined node's process, without pods and with pods that run real containers."""
 
 import asyncio
 import io
@@ -12,36 +12,50 @@ import sys
 import tarfile
 import tempfile
 import time
+from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import contextmanager
 from hashlib import sha256
 from pathlib import Path
 
-from benchmarks.harness import Report
+from benchmarks.harness import BenchmarkError, Parser, Report
+from benchmarks.processes import require_linux
 from kube import Client
 from kube.api.types.core_v1 import Container, Pod, PodSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
 
 DESCRIPTION = (
-    "fresh processes of 'kube up --nodes 0' and of 'kube join --runtime oci', which runs 100 pods. Measured is the second "
+    "Fresh processes of 'kube up --nodes 0' and of 'kube join --runtime oci', which runs the pods. Measured is the second "
     "process, a minute after its node, and then its last pod, has started. 'unshared' leaves out what other processes of the same "
-    "programs use as well. It needs Linux, root, busybox, crun and conmon. The arguments are the number of runs and of pods."
+    "programs use as well. It needs Linux, root, busybox, crun and conmon."
 )
 
-PODS = 100
+POSITIONAL = ("--runs", "--pods")
 SETTLED_SECONDS = 60.0
 IMAGE = "docker.io/library/memory:1"
 KUBE = str(Path(sys.executable).with_name("kube"))
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    runs = int(arguments[0]) if arguments else 1
-    pods = int(arguments[1]) if len(arguments) > 1 else PODS
+def add_options(parser: Parser) -> None:
+    parser.runs(1)
+    parser.option("--pods", 100, "the pods")
+
+
+def run(report: Report, options: Namespace) -> None:
+    require_linux()
+    if missing := [name for name in ("busybox", "crun", "conmon") if shutil.which(name) is None]:
+        raise BenchmarkError(
+            f"node/memory needs {', '.join(missing)}; on Debian: apt install busybox-static crun conmon"
+        )
+    if os.geteuid():
+        raise BenchmarkError("node/memory needs root, because it runs real containers")
+    pods = options.pods
     idle = report.row("no pods, resident", "MB"), report.row("no pods, unshared", "MB")
     busy = report.row(f"{pods} pods, resident", "MB", bar=75), report.row(f"{pods} pods, unshared", "MB")
-    for _ in range(runs):
+    for _ in report.runs(options.runs):
         with joined_node() as (process, kubeconfig):
             for rows, count in ((idle, 0), (busy, pods)):
+                report.progress(f"{count} pods, which are measured after {SETTLED_SECONDS:.0f} s")
                 asyncio.run(_start_pods(kubeconfig, count))
                 time.sleep(SETTLED_SECONDS)
                 for row, taken in zip(rows, memory(process), strict=True):
@@ -81,7 +95,7 @@ def _running(*arguments: str | Path, environment: dict[str, str]) -> Iterator[in
     assert process.stdout is not None
     try:
         if not process.stdout.readline():
-            raise RuntimeError(f"kube {arguments[0]} did not start")
+            raise BenchmarkError(f"kube {arguments[0]} did not start")
         yield process.pid
     finally:
         process.send_signal(signal.SIGINT)
@@ -91,10 +105,7 @@ def _running(*arguments: str | Path, environment: dict[str, str]) -> Iterator[in
 
 def write_image(path: Path) -> None:
     """As ``docker save`` writes it: busybox, which sleeps."""
-    busybox = shutil.which("busybox")
-    if busybox is None:
-        raise FileNotFoundError("busybox is not installed")
-    layer = _archive({"bin/busybox": Path(busybox).read_bytes()})
+    layer = _archive({"bin/busybox": Path(str(shutil.which("busybox"))).read_bytes()})
     config = {
         "os": "linux",
         "architecture": "amd64",

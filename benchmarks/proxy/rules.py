@@ -1,14 +1,17 @@
-"""What it costs kube-proxy to put Services into nftables: from the objects to the kernel's answer."""
+"""What it costs kube-proxy to put Services into nftables."""
 
 import asyncio
 import os
 import tempfile
 import time
+from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from benchmarks.harness import Report, Row
+from benchmarks.harness import Parser, Report
+from benchmarks.processes import require_linux
+from benchmarks.results import Row
 from kube.api.types.core_v1 import Service, ServicePort, ServiceSpec
 from kube.api.types.discovery_v1 import Endpoint, EndpointPort, EndpointSlice
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -18,21 +21,24 @@ from kube.proxy.nftables.proxier import NftablesProxier
 from kube.proxy.settings import Settings
 
 DESCRIPTION = (
-    "1,000 Services with 10 endpoints each, in the network of a node of its own. A change removes an endpoint of one "
+    "Services with 10 endpoints each, in the network of a node of its own. A change removes an endpoint of one "
     "Service while the others are there. Times are those of the processor, in this process and in the one that "
-    "talks to the kernel. The second argument is the number of Services."
+    "talks to the kernel. It needs Linux."
 )
 
-RUNS = 7
-SERVICES = 1000
+POSITIONAL = ("--runs", "--services")
 CHANGES = 20
 SETTINGS = Settings("IPv4", "10.244.0.0/24", ("10.96.0.0/12",))
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    runs = int(arguments[0]) if arguments else RUNS
-    services = int(arguments[1]) if len(arguments) > 1 else SERVICES
-    asyncio.run(_measure(report, runs, services))
+def add_options(parser: Parser) -> None:
+    parser.runs(7)
+    parser.option("--services", 1000, "the Services")
+
+
+def run(report: Report, options: Namespace) -> None:
+    require_linux()
+    asyncio.run(_measure(report, options.runs, options.services))
 
 
 async def _measure(report: Report, runs: int, services: int) -> None:
@@ -43,7 +49,7 @@ async def _measure(report: Report, runs: int, services: int) -> None:
         machine = Machine("bench", Path(folder))
         await machine.start()
         try:
-            for _ in range(runs):
+            for _ in report.runs(runs):
                 tracker, proxier = ChangeTracker("IPv4", "node-0"), NftablesProxier(machine, SETTINGS)
                 await proxier.sync({}, SETTINGS, 0.0)
                 with _used(load):
@@ -51,7 +57,7 @@ async def _measure(report: Report, runs: int, services: int) -> None:
                         tracker.service_changed(None, service)
                         tracker.endpoint_slice_changed(None, piece)
                     await proxier.sync(tracker.changes(), SETTINGS, time.monotonic())
-                for number in range(CHANGES):
+                for number in range(min(CHANGES, services)):
                     with _used(change, scale=1000):
                         tracker.endpoint_slice_changed(objects[number][1], _slice(number, 9))
                         await proxier.sync(tracker.changes(), SETTINGS, time.monotonic())

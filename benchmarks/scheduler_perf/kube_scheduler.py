@@ -9,8 +9,7 @@ from typing import Any
 
 import yaml
 
-from kube.actors.cluster.cluster import Cluster
-from kube.client.kubeconfig.kubeconfig import write
+from kube import Cluster
 
 
 @asynccontextmanager
@@ -20,7 +19,7 @@ async def kube_scheduler(
     """Runs as a process, with the client limits of Kubernetes' scheduler_perf."""
     with tempfile.TemporaryDirectory() as folder:
         kubeconfig, config, log = (Path(folder) / name for name in ("kubeconfig", "config", "log"))
-        write(kubeconfig, cluster.kubeconfig())
+        kubeconfig.write_text(yaml.safe_dump(cluster.kubeconfig().to_tree()))
         connection = {"kubeconfig": str(kubeconfig), "qps": 5000, "burst": 5000}
         settings = {
             "apiVersion": "kubescheduler.config.k8s.io/v1",

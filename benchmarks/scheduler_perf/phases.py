@@ -19,7 +19,7 @@ from benchmarks.scheduler_perf.model import Churn, Pods, Result, Size, Workload
 from benchmarks.scheduler_perf.objects import CHURNED, NAMED_NODE, PODS, PRIORITY, node, service
 from benchmarks.scheduler_perf.operations import Operations, Steps
 from benchmarks.scheduler_perf.placement import faults, faults_of_devices
-from kube.actors.cluster.cluster import Cluster
+from kube import Cluster
 from kube.api.types.core_v1 import (
     Event,
     Node,

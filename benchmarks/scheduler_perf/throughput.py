@@ -1,49 +1,54 @@
-"""The workloads of Kubernetes' scheduler_perf by their names, at several numbers of nodes.
+"""The workloads of Kubernetes' scheduler_perf, by their names."""
 
-``kube bench scheduler_perf [NAME ...] [--nodes 100 1000 5000] [--pods 2000] [--runs 3] [--kube-scheduler PATH]``
-"""
-
-import argparse
 import cProfile
 import pstats
 import shutil
 import statistics
 import time
+from argparse import Namespace
 
-from benchmarks.harness import Report
+from benchmarks.harness import BenchmarkError, Parser, Report
 from benchmarks.loops import LOOPS
 from benchmarks.scheduler_perf.phases import Size, measure
 from benchmarks.scheduler_perf.workloads import WORKLOADS
 
 DESCRIPTION = (
-    "nodes, and the pods that a workload has before, exist when the clock starts. The measured pods are created then, in "
+    "Nodes, and the pods that a workload has before, exist when the clock starts. The measured pods are created then, in "
     "process, over a store of --replicas members; the clock stops when a watch has shown the last of them bound. Checked: "
     "every pod bound, no node beyond its pods, one Scheduled event for each pod. A kube-scheduler, by --kube-scheduler or in "
     "PATH, gets the same work from the same API server, over HTTPS from a process of its own. The processor time is that of "
     "this process: API server, store and load, and this project's scheduler."
 )
+POSITIONAL = ("--workloads",)
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    parser = argparse.ArgumentParser(prog="scheduler_perf", description=DESCRIPTION)
-    parser.add_argument("workloads", nargs="*", metavar="NAME", help=f"one of {', '.join(WORKLOADS)}")
-    parser.add_argument("--nodes", type=int, nargs="+", default=[100, 1000, 5000])
-    parser.add_argument("--pods", type=int, default=2000, help="the most pods that are measured")
-    parser.add_argument("--runs", type=int, default=3)
-    parser.add_argument("--replicas", type=int, default=3)
-    parser.add_argument("--kube-scheduler", default=shutil.which("kube-scheduler"), metavar="PATH")
+def add_options(parser: Parser) -> None:
+    parser.option("--workloads", list(WORKLOADS), "what to measure", choices=WORKLOADS, metavar="NAME")
+    parser.option("--nodes", [100, 1000, 5000], "the nodes")
+    parser.option("--pods", 2000, "the most pods that are measured")
+    parser.runs(3)
+    parser.option("--replicas", 3, "the members of the store", type=int, choices=(1, 3, 5))
+    parser.option("--loops", list(LOOPS), "the event loops", choices=LOOPS)
+    parser.add_argument(
+        "--kube-scheduler",
+        default=shutil.which("kube-scheduler"),
+        metavar="FILE",
+        help="also measure this program [the one on the PATH]",
+    )
     parser.add_argument("--profile", action="store_true", help="print where the measured time goes")
-    options = parser.parse_args(arguments)
-    unknown = [name for name in options.workloads if name not in WORKLOADS]
-    if unknown:
-        parser.error(f"there is no workload {unknown[0]}; choose from: {', '.join(WORKLOADS)}")
-    report.settings.update(vars(options))
-    for name in options.workloads or WORKLOADS:
+
+
+def run(report: Report, options: Namespace) -> None:
+    if options.kube_scheduler and not shutil.which(options.kube_scheduler):
+        raise BenchmarkError(
+            f"{options.kube_scheduler} is not a program; conda-forge's kubernetes-server has kube-scheduler"
+        )
+    for name in options.workloads:
         for program in (None, options.kube_scheduler) if options.kube_scheduler else (None,):
             _add_rows(report, name, program, options)
 
 
-def _add_rows(report: Report, name: str, program: str | None, options: argparse.Namespace) -> None:
+def _add_rows(report: Report, name: str, program: str | None, options: Namespace) -> None:
     """Two rows for each number of nodes and each loop, and one for the growth of the processor time."""
     workload = WORKLOADS[name]
     who = f"{name}, kube-scheduler" if program else name
@@ -52,16 +57,24 @@ def _add_rows(report: Report, name: str, program: str | None, options: argparse.
         bar = workload.target if nodes == 5_000 and program is None else None
         size = Size(nodes, options.pods, options.replicas)
         profile = cProfile.Profile(time.process_time) if options.profile else None
-        for loop, run_loop in LOOPS.items():
-            rate = report.row(f"{who}, {nodes} nodes, {loop}", "/s", bar=bar, better="more")
-            used = report.row(f"{who}, {nodes} nodes, {loop}, processor time", "us")
-            for _ in range(options.runs):
-                result = run_loop(measure(workload, size, program, profile))
+        for loop in options.loops:
+            rate = report.row(
+                f"{who}, {nodes} nodes, {loop}", "/s", bar=bar, better="more", chart="Pods scheduled"
+            )
+            used = report.row(
+                f"{who}, {nodes} nodes, {loop}, processor time", "us", chart="Processor time for each pod"
+            )
+            for _ in report.runs(options.runs, rate.name):
+                result = LOOPS[loop](measure(workload, size, program, profile))
                 rate.samples.append(result.rate)
                 used.samples.append(result.used)
         if profile:
             pstats.Stats(profile).sort_stats("tottime").print_stats(45)
         middles.append(statistics.median(used.samples))
     if len(middles) > 1:
-        growth = report.row(f"{who}, growth from {options.nodes[0]} to {options.nodes[-1]} nodes", "times")
+        growth = report.row(
+            f"{who}, growth from {options.nodes[0]} to {options.nodes[-1]} nodes",
+            "times",
+            chart="Growth of the processor time",
+        )
         growth.samples.append(middles[-1] / middles[0])

@@ -10,14 +10,14 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from typing import cast
 
 import hpack
 import uvloop
 
+from benchmarks.processes import free_port
 from benchmarks.store.http2 import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, SETTINGS, WINDOW_UPDATE, frame
-from benchmarks.store.servers import Server, free_port
+from benchmarks.store.servers import Server
 from kube.etcd.protobuf import messages
 
 ANSWER = messages.PutResponse(
@@ -73,7 +73,7 @@ class Echo(asyncio.Protocol):
 def server() -> Iterator[Server]:
     port = free_port()
     command = [sys.executable, "-m", "benchmarks.store.echo", str(port)]
-    with subprocess.Popen(command, cwd=Path(__file__).parents[2], stdout=subprocess.PIPE) as started:
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as started:
         assert started.stdout is not None
         started.stdout.readline()
         try:

@@ -1,19 +1,15 @@
-"""Memory that a key needs in addition to its value, with one replica and for each further replica.
+"""The memory that a key needs beside its value, with one replica and for each further one."""
 
-`kube bench store/memory [--keys 150000] [--size 2048] [--replicas 1 3] [--runs 3]`. Each run is a process of its own. Every key is
-read back, and the replicas' hashes are compared, before a result is reported.
-"""
-
-import argparse
 import asyncio
 import gc
 import json
 import random
 import subprocess
 import sys
-from pathlib import Path
+from argparse import Namespace
 
-from benchmarks.harness import Report
+from benchmarks.harness import Parser, Report
+from benchmarks.processes import megabytes, require_linux
 from benchmarks.store.puts import settled
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_members
@@ -21,16 +17,8 @@ from kube.base.clock import StallGuard, SystemClock
 from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
 
-DESCRIPTION = "each key is put once, by 64 clients; what the log keeps for followers counts too"
+DESCRIPTION = "Each key is put once, by 64 clients; what the log keeps for followers counts too. Each run is a process of its own. Checked: every value, and the hashes of the replicas."
 CLIENTS = 64
-
-
-def resident() -> int:
-    """Bytes."""
-    [line] = [
-        line for line in Path("/proc/self/status").read_text().splitlines() if line.startswith("VmRSS:")
-    ]
-    return int(line.split()[1]) * 1024
 
 
 def value(number: int, size: int) -> bytes:
@@ -47,7 +35,7 @@ async def fill(replicas: int, keys: int, size: int) -> float:
         await start_members(system, store)
         numbers = iter(range(keys))
         gc.collect()
-        before = resident()
+        before = megabytes()
 
         async def client() -> None:
             for number in numbers:
@@ -56,7 +44,7 @@ async def fill(replicas: int, keys: int, size: int) -> float:
         await asyncio.gather(*(client() for _ in range(CLIENTS)))
         members = await settled(store)
         gc.collect()
-        used = resident() - before
+        used = (megabytes() - before) * 2**20
         hashes = {member.machine.hash_kv().hash for member in members}
         if len(hashes) != 1 or len(members) != replicas:
             raise ValueError(f"the replicas differ: {hashes}")
@@ -70,21 +58,22 @@ async def fill(replicas: int, keys: int, size: int) -> float:
     return used / keys - len(value(0, size))
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    parser = argparse.ArgumentParser(prog="kube bench store/memory", description=__doc__)
-    parser.add_argument("--keys", type=int, default=150_000)
-    parser.add_argument("--size", type=int, default=2048)
-    parser.add_argument("--replicas", type=int, nargs="+", default=[1, 3])
-    parser.add_argument("--runs", type=int, default=3)
-    options = parser.parse_args(arguments)
-    report.settings |= vars(options)
+def add_options(parser: Parser) -> None:
+    parser.runs(3)
+    parser.option("--keys", 150_000, "the keys")
+    parser.option("--size", 2048, "the bytes of a value")
+    parser.option("--replicas", [1, 3], "the members of the store", type=int, choices=(1, 3, 5))
+
+
+def run(report: Report, options: Namespace) -> None:
+    require_linux()
     bars = {1: 400.0}
     rows = {
         replicas: report.row(f"a key, {replicas} replicas", "B", bar=bars.get(replicas))
         for replicas in options.replicas
     }
     further = report.row("each further replica", "B", bar=150.0)
-    for _ in range(options.runs):
+    for _ in report.runs(options.runs):
         used = {}
         for replicas, row in rows.items():
             command = [sys.executable, "-m", "benchmarks.store.memory", str(replicas)]
@@ -98,8 +87,6 @@ def run(report: Report, arguments: list[str]) -> None:
         least, most = min(used), max(used)
         if most > least:
             further.samples.append((used[most] - used[least]) / (most - least))
-    if not further.samples:
-        report.rows.remove(further)
 
 
 if __name__ == "__main__":

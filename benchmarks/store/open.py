@@ -1,22 +1,18 @@
-"""Opening a data directory: from the start of `kube store serve` until it answers a linearizable read.
+"""From the start of `kube store serve` on a large data directory until it answers a read."""
 
-`kube bench store/open [--keys 300000] [--size 2048] [--replicas 1] [--runs 3] [--directory /var/tmp] [--cold]`. With `--cold` the
-files are dropped from the page cache before each opening. The number of keys is checked each time.
-"""
-
-import argparse
 import asyncio
 import os
 import random
-import sys
 import time
+from argparse import Namespace
 from pathlib import Path
 
 import uvloop
 
-from benchmarks.harness import Report, timed
+from benchmarks.harness import Parser, Report, timed
+from benchmarks.processes import KUBE, directory, free_port, process
 from benchmarks.store.memory import value
-from benchmarks.store.servers import directory, free_port, process, serving
+from benchmarks.store.servers import serving
 from benchmarks.store.workloads import count
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_members
@@ -25,7 +21,7 @@ from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
 from kube.store.wal.directory import open_store
 
-DESCRIPTION = "the directory is filled by a process that is gone when the clock starts"
+DESCRIPTION = "The directory is filled and closed before the clock starts. Checked: the number of keys."
 CLIENTS = 512
 
 
@@ -58,18 +54,23 @@ def forget(path: Path) -> None:
             os.close(descriptor)
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    parser = argparse.ArgumentParser(prog="kube bench store/open", description=__doc__)
-    parser.add_argument("--keys", type=int, default=300_000)
-    parser.add_argument("--size", type=int, default=2048)
-    parser.add_argument("--replicas", type=int, choices=(1, 3, 5), default=1)
-    parser.add_argument("--runs", type=int, default=3)
-    parser.add_argument("--directory", default="/var/tmp", help="below which the data is kept")
-    parser.add_argument("--cold", action="store_true")
-    options = parser.parse_args(arguments)
-    report.settings |= vars(options)
+def add_options(parser: Parser) -> None:
+    parser.runs(3)
+    parser.option("--keys", 300_000, "the keys")
+    parser.option("--size", 2048, "the bytes of a value")
+    parser.option("--replicas", 1, "the members of the store", type=int, choices=(1, 3, 5))
+    parser.option(
+        "--directory", "/var/tmp", "the folder below which the data is kept", type=str, metavar="DIR"
+    )
+    parser.add_argument(
+        "--cold", action="store_true", help="drop the files from the page cache before each run"
+    )
+
+
+def run(report: Report, options: Namespace) -> None:
     with directory(options.directory) as root:
         data = root / "data"
+        report.progress(f"writing {options.keys:,} keys")
         begin = time.perf_counter()
         uvloop.run(fill(data, options.replicas, options.keys, options.size))
         filling = report.row("filled", "s")
@@ -78,11 +79,11 @@ def run(report: Report, arguments: list[str]) -> None:
         held = report.row("the directory", "MB")
         held.samples.append(sum(each.stat().st_size for each in data.rglob("*") if each.is_file()) / 1e6)
         opening = report.row("opened", "s", bar=10.0)
-        for number in range(options.runs):
+        for number in report.runs(options.runs):
             if options.cold:
                 forget(data)
             port = free_port()
-            command = [sys.executable, "-m", "kube.cli.main", "store", "serve", "--data-dir", str(data)]
+            command = [*KUBE, "store", "serve", "--data-dir", str(data)]
             command += [
                 "--replicas",
                 str(options.replicas),

@@ -1,24 +1,19 @@
-"""Puts, optimistic puts, txns that compare and swap, and ranges through a store in this process.
+"""Puts, transactions and ranges through a store in this process."""
 
-`kube bench store/puts [--replicas 3] [--clients 1 64 1000] [--sizes 256 2048] [--ops put create cas range] [--loops asyncio uvloop]
-[--directory DIR] [--runs 7] [--ops-each 2000]`. Each run begins with an empty store; every key is read back and the replicas are
-compared before a result is reported. With `--directory` the store writes its data there, and puts wait for the disk.
-"""
-
-import argparse
 import asyncio
 import gc
 import random
 import time
+from argparse import Namespace
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import ExitStack, closing
 from itertools import product
 from typing import Any
 
-import uvloop
-
-from benchmarks.harness import Report, Row
-from benchmarks.store.servers import directory
+from benchmarks.harness import Parser, Report
+from benchmarks.loops import run_as_kube_up
+from benchmarks.processes import directory
+from benchmarks.results import Row
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_members
 from kube.base.clock import StallGuard, SystemClock
@@ -28,7 +23,7 @@ from kube.store.local import LocalStore
 from kube.store.member import Member
 from kube.store.wal.directory import open_store
 
-DESCRIPTION = "a leader is elected before the clock starts; keys of 20 B; closed loop; bars are for 256 B and three replicas"
+DESCRIPTION = "A leader is elected before the clock starts; keys of 20 B; closed loop; each run begins with an empty store. Checked: every key, and that the replicas are equal."
 
 Loop = Callable[[Coroutine[Any, Any, None]], None]
 
@@ -78,7 +73,7 @@ OPS: dict[str, Callable[[Client, int], Coroutine[Any, Any, None]]] = {
 WRITES_KEYS = ("put", "create")
 
 
-async def measure(options: argparse.Namespace, op: str, size: int, clients: int) -> float:
+async def measure(options: Namespace, op: str, size: int, clients: int) -> float:
     """Seconds for the whole run: ``ops_each`` operations by a single client, or eight times as many by all clients together."""
     each: int = options.ops_each if clients == 1 else max(1, options.ops_each * 8 // clients)
     guard = StallGuard(SystemClock())
@@ -136,41 +131,29 @@ async def settled(store: LocalStore) -> list[Member]:
     return members
 
 
-def tuned(body: Coroutine[Any, Any, None]) -> None:
-    """Run as `kube up` does: on uvloop, with a frozen heap and a higher threshold of the collector."""
-    threshold = gc.get_threshold()
-    gc.freeze()
-    gc.set_threshold(50_000, 20, 20)
-    try:
-        uvloop.run(body)
-    finally:
-        gc.set_threshold(*threshold)
-        gc.unfreeze()
-
-
-LOOPS: dict[str, Loop] = {"asyncio": asyncio.run, "uvloop": tuned}
+LOOPS: dict[str, Loop] = {"asyncio": asyncio.run, "uvloop": run_as_kube_up}
 ONE_CLIENT_BAR = {"asyncio": 50.0, "uvloop": 25.0}
 
 
-def _bar(options: argparse.Namespace, op: str, size: int, clients: int, loop: str) -> float | None:
+def _bar(options: Namespace, op: str, size: int, clients: int, loop: str) -> float | None:
     barred = op in WRITES_KEYS and size == 256 and options.replicas == 3 and options.directory is None
     return {1: ONE_CLIENT_BAR[loop], 64: 60_000.0}.get(clients) if barred else None
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    parser = argparse.ArgumentParser(prog="kube bench store/puts", description=__doc__)
-    parser.add_argument("--replicas", type=int, default=3, choices=(1, 3, 5))
-    parser.add_argument("--clients", type=int, nargs="+", default=[1, 64, 1000])
-    parser.add_argument("--sizes", type=int, nargs="+", default=[256, 2048])
-    parser.add_argument("--ops", nargs="+", choices=OPS, default=list(OPS))
-    parser.add_argument("--loops", nargs="+", choices=LOOPS, default=list(LOOPS))
-    parser.add_argument("--directory")
-    parser.add_argument("--runs", type=int, default=7)
+def add_options(parser: Parser) -> None:
+    parser.runs(7)
+    parser.option("--ops", list(OPS), "the operations", choices=OPS, metavar="OP")
+    parser.option("--clients", [1, 64, 1000], "the concurrent clients")
+    parser.option("--sizes", [256, 2048], "the bytes of a value")
+    parser.option("--ops-each", 2000, "the operations of one client; several do eight times as many together")
+    parser.option("--replicas", 3, "the members of the store", type=int, choices=(1, 3, 5))
+    parser.option("--loops", list(LOOPS), "the event loops", choices=LOOPS)
     parser.add_argument(
-        "--ops-each", type=int, default=2_000, help="of one client; several come to eight times as many"
+        "--directory", metavar="DIR", help="keep the data below this folder, and wait for its disk"
     )
-    options = parser.parse_args(arguments)
-    report.settings |= vars(options)
+
+
+def run(report: Report, options: Namespace) -> None:
     for op, size, clients, loop in product(options.ops, options.sizes, options.clients, options.loops):
         unit, better = ("us", "less") if clients == 1 else ("1/s", "more")
         bar = _bar(options, op, size, clients, loop)
@@ -180,5 +163,5 @@ def run(report: Report, arguments: list[str]) -> None:
             seconds = await measure(options, op, size, clients)
             row.samples.append(seconds * 1e6 if row.unit == "us" else 1 / seconds)
 
-        for _ in range(options.runs):
+        for _ in report.runs(options.runs, row.name):
             LOOPS[loop](sample())

@@ -1,34 +1,32 @@
-"""The cost of Raft alone: the steps of a leader and a follower for one write, without a transport or a state machine.
+"""The steps of a Raft leader and follower for one write, without a transport or a state machine."""
 
-`kube bench store/raft [--runs 200]`. Each sample is the fastest of 30 writes, so that a busy machine affects only the spread.
-"""
-
-import argparse
 import gc
 import random
 import time
+from argparse import Namespace
 from collections.abc import Callable
 
-from benchmarks.harness import Report
+from benchmarks.harness import Parser, Report
 from kube.store.raft.config import Config
 from kube.store.raft.messages import AppendEntries, AppendResponse, Entry, VoteResponse
 from kube.store.raft.rawnode import RawNode
 from kube.store.raft.storage import MemoryStorage
 
-DESCRIPTION = "three members of one configuration, lazy commits, storage in memory; batches of 1 and of 64 entries of 256 B"
+DESCRIPTION = "Three members of one configuration, lazy commits, storage in memory; batches of 1 and of 64 entries of 256 B. A sample is the fastest of 30 writes, so that a busy machine affects only the spread."
 WRITES = 30
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    parser = argparse.ArgumentParser(prog="kube bench store/raft", description=__doc__)
-    parser.add_argument("--runs", type=int, default=200)
-    options = parser.parse_args(arguments)
-    report.settings |= vars(options)
+def add_options(parser: Parser) -> None:
+    parser.runs(200)
+
+
+def run(report: Report, options: Namespace) -> None:
     gc.collect()
     gc.disable()
     try:
         for batch in (1, 64):
             for name, sample in (("leader", lead), ("follower", follow)):
+                report.progress(f"{name}, {batch} to a batch")
                 rows: dict[str, list[float]] = {}
                 for _ in range(options.runs):
                     for step, seconds in sample(batch).items():

@@ -1,16 +1,13 @@
-"""Watches on one prefix: how much longer a write takes, and when the last watch has received its event.
+"""Watches on one prefix: what they add to a write, and when the last has its event."""
 
-`kube bench store/watch [--watches 10000] [--runs 7] [--writes 20]`. A run checks that every watch had every event once.
-"""
-
-import argparse
 import asyncio
 import gc
 import random
 import statistics
 import time
+from argparse import Namespace
 
-from benchmarks.harness import Report
+from benchmarks.harness import Parser, Report
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_members
 from kube.base.clock import StallGuard, SystemClock
@@ -18,7 +15,7 @@ from kube.store.config import StoreConfig
 from kube.store.kv import WatchStream, prefix_end
 from kube.store.local import LocalStore
 
-DESCRIPTION = "three replicas; every watch is open and read by a task of its own before the clock starts"
+DESCRIPTION = "Three replicas; every watch is open and read by a task of its own before the clock starts. Checked: every watch had every event once."
 PREFIX = b"/watched/"
 
 
@@ -68,18 +65,18 @@ async def measure(watches: int, writes: int) -> tuple[float, float]:
     return statistics.median(acknowledged), statistics.median(delivered)
 
 
-def run(report: Report, arguments: list[str]) -> None:
-    parser = argparse.ArgumentParser(prog="kube bench store/watch", description=__doc__)
-    parser.add_argument("--watches", type=int, default=10_000)
-    parser.add_argument("--runs", type=int, default=5)
-    parser.add_argument("--writes", type=int, default=10)
-    options = parser.parse_args(arguments)
-    report.settings |= vars(options)
+def add_options(parser: Parser) -> None:
+    parser.runs(5)
+    parser.option("--watches", 10_000, "the watches")
+    parser.option("--writes", 10, "the writes of each run")
+
+
+def run(report: Report, options: Namespace) -> None:
     without = report.row("acknowledged, no watch", "ms")
     acknowledged = report.row(f"acknowledged, {options.watches:,} watches", "ms")
     added = report.row("added to the acknowledgement", "ms", bar=1.0)
     delivered = report.row("last watch has the event", "ms", bar=100.0)
-    for _ in range(options.runs):
+    for _ in report.runs(options.runs):
         alone, _ = asyncio.run(measure(0, options.writes))
         watched, last = asyncio.run(measure(options.watches, options.writes))
         without.samples.append(alone * 1e3)

@@ -1,0 +1,1 @@
+"""The benchmarks of `kube bench`. `harness.py` says what a benchmark consists of."""

@@ -1,0 +1,149 @@
+"""HTTP/1.1 over TLS, with as little work for each request as Python allows.
+
+Reading from the socket and decrypting are separate steps, so that `recording.py` can put off the second.
+"""
+
+import json
+import socket
+import ssl
+from contextlib import closing
+from dataclasses import dataclass
+from typing import Any
+from urllib.parse import urlsplit
+
+import httptools
+
+from benchmarks.harness import BenchmarkError
+
+TIMEOUT = 60.0
+"""Seconds that a server may stay silent."""
+JSON = "application/json"
+MERGE_PATCH = "application/merge-patch+json"
+APPLY_PATCH = "application/apply-patch+yaml"
+RECORD = 16_384
+"""The most bytes in a record of TLS."""
+
+
+@dataclass(frozen=True)
+class Endpoint:
+    """An API server, and the credentials for it."""
+
+    url: str
+    tls: ssl.SSLContext | None
+    headers: tuple[tuple[str, str], ...] = ()
+    server_name: str = ""
+
+    def request(self, method: str, path: str, body: Any = None, content_type: str = JSON) -> bytes:
+        """The bytes to send. Make them before the clock starts."""
+        address = urlsplit(self.url)
+        headers = [("Host", address.netloc), ("Accept", JSON), ("User-Agent", "kube-bench/1"), *self.headers]
+        content = b"" if body is None else json.dumps(body, separators=(",", ":")).encode()
+        if content:
+            headers += [("Content-Type", content_type), ("Content-Length", str(len(content)))]
+        lines = "".join(f"{name}: {value}\r\n" for name, value in headers)
+        return f"{method} {address.path.rstrip('/')}{path} HTTP/1.1\r\n{lines}\r\n".encode() + content
+
+    def call(self, method: str, path: str, body: Any = None, *, allowed: int = 0) -> Any:
+        """One request on a new connection. Returns None for the status ``allowed``. Raises BenchmarkError."""
+        with closing(Connection(self)) as connection:
+            connection.send(self.request(method, path, body))
+            while not connection.status:
+                connection.receive()
+        if connection.status == allowed:
+            return None
+        connection.check()
+        content = b"".join(connection.body)
+        return json.loads(content) if content.startswith(b"{") else content
+
+
+class Connection:
+    """``status`` is 0 until the answer to the last request is complete. All methods raise BenchmarkError."""
+
+    def __init__(self, endpoint: Endpoint) -> None:
+        self.status = 0
+        self.body: list[bytes] = []
+        self._url = endpoint.url
+        self._request = b""
+        self._parser = httptools.HttpResponseParser(self)
+        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._tls: ssl.SSLObject | None = None
+        address = urlsplit(endpoint.url)
+        try:
+            port = address.port or (443 if endpoint.tls else 80)
+            self.socket = socket.create_connection((address.hostname, port), TIMEOUT)
+        except OSError as error:
+            raise self.broken(error) from None
+        try:
+            self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if endpoint.tls is not None:
+                name = endpoint.server_name or address.hostname
+                self._tls = endpoint.tls.wrap_bio(self._incoming, self._outgoing, server_hostname=name)
+                self._shake_hands(self._tls)
+        except OSError as error:
+            self.close()
+            raise self.broken(error) from None
+
+    def _shake_hands(self, tls: ssl.SSLObject) -> None:
+        while True:
+            try:
+                tls.do_handshake()
+                return self.socket.sendall(self._outgoing.read())
+            except ssl.SSLWantReadError:
+                self.socket.sendall(self._outgoing.read())
+                if not self._incoming.write(self.socket.recv(RECORD)):
+                    self._incoming.write_eof()
+
+    def send(self, request: bytes) -> None:
+        self.status, self.body, self._request = 0, [], request
+        try:
+            if self._tls is not None:
+                self._tls.write(request)
+                request = self._outgoing.read()
+            self.socket.sendall(request)
+        except OSError as error:
+            raise self.broken(error) from None
+
+    def receive(self) -> None:
+        try:
+            data = self.socket.recv(4 * RECORD)
+        except OSError as error:
+            raise self.broken(error) from None
+        self.feed(data)
+
+    def feed(self, data: bytes | memoryview) -> None:
+        """Decrypt and parse what was read from the socket."""
+        if not data:
+            raise self.broken("the server closed it")
+        try:
+            if self._tls is None:
+                self._parser.feed_data(data)
+                return
+            self._incoming.write(data)
+            while self._incoming.pending and (plain := self._tls.read(RECORD)):
+                self._parser.feed_data(plain)
+        except ssl.SSLWantReadError:
+            return  # the rest of the record comes later
+        except (ssl.SSLError, httptools.HttpParserError) as error:
+            raise self.broken(error) from None
+
+    def on_body(self, data: bytes) -> None:
+        self.body.append(data)
+
+    def on_message_complete(self) -> None:
+        self.status = self._parser.get_status_code()
+
+    def check(self) -> None:
+        """Raises BenchmarkError unless the answer is a success."""
+        if self.status < 300:
+            return
+        asked = self._request.partition(b" HTTP/")[0].decode()
+        said = b"".join(self.body).decode(errors="replace")
+        if said.startswith("{"):
+            said = json.loads(said).get("message", said)
+        raise BenchmarkError(f"{self._url} answered {asked} with {self.status}: {said[:500].strip()}")
+
+    def broken(self, why: object) -> BenchmarkError:
+        return BenchmarkError(f"the connection to {self._url} failed: {why}")
+
+    def close(self) -> None:
+        self.socket.close()

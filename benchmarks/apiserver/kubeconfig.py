@@ -1,0 +1,56 @@
+"""The server and the credentials of a kubeconfig, for the load generator."""
+
+import asyncio
+import sys
+from ipaddress import ip_address
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from benchmarks.apiserver.connection import Endpoint
+from benchmarks.harness import BenchmarkError
+from kube.base.clock import SystemClock
+from kube.client.errors import KubeconfigError
+from kube.client.http.identity import Identity
+from kube.client.kubeconfig.exec_credential import Credential, ExecPlugin
+from kube.client.kubeconfig.kubeconfig import load
+from kube.client.tls import tls_context
+
+
+def endpoint_of(path: Path, context: str | None, *, ask: bool) -> Endpoint:
+    """Nothing is sent or looked up, and no plugin is run, before the user has agreed. Raises BenchmarkError."""
+    try:
+        connection = load(path).checked_connection(context)
+        if connection.proxy_url:
+            raise BenchmarkError(f"{path} has a proxy-url, but the load generator only connects directly")
+        if ask and not is_loopback(connection.server):
+            confirm(connection.server)
+        credential = Credential()
+        if connection.exec is not None and not connection.has_credentials:
+            credential = asyncio.run(ExecPlugin(connection, connection.exec, SystemClock()).credential())
+        headers = Identity(connection, SystemClock()).headers(credential.token)
+        keys = credential.client_certificate_data.encode(), credential.client_key_data.encode()
+        tls = tls_context(connection, *keys) if connection.server.startswith("https:") else None
+    except KubeconfigError as error:
+        raise BenchmarkError(str(error)) from None
+    return Endpoint(connection.server, tls, tuple(headers), connection.tls_server_name)
+
+
+def is_loopback(url: str) -> bool:
+    host = urlsplit(url).hostname or ""
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
+def confirm(url: str) -> None:
+    """Raises BenchmarkError unless the user agrees."""
+    print(
+        f"{url} is not on this machine. The benchmark sends it thousands of requests as fast as it can,\n"
+        "which slows the cluster down for everyone who uses it. Go on? [y/N] ",
+        end="",
+        file=sys.stderr,
+        flush=True,
+    )
+    if sys.stdin.readline().strip().lower() not in {"y", "yes"}:
+        raise BenchmarkError("nothing was sent; answer y, or give --yes, to load this server")

@@ -1,0 +1,163 @@
+"""The cluster that an HTTP benchmark loads: a `kube up` of its own, or any cluster from `--kubeconfig`."""
+
+import json
+import secrets
+import sys
+import time
+from argparse import Namespace
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from benchmarks.apiserver.connection import Endpoint
+from benchmarks.apiserver.load import Sample, closed_loop
+from benchmarks.apiserver.servers import kube_up, programs
+from benchmarks.harness import BenchmarkError, Parser, count
+
+NAMESPACES = "/api/v1/namespaces"
+NO_SCHEDULER = "kube-bench-none"
+"""No scheduler has this name, so such pods never run."""
+REMOVAL_SECONDS = 120.0
+
+
+@dataclass(frozen=True)
+class Target:
+    """A namespace in a cluster. ``pids`` are the cluster's processes, if they are known."""
+
+    endpoint: Endpoint
+    namespace: str
+    pids: tuple[int, ...] = ()
+    scheduler: str = NO_SCHEDULER
+    pod_size: int = 0
+
+    @property
+    def pods(self) -> str:
+        return f"{NAMESPACES}/{self.namespace}/pods"
+
+    def create_namespace(self) -> None:
+        """With the default service account, which admission demands before a controller may have made it."""
+        self.endpoint.call("POST", NAMESPACES, {"metadata": {"name": self.namespace}})
+        accounts = f"{NAMESPACES}/{self.namespace}/serviceaccounts"
+        self.endpoint.call("POST", accounts, {"metadata": {"name": "default"}}, allowed=409)
+
+    def creates(self, prefix: str, pods: int) -> list[bytes]:
+        return [
+            self.endpoint.request("POST", self.pods, self.pod(f"{prefix}-{number}")) for number in range(pods)
+        ]
+
+    def pod(self, name: str) -> dict[str, Any]:
+        """The server makes 2.7 KB of it, with defaults, managed fields and a status. ``pod_size`` pads the request."""
+        container = {
+            "name": "web",
+            "image": "registry.example/web:1.27",
+            "env": [{"name": "MODE", "value": "bench"}],
+            "resources": {"requests": {"cpu": "100m", "memory": "64Mi"}},
+        }
+        metadata: dict[str, Any] = {"name": name, "labels": {"app": "bench"}}
+        spec = {"schedulerName": self.scheduler, "containers": [container]}
+        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+        if self.pod_size:
+            metadata["annotations"] = {"pad": "x" * (self.pod_size - len(json.dumps(pod)))}
+        return pod
+
+    def send(self, requests: list[bytes], connections: int) -> Sample:
+        return closed_loop(self.endpoint, requests, connections, self.pids)
+
+    def fill(self, prefix: str, pods: int) -> None:
+        self.send(self.creates(prefix, pods), 16)
+
+    def check_count(self, collection: str, expected: int) -> None:
+        listed = self.endpoint.call("GET", f"{collection}?limit=1")
+        found = len(listed["items"]) + listed["metadata"].get("remainingItemCount", 0)
+        if found != expected:
+            raise BenchmarkError(f"{collection} has {found} objects, but {expected} were created")
+
+
+def add_target_options(parser: Parser) -> None:
+    other = parser.add_argument_group("another cluster").add_argument
+    other(
+        "--kubeconfig",
+        type=Path,
+        metavar="FILE",
+        help="load this cluster, in a namespace that is removed afterwards",
+    )
+    other("--context", metavar="NAME", help="the context of the kubeconfig [its current one]")
+    other("--yes", action="store_true", help="do not ask before loading a server on another machine")
+    own = parser.add_argument_group("the `kube up` that is started otherwise").add_argument
+    own("--loop", choices=("asyncio", "uvloop"), help="its event loop [uvloop]")
+    own("--replicas", type=int, choices=(1, 3, 5), help="the members of its store [3]")
+    own("--store", metavar="URL", help="an etcd in place of the members: etcd://HOST:PORT")
+    own("--profile", metavar="FILE", help="write cProfile's statistics of it to this file")
+
+
+def add_pod_options(parser: Parser) -> None:
+    parser.option("--size", 0, "pad each pod that is sent to this many bytes", type=count)
+    add_target_options(parser)
+
+
+def targets(options: Namespace) -> Callable[[], AbstractContextManager[Target]]:
+    """A function that gives an empty namespace each time. Asks the user once if necessary. Raises BenchmarkError."""
+    is_own = options.kubeconfig is None
+    for flag in ("context", "yes") if is_own else ("loop", "replicas", "store", "profile"):
+        if getattr(options, flag):
+            raise BenchmarkError(f"--{flag} can only be used {'with' if is_own else 'without'} --kubeconfig")
+    if is_own:
+        return partial(_own, options)
+    from benchmarks.apiserver.kubeconfig import endpoint_of  # noqa: PLC0415  # older checkouts lack its imports
+
+    return partial(_borrowed, endpoint_of(options.kubeconfig, options.context, ask=not options.yes), options)
+
+
+def _new_target(endpoint: Endpoint, options: Namespace, pids: tuple[int, ...] = ()) -> Target:
+    return Target(endpoint, f"kube-bench-{secrets.token_hex(4)}", pids, pod_size=getattr(options, "size", 0))
+
+
+@contextmanager
+def _own(options: Namespace) -> Iterator[Target]:
+    """The load comes from an ordinary user, so that RBAC and priority and fairness have their work."""
+    store = f"--store={options.store}" if options.store else f"--replicas={options.replicas or 3}"
+    with programs() as cluster:
+        kube_up(cluster, "--nodes=0", store, loop=options.loop or "uvloop", profile=options.profile)
+        rbac = "rbac.authorization.k8s.io"
+        binding = {
+            "metadata": {"name": "kube-bench"},
+            "roleRef": {"apiGroup": rbac, "kind": "ClusterRole", "name": "cluster-admin"},
+            "subjects": [{"apiGroup": rbac, "kind": "User", "name": "bench"}],
+        }
+        cluster.admin.call("POST", f"/apis/{rbac}/v1/clusterrolebindings", binding, allowed=409)
+        cluster.wait(NAMESPACES, cluster.user)
+        target = _new_target(cluster.user, options, cluster.pids)
+        target.create_namespace()
+        yield target
+
+
+@contextmanager
+def _borrowed(endpoint: Endpoint, options: Namespace) -> Iterator[Target]:
+    target = _new_target(endpoint, options)
+    endpoint.call("POST", f"{NAMESPACES}?dryRun=All", {"metadata": {"name": target.namespace}})
+    with removed_afterwards(endpoint, f"{NAMESPACES}/{target.namespace}"):
+        target.create_namespace()
+        yield target
+
+
+@contextmanager
+def removed_afterwards(endpoint: Endpoint, path: str) -> Iterator[None]:
+    """Delete an object however the block ends, and wait until it is gone. Warns if it may be left."""
+    try:
+        yield
+    finally:
+        *_, resource, name = path.split("/")
+        advice = f"Warning: {name} may be left; remove it with: kubectl delete {resource} {name}"
+        try:
+            endpoint.call("DELETE", path, allowed=404)
+            end = time.monotonic() + REMOVAL_SECONDS
+            while endpoint.call("GET", path, allowed=404):
+                if time.monotonic() > end:
+                    raise BenchmarkError(f"{name} is still being deleted after {REMOVAL_SECONDS:.0f} s")
+                time.sleep(0.1)
+        except (BenchmarkError, KeyboardInterrupt):
+            print(advice, file=sys.stderr)
+            raise

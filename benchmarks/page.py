@@ -1,0 +1,134 @@
+"""Results as one HTML page that refers to nothing outside of it, with the charts and the style of `kube simulate`."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from html import escape
+
+from benchmarks.results import Result, Row, Timeline, figure
+from kube.simulation.scenario import charts
+from kube.simulation.scenario.report_style import STYLE
+
+TITLES = {"1/s": "Throughput", "/s": "Throughput", "s": "Time", "ms": "Time", "us": "Time"} | dict.fromkeys(
+    ("B", "KB", "MB"), "Memory"
+)
+"""The title of a chart by its unit, for rows that name none."""
+UNITS = {"1/s": "per second", "/s": "per second", "s": "seconds", "ms": "milliseconds", "us": "microseconds"}
+STEP = 34
+"""The height of a row in a chart."""
+LEFT = 8
+RIGHT = 64
+OWN_STYLE = """
+.charts { align-items: start; }
+header, main > figure { margin-bottom: 16px; }
+main + main { margin-top: 40px; }
+.bar { fill: var(--own); fill-opacity: 0.45; }
+.sample { fill: var(--own); }
+.target { stroke: var(--c1); stroke-width: 2; }
+svg .label { fill: var(--text); }
+.warning { color: var(--c1); }
+"""
+
+
+def page(title: str, results: Sequence[Result]) -> str:
+    return f"""<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
+<meta name="viewport" content="width=device-width">
+<title>kube bench {escape(title)}</title>
+<style>{STYLE}{OWN_STYLE}</style>
+</head>
+<body class="one">
+{"".join(f"<main>{''.join(_section(result))}</main>" for result in results)}
+</body>
+</html>
+"""
+
+
+def plot(result: Result) -> str:
+    """The first chart as an SVG file."""
+    (title, unit), rows = next(iter(_grouped(result).items()))
+    heading = f'<text class="label" x="{LEFT}" y="16" style="font-size: 14px; font-weight: 600">{escape(title)}</text>'
+    drawn, height = _bars(rows, unit, 26)
+    return (
+        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {charts.WIDTH} {height}" width="{charts.WIDTH}">\n'
+        f'<style>{STYLE}{OWN_STYLE}</style>\n<rect width="100%" height="100%" fill="var(--card)"/>{heading}\n{drawn}</svg>\n'
+    )
+
+
+def _section(result: Result) -> Iterator[str]:
+    notes = "".join(f'<p class="warning">{escape(note)}</p>' for note in result.notes)
+    yield f"<header><h1>{escape(result.benchmark)}</h1><p>{escape(result.description)}</p></header>"
+    headings, *lines = result.table()
+    cells = _cells("th", headings) + "".join(_cells("td", line) for line in lines)
+    yield f"<figure><h2>Figures</h2><table>{cells}</table>{notes}</figure>"
+    yield '<section class="columns charts">'
+    yield from map(_timeline, result.timelines)
+    for (title, unit), rows in _grouped(result).items():
+        drawn, height = _bars(rows, unit, 0)
+        better = {row.better for row in rows}
+        remark = f"{better.pop()} is better" if len(better) == 1 else ""
+        yield (
+            f"<figure><h2>{escape(title)}</h2><p>{remark}</p>"
+            f'<svg viewBox="0 0 {charts.WIDTH} {height}" role="img">{drawn}</svg></figure>'
+        )
+    facts = result.settings | result.machine | result.packages
+    listed = "\n".join(f"{name}: {value}" for name, value in facts.items() if value is not None)
+    yield f"</section><details><summary>Options, machine and versions</summary><pre>{escape(listed)}</pre></details>"
+
+
+def _cells(tag: str, cells: Sequence[str]) -> str:
+    return f"<tr>{''.join(f'<{tag}>{escape(cell)}</{tag}>' for cell in cells)}</tr>"
+
+
+def _grouped(result: Result) -> dict[tuple[str, str], list[Row]]:
+    """The rows of each chart, by its title and unit."""
+    groups: dict[tuple[str, str], list[Row]] = defaultdict(list)
+    for row in result.rows:
+        groups[row.chart or TITLES.get(row.unit, row.name.strip()), row.unit].append(row)
+    return groups
+
+
+def _timeline(timeline: Timeline) -> str:
+    values = timeline.series.values()
+    scale = charts.Scale(
+        seconds=timeline.period * max(map(len, values)),
+        period=timeline.period,
+        top=1.05 * max(map(max, values)) or 1.0,
+        text=figure,
+    )
+    drawn = charts.lines(timeline.series, scale)
+    return (
+        f"<figure><h2>{escape(timeline.title)}</h2><p>{escape(timeline.unit)} over time</p>{drawn}</figure>"
+    )
+
+
+def _bars(rows: Sequence[Row], unit: str, top: int) -> tuple[str, int]:
+    """A bar for each median, a dot for each sample and a line for each target, on one axis. Also returns the height."""
+    end = max(max(*row.samples, row.bar or 0, 0) for row in rows) or 1.0
+    bottom = top + STEP * len(rows) + 4
+
+    def x(value: float) -> float:
+        return round(LEFT + (charts.WIDTH - LEFT - RIGHT) * max(0.0, value) / end, 1)
+
+    shapes = [
+        f'<path class="grid" d="M{x(tick)} {top + 16}V{bottom}"/>'
+        f'<text class="time" x="{x(tick)}" y="{bottom + 13}">{figure(tick)}</text>'
+        for tick in charts.round_numbers(end, 6)
+    ]
+    for number, row in enumerate(rows):
+        y = top + STEP * number + 20
+        dots = "".join(f'<circle class="sample" cx="{x(each)}" cy="{y + 6}" r="2"/>' for each in row.samples)
+        target = "" if row.bar is None else f'<path class="target" d="M{x(row.bar)} {y - 2}v16"/>'
+        shapes.append(
+            f'<g class="l{row.side}"><text class="label" x="{LEFT}" y="{y - 4}">{escape(row.name.strip())}</text>'
+            f'<rect class="bar" x="{LEFT}" y="{y}" width="{x(row.median) - LEFT:.1f}" height="12"/>{dots}{target}'
+            f'<text class="label value" x="{charts.WIDTH - 4}" y="{y + 10}">{figure(row.median)}</text></g>'
+        )
+    legend = "bar: median, dots: runs" + (
+        ", red line: target" if any(row.bar is not None for row in rows) else ""
+    )
+    axis = f"{UNITS.get(unit, unit)} ({legend})"
+    shapes.append(f'<text class="time" x="{x(end / 2)}" y="{bottom + 29}">{escape(axis)}</text>')
+    return "\n".join(shapes), bottom + 36

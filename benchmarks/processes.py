@@ -1,0 +1,69 @@
+"""Servers as processes of their own, and what they use of the machine."""
+
+import os
+import re
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+from benchmarks.harness import BenchmarkError
+
+KUBE = (sys.executable, "-m", "kube.cli.main")
+HAS_PROC = Path("/proc/self/stat").exists()
+
+
+def free_port() -> int:
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        port: int = probe.getsockname()[1]
+        return port
+
+
+@contextmanager
+def directory(below: str | None = None) -> Iterator[Path]:
+    """A temporary one. Raises BenchmarkError."""
+    try:
+        made = tempfile.TemporaryDirectory(dir=below, prefix="kube-bench-")
+    except OSError as error:
+        raise BenchmarkError(f"cannot make a folder in {below}: {error.strerror}") from None
+    with made:
+        yield Path(made.name)
+
+
+@contextmanager
+def process(command: Sequence[str | Path], log: Path) -> Iterator[subprocess.Popen[bytes]]:
+    """A process that is killed at the end. Its home is the log's folder, so it leaves nothing in the user's."""
+    with log.open("wb") as output:
+        environment = os.environ | {"HOME": str(log.parent)}
+        started = subprocess.Popen(
+            command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment
+        )
+    try:
+        yield started
+    finally:
+        started.kill()
+        started.wait()
+
+
+def require_linux() -> None:
+    if not HAS_PROC:
+        raise BenchmarkError("this benchmark needs Linux, because it reads /proc")
+
+
+def processor_seconds(pids: Iterable[int]) -> float:
+    """The processor time of all these processes so far."""
+    return sum(
+        time.clock_gettime(~pid << 3 | 2) for pid in pids
+    )  # the clock that clock_getcpuclockid(3) names
+
+
+def megabytes(pid: int | str = "self", kind: str = "VmRSS") -> float:
+    """The resident set of a process in 2**20 bytes. VmHWM is its peak, and RssAnon the part that is not of files."""
+    require_linux()
+    [kilobytes] = re.findall(rf"{kind}:\s*(\d+) kB", Path(f"/proc/{pid}/status").read_text())
+    return int(kilobytes) / 1024
