@@ -45,6 +45,7 @@ COMMANDS: Final = {
         "kube.cli.shake.command",
         "Find an operator's bugs by running its test with one fault at a time.",
     ),
+    "doctor": ("kube.cli.doctor", "Try each runtime on this machine, and say what would make it work."),
     "version": ("kube.cli.version", "Print the version of this program and of the Kubernetes it is."),
     "bench": ("kube.cli.bench", "Run a benchmark and print its table."),
     "scheduler": ("kube.cli.components.scheduler", "Run a scheduler alone against an API server."),

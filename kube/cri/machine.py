@@ -23,9 +23,11 @@ from typing import Any, Final
 
 from kube.base.child_process import Process, start_process
 from kube.cri import machine_init
+from kube.cri.host import cgroups
+from kube.cri.host.programs import search_path
+from kube.cri.host.user_namespace import NEW_USER
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.local_sockets import answer_pipe, connect
-from kube.cri.subordinate_ids import NEW_USER, with_remedy
 
 _NEW: Final = (
     "--mount",
@@ -40,9 +42,6 @@ _NEW: Final = (
 )
 LISTENER: Final = "machine.sock"
 """The Unix socket of a machine's first process, in the machine's folder."""
-_SYSTEM_PROGRAMS: Final = ("/usr/local/sbin", "/usr/sbin", "/sbin")
-"""Folders that ordinary users don't have on their PATH. ``nft`` and ``tc`` are there."""
-_CGROUPS: Final = Path("/sys/fs/cgroup")
 _SETUP: Final = """
 mount --make-rshared /      # containers can take part in later mounts of the node, but not this host
 exec 9<"$0"                 # the node's folder stays visible even if it lies below /run
@@ -57,7 +56,7 @@ ENDED: Final = "the first process of the node has ended, and all containers with
 _COMPLETE: Final = "run/machine-is-complete"
 _HIDE_UNIFIED: Final = """
 if mountpoint -q /sys/fs/cgroup/unified; then
-    umount /sys/fs/cgroup/unified
+    umount /sys/fs/cgroup/unified || true  # root of a user namespace can only cover it
     mount -t tmpfs hidden /sys/fs/cgroup/unified
 fi
 """
@@ -65,14 +64,16 @@ fi
 containerd writes there nevertheless, and without the new mount its files would stay on the host.
 """
 _HIDE_CGROUPS: Final = """
-names=$(ls /sys/fs/cgroup)
-mount -t tmpfs cgroup /sys/fs/cgroup
 cd /sys/fs/cgroup
-mkdir $names
-mount -o remount,ro /sys/fs/cgroup
+if [ ! -e cgroup.controllers ]; then
+    names=$(ls)
+    mount -t tmpfs cgroup /sys/fs/cgroup
+    (cd /sys/fs/cgroup && mkdir -p . $names)
+fi
+mount -o remount,bind,ro /sys/fs/cgroup
 """
-"""Users without rights can't change control groups. crun then needs a folder that looks as if there were none, and runc
-one that can't be changed.
+"""Containers of ordinary users get no control groups. runc then needs a folder that can't be changed. With cgroup v1, crun
+needs one that looks as if there were none; with v2, runc needs the real one.
 """
 _NO_REASON: Final = ("Command failed", "dmesg(1) may")
 """The beginnings of lines that ``ip -batch`` and ``mount`` write below the reason for a failure."""
@@ -197,9 +198,7 @@ class Machine:
                 if line == machine_init.READY:
                     return
                 last = line
-        raise MachineError(
-            with_remedy(last.decode(errors="replace").strip()) or "the machine's first process has ended"
-        )
+        raise MachineError(last.decode(errors="replace").strip() or "the machine's first process has ended")
 
     @property
     def root(self) -> Path:
@@ -232,13 +231,14 @@ class Machine:
         if not self.is_running:
             raise MachineError(ENDED)
         if "env" not in options:
-            path = os.pathsep.join((*os.get_exec_path(), *_SYSTEM_PROGRAMS))
-            options["env"] = {**os.environ, "PATH": path}
+            options["env"] = {**os.environ, "PATH": search_path()}
+        if cwd != "/":  # nsenter has --wdns only since util-linux 2.38
+            command = ("sh", "-c", 'cd "$0" && exec "$@"', str(cwd), *command)
         # Not --all, because ordinary users can't enter a control group's namespace.
         network = f"--net={self.root}{namespace}" if namespace else "--net"
         spaces = ("--mount", network, "--pid", "--ipc", "--uts", *(() if self.is_root else ("--user",)))
         return await start_process(
-            *("nsenter", "--target", str(self.pid), *spaces, f"--wdns={cwd}", *command),
+            *("nsenter", "--target", str(self.pid), *spaces, *command),
             start_new_session=True,
             **options,
         )
@@ -328,7 +328,7 @@ def _close(opened: "asyncio.Future[socket.socket]") -> None:
 def remove_groups_of(folder: Path) -> None:
     """Remove the control groups of the machine in a folder, whose first process was killed."""
     name = f"kube-*-{_mark(folder)}"
-    for group in {each.name for place in (name, f"*/{name}") for each in _CGROUPS.glob(place)}:
+    for group in {each.name for place in (name, f"*/{name}") for each in cgroups.ROOT.glob(place)}:
         machine_init.remove_groups(f"/{group}")
 
 

@@ -19,12 +19,12 @@ class NodeFolder:
     """
 
     def __init__(self, kept: Path | None = None) -> None:
-        self._kept = None if kept is None else kept.absolute()
+        self.kept = None if kept is None else kept.absolute()
         self._temporary: Path | None = None
 
     def path(self, node: str) -> Path:
         """The folder of a node, which exists. Raises OSError."""
-        root = self._kept or self._temporary
+        root = self.kept or self._temporary
         if root is None:
             _remove_abandoned()
             root = self._temporary = Path(mkdtemp(prefix=_PREFIX))

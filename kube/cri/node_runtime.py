@@ -2,19 +2,21 @@
 
 Each of these packages (``kube.cri.oci`` and others) has a module ``node`` with two functions::
 
-    async def unavailable() -> str
-        '''Why this runtime can't work on this host, or "". It tries the operations that the runtime needs.'''
+    async def trial(folder: Path) -> str
+        '''Run a container, with the node's files in an empty folder. Returns the names and versions of what has run it.
+        Raises RuntimeServiceError, OSError.'''
 
     def make(options: NodeOptions) -> NodeRuntime
 """
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 import msgspec
 
 from kube.base.clock import Clock
 from kube.cri.interface import ImageService, RuntimeService
+from kube.cri.linux import LinuxContainerConfig, LinuxContainerResources
 from kube.cri.streaming import StreamingService
 
 if TYPE_CHECKING:
@@ -22,6 +24,13 @@ if TYPE_CHECKING:
     from kube.cri.network.node_network import NodeNetwork
     from kube.cri.programs.runner import HostPrograms
     from kube.cri.registries import RegistrySettings
+
+TRIAL_LIMITS: Final = LinuxContainerConfig(
+    LinuxContainerResources(
+        cpu_shares=2, cpu_period=100_000, cpu_quota=100_000, memory_limit_in_bytes=64 << 20
+    )
+)
+"""So that a host whose control groups can't limit containers is noticed."""
 
 
 class NodeOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -62,6 +71,9 @@ class NodeRuntime(Protocol):
     """
     node_ip: str
     """The node's address for pods and other nodes, once it has started; "" if it has none of its own."""
+
+    def resolv_conf(self) -> str:
+        """The content of ``/etc/resolv.conf`` for pods that use the name servers of their node."""
 
     async def start(self) -> None:
         """Raises RuntimeServiceError if it can't work here."""

@@ -1,11 +1,18 @@
 """The runtimes that a node can have, and the choice of the best one that works on this host."""
 
-import os
+import asyncio
 import platform
+from collections.abc import Awaitable, Callable
 from importlib import import_module
+from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
 
-from kube.cri.interface import RuntimeUnavailableError
+from kube.base.extras import install_command
+from kube.cri.host import cgroups, programs
+from kube.cri.host.diagnosis import diagnose, require_rights
+from kube.cri.host.finding import Finding, UnfitHostError, is_root, needs_root
+from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.cri.node_runtime import NodeOptions, NodeRuntime
 
 SIMULATED: Final = "simulated"
@@ -17,8 +24,8 @@ _MODULES: Final = {
 }
 """The modules of the real runtimes, the best first. ``kube.cri.node_runtime`` says what they have."""
 NAMES: Final = (SIMULATED, *_MODULES, AUTO)
-
-
+_IS_LINUX: Final = platform.system() == "Linux"
+_TRIAL_SECONDS: Final = 120.0
 _NO_ROOT: Final = "auto gives users other than root no real containers, because these would have no limits"
 
 
@@ -29,31 +36,87 @@ class Choice(NamedTuple):
     reason: str = ""
 
 
+class Verdict(NamedTuple):
+    """If the runtime ``works``, the finding says with which programs, and may still have a remedy for a shortcoming."""
+
+    works: bool
+    finding: Finding
+
+
 def make(name: str, options: NodeOptions) -> NodeRuntime:
     return import_module(_MODULES[name]).make(options)  # type: ignore[no-any-return]  # the module is chosen at run time
 
 
-async def choose(name: str) -> Choice:
-    """The runtime to use for a name from ``NAMES``. Raises RuntimeUnavailableError."""
-    if name == SIMULATED:
-        return Choice(name)
-    if name != AUTO:
-        if reason := await _unavailable(name):
-            raise RuntimeUnavailableError(f"the runtime {name} does not work here: {reason}")
-        return Choice(name)
-    if hasattr(os, "geteuid") and os.geteuid() != 0:
+async def choose(name: str, folder: Path | None = None) -> Choice:
+    """The runtime to use for a name from ``NAMES``. ``folder`` is as for ``examine``. Raises RuntimeUnavailableError."""
+    if name == AUTO:
+        return await best(lambda each: examine(each, folder))
+    works, finding = await examine(name, folder)
+    if not works:
+        raise RuntimeUnavailableError(f"the runtime {name} does not work here: {finding}")
+    return Choice(name)
+
+
+async def best(verdict_on: Callable[[str], Awaitable[Verdict]]) -> Choice:
+    """The choice of ``auto``."""
+    if _IS_LINUX and not is_root():
         return Choice(SIMULATED, _NO_ROOT)
     reasons: list[str] = []
-    for each in ("oci", "containerd"):
-        reason = await _unavailable(each)
-        if not reason:
-            return Choice(each, "; ".join((*reasons, "the best that works on this host")))
-        reasons.append(f"{each} does not work: {reason}")
-    return Choice(SIMULATED, "; ".join(reasons))
+    for name in ("oci", "containerd"):
+        works, finding = await verdict_on(name)
+        if works:
+            return Choice(name, "; ".join((*reasons, "the best that works on this host")))
+        reasons.append(f"{name} does not work: {finding.text}")
+    return Choice(SIMULATED, "; ".join((*reasons, "kube doctor names the remedies")))
 
 
-async def _unavailable(name: str) -> str:
-    """Why a real runtime can't work on this host, or ""."""
-    if platform.system() != "Linux":
-        return "real containers need Linux"
-    return await import_module(_MODULES[name]).unavailable()  # type: ignore[no-any-return]  # as above
+async def examine(name: str, folder: Path | None = None) -> Verdict:
+    """Let a runtime run a container, and remove all traces of it. ``folder`` is where the nodes will have their files;
+    by default they are temporary.
+    """
+    if name == SIMULATED:
+        return Verdict(True, Finding("it runs no containers, and needs nothing"))
+    try:
+        found = await _trial(name, folder)
+    except UnfitHostError as error:
+        return Verdict(False, error.finding)
+    except OSError as error:
+        return Verdict(False, Finding(str(error)))
+    found += f", cgroup v{2 if cgroups.is_unified() else 1}{'' if is_root() else ', no limits without root'}"
+    if programs.missing("nft"):
+        found += "; without nft, pods have no way out of the cluster, no host ports and no NetworkPolicies"
+        return Verdict(True, programs.to_install(found, "nft"))
+    return Verdict(True, Finding(found))
+
+
+async def _trial(name: str, parent: Path | None) -> str:
+    """Raises UnfitHostError, OSError."""
+    if not _IS_LINUX:
+        raise UnfitHostError(
+            Finding("real containers need Linux", "Run kube in a virtual machine with Linux")
+        )
+    if is_root():
+        require_rights()
+        cgroups.require_limits()
+    elif name == "containerd":
+        raise UnfitHostError(needs_root("containerd needs root", name))
+    try:
+        module = import_module(_MODULES[name])
+    except ImportError as error:
+        if error.name != "grpc":
+            raise
+        raise UnfitHostError(
+            Finding("Python lacks grpcio", "Install it", install_command("grpcio"))
+        ) from None
+    if parent is not None:
+        await asyncio.to_thread(parent.mkdir, parents=True, exist_ok=True)
+    with TemporaryDirectory(prefix="kube-trial-", dir=parent) as folder, cgroups.controllers_restored():
+        try:
+            async with asyncio.timeout(_TRIAL_SECONDS):
+                return str(await module.trial(Path(folder)))
+        except UnfitHostError:
+            raise
+        except TimeoutError:
+            raise UnfitHostError(Finding(f"no container has run within {_TRIAL_SECONDS:.0f} s")) from None
+        except RuntimeServiceError as error:
+            raise UnfitHostError(diagnose(str(error), Path(folder).parent)) from None

@@ -8,7 +8,7 @@ from typing import NoReturn
 
 import pytest
 
-from kube.cri.subordinate_ids import NEW_USER
+from kube.cri.host.user_namespace import NEW_USER
 
 
 def refuse(reason: object) -> NoReturn:

@@ -9,8 +9,9 @@ from kube.actors.cluster.config import ClusterConfig
 from kube.cli.flags import options
 from kube.cli.up.command import up
 from kube.cri import runtimes
+from kube.cri.host.finding import Finding
 from kube.cri.interface import RuntimeUnavailableError
-from kube.cri.runtimes import AUTO, Choice, choose
+from kube.cri.runtimes import AUTO, Choice, Verdict, choose
 
 
 @pytest.fixture
@@ -18,10 +19,10 @@ def reasons(monkeypatch):
     """Why each runtime does not work here, as the host would say."""
     given = {"oci": "", "containerd": ""}
 
-    async def unavailable(name):
-        return given[name]
+    async def examine(name, folder):
+        return Verdict(not given[name], Finding(given[name], "Install it", "apt-get install it"))
 
-    monkeypatch.setattr(runtimes, "_unavailable", unavailable)
+    monkeypatch.setattr(runtimes, "examine", examine)
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     return given
 
@@ -38,9 +39,13 @@ async def test_auto_takes_the_best_that_works_and_says_why(reasons, monkeypatch)
     )
     reasons["containerd"] = "no containerd"
     assert await choose(AUTO) == Choice(
-        "simulated", "oci does not work: no crun; containerd does not work: no containerd"
+        "simulated",
+        "oci does not work: no crun; containerd does not work: no containerd; kube doctor names the remedies",
     )
-    with pytest.raises(RuntimeUnavailableError, match="the runtime oci does not work here: no crun"):
+    with pytest.raises(
+        RuntimeUnavailableError,
+        match=r"the runtime oci does not work here: no crun. Install it: apt-get install it",
+    ):
         await choose("oci")
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     reasons["oci"] = ""

@@ -112,7 +112,7 @@ class ContainerNodes:
         RuntimeUnavailableError, RuntimeServiceError, OSError.
         """
         if runtime not in self.choices:
-            self.choices[runtime] = await choose(runtime)
+            self.choices[runtime] = await choose(runtime, self._folder.kept)
         name = self.choices[runtime].name
         if name == SIMULATED:
             return shared.node(config)

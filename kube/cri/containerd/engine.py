@@ -6,6 +6,7 @@ options. Pods get their network from CNI plugins: a link to the node with an add
 
 import asyncio
 import json
+import os
 import shutil
 import socket
 import sys
@@ -15,6 +16,7 @@ from typing import Final
 
 from kube.base.clock import Clock
 from kube.cri.containerd.pause_image import PAUSE, write_pause_image
+from kube.cri.host import programs
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.machine import Machine
 from kube.cri.registries import RegistrySettings
@@ -36,6 +38,14 @@ mount --no-canonicalize --bind /proc/self/fd/9 "$0"
 [ -e "${1:-$0}" ] || { mkdir -p "$1"; mount --no-canonicalize --bind /proc/self/fd/8 "$1"; }
 """
 """CNI writes into /var/lib/cni, which has to be the node's own."""
+
+_RESOLVER: Final = """
+cat >/run/resolv.conf
+file=$(readlink -m /etc/resolv.conf)
+case $file in /run/*) mkdir -p "${file%/*}"; touch "$file" ;; esac
+[ ! -e "$file" ] || [ "$file" -ef /run/resolv.conf ] || mount --bind /run/resolv.conf "$file"
+"""
+"""With systemd-resolved, the file is a link into /run, of which the node has its own."""
 
 _RUN: Final = f"""
 cd "$0"
@@ -89,14 +99,10 @@ _NETWORK: Final = {
 """containerd fills in the range when it gets the node's pod CIDR."""
 
 
-def missing_program() -> str:
-    """The first program or plugin that the engine needs and this host lacks, or ""."""
-    for name in ("containerd", "ctr", "busybox"):
-        if shutil.which(name) is None:
-            return name
-    if not (shutil.which("crun") or shutil.which("runc")):
-        return "crun or runc"
-    return "" if _plugins() else "the CNI plugin ptp"
+def missing_programs() -> list[str]:
+    """What containerd needs and this host lacks."""
+    names = programs.missing("containerd", "ctr", programs.ENGINE, "busybox", path=os.environ.get("PATH", ""))
+    return names if _plugins() else [*names, programs.CNI_PLUGINS]
 
 
 def _plugins() -> str:
@@ -143,6 +149,10 @@ class Engine:
                 await self.machine.close()
                 raise RuntimeServiceError(f"containerd does not start: see {self._log}")
             await self._clock.sleep(0.01)
+
+    async def resolve_with(self, resolv_conf: str) -> None:
+        """Give the node this ``/etc/resolv.conf``, by which containerd finds registries. Raises MachineError."""
+        await self.machine.run("sh", "-ec", _RESOLVER, stdin=resolv_conf.encode())
 
     def _write_config(self) -> None:
         template = self._folder / "network.json"

@@ -4,31 +4,29 @@ import asyncio
 import os
 import sys
 from collections.abc import Awaitable
+from pathlib import Path
 
 from kube.api.helpers.images import parse_image_name
+from kube.base.clock import SystemClock
 from kube.base.outgoing.proxy import from_environment
 from kube.cri.containerd.client import Client
 from kube.cri.containerd.images import CRIImages
 from kube.cri.containerd.pause_image import PAUSE
 from kube.cri.containerd.runtime import CRIRuntime
 from kube.cri.containerd.streams import CRIStreams
-from kube.cri.interface import ImageSpec, RuntimeServiceError
-from kube.cri.node_runtime import NodeOptions
+from kube.cri.host import programs
+from kube.cri.interface import ContainerConfig, ImageSpec, PodSandboxConfig, RuntimeServiceError
+from kube.cri.linux import LinuxPodSandboxConfig
+from kube.cri.node_runtime import TRIAL_LIMITS, NodeOptions
 from kube.cri.registries import RegistrySettings
 from kube.cri.stream_client import Dial
 
 assert sys.platform == "linux", "only Linux has namespaces"
 
-from kube.cri.containerd.engine import Engine, missing_program  # noqa: E402  # see the assertion
+from kube.cri.containerd.engine import Engine, missing_programs  # noqa: E402  # see the assertion
 from kube.cri.containerd.loopback import LoopbackRegistries  # noqa: E402  # as above
 from kube.cri.machine import Machine  # noqa: E402  # as above
-
-
-async def unavailable() -> str:
-    if os.geteuid() != 0:
-        return "containerd needs root"
-    missing = missing_program()
-    return f"this host lacks {missing}" if missing else ""
+from kube.cri.network.node_network import NodeNetwork  # noqa: E402  # as above
 
 
 class ContainerdNode:
@@ -42,6 +40,7 @@ class ContainerdNode:
         """It is started only for a containerd of the node's own. Others see no volumes yet that are mounts."""
         self.cgroup_root = self.node_ip = ""
         self._network = options.network
+        self.resolv_conf = options.network.resolv_conf
         self._number = options.number
         self._settings = options.registries or RegistrySettings()
         self._registries = LoopbackRegistries(self.machine)
@@ -78,6 +77,7 @@ class ContainerdNode:
             self._endpoint = self._engine.endpoint
             self._ips = await self._network.connect(self.machine, self._number)
             self.node_ip = self._ips[0]
+            await self._engine.resolve_with(self.resolv_conf())
         self._client.open(self._endpoint)
         await self.runtime.start()
         if self._engine is not None and await self.images.image_status(ImageSpec(PAUSE)) is None:
@@ -93,3 +93,29 @@ class ContainerdNode:
 
 
 make = ContainerdNode
+
+
+async def trial(folder: Path) -> str:
+    programs.require(missing_programs())
+    network = NodeNetwork(folder / "network")
+    node = ContainerdNode(
+        NodeOptions(name="trial", root=folder / "node", clock=SystemClock(), images=folder, network=network)
+    )
+    try:
+        await network.start()
+        await node.start()
+        await _run_pod(node)
+        return f"{node.runtime.name} {node.runtime.version}"
+    finally:
+        await node.aclose()
+        await network.close()
+
+
+async def _run_pod(node: ContainerdNode) -> None:
+    """Start a pod with an address, whose container has limits. Raises RuntimeServiceError."""
+    linux = LinuxPodSandboxConfig(cgroup_parent=f"{node.cgroup_root}/trial")
+    pod = PodSandboxConfig("trial", "trial", "trial", linux=linux)
+    node.runtime.set_pod_cidr("10.244.0.0/24")
+    sandbox = await node.runtime.run_pod_sandbox(pod)
+    config = ContainerConfig("trial", PAUSE, PAUSE, linux=TRIAL_LIMITS)
+    await node.runtime.start_container(await node.runtime.create_container(sandbox, config, pod))

@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import IO
 
 from kube.base.child_process import output_of
+from kube.cri.host.user_namespace import NEW_USER, why_refused
 from kube.cri.images.documents import ImageError
 from kube.cri.images.folder import FILES, UNPACKED
-from kube.cri.subordinate_ids import NEW_USER, with_remedy
 
 
 async def unpack(archive: Path, diff_id: str, target: Path) -> None:
@@ -65,5 +65,6 @@ async def _run(*command: str, stdin: IO[bytes] | None = None) -> bytes:
     output, errors = await output_of(process)
     if process.returncode:
         lines = errors.decode(errors="replace").strip().splitlines()
-        raise ImageError(with_remedy(lines[-1]) if lines else f"{command[0]} ended with {process.returncode}")
+        last = lines[-1] if lines else f"{command[0]} ended with {process.returncode}"
+        raise ImageError(str(why_refused(last) or last))
     return output

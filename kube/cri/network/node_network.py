@@ -8,6 +8,7 @@ import asyncio
 import ipaddress
 import json
 import os
+import re
 import socket
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
@@ -23,6 +24,8 @@ from kube.cri.relay import Passage
 
 NODE_CIDRS: Final = ("172.30.0.0/20", "fd00:172:30::/64")
 """They lie outside of the usual ranges of pods and Services."""
+_RESOLV_CONF: Final = Path("/etc/resolv.conf")
+_ON_LOOPBACK: Final = re.compile(r"^[ \t]*nameserver[ \t]+(127\.\S+|::1|0\.0\.0\.0)(?!\S)", re.MULTILINE)
 _LOG: Final = get_logger(__name__)
 
 
@@ -107,6 +110,16 @@ class NodeNetwork:
                 os.close(namespace)
             await machine.run("ip", "-batch", "-", stdin=_lines(link.inner_commands()))
         return link.ips
+
+    def resolv_conf(self) -> str:
+        """The host's ``/etc/resolv.conf`` for nodes and pods. They can't reach a name server on the host's loopback
+        interface, such as systemd-resolved or Docker's, so they get this process instead, which forwards their queries.
+        """
+        try:
+            text = _RESOLV_CONF.read_text(errors="replace")
+        except OSError:  # the host has no name server either
+            return ""
+        return _ON_LOOPBACK.sub(f"nameserver {self.addresses[0]}", text)
 
     async def dial(self, ip: str, port: int) -> socket.socket | None:
         """Connect to a node, which may belong to another process. None if no node can have the address.

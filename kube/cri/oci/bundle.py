@@ -4,11 +4,12 @@ import platform
 from pathlib import Path
 
 from kube.base.clock import Clock
+from kube.cri.host.cgroups import is_unified
 from kube.cri.images.image_root import ImageRoot
 from kube.cri.interface import ContainerConfig, ContainerState, ContainerStatus
 from kube.cri.linux import NamespaceMode
 from kube.cri.machine import Machine
-from kube.cri.oci import cgroups, image_files, specifications
+from kube.cri.oci import image_files, specifications
 from kube.cri.oci.devices import container_devices
 from kube.cri.oci.profiles import apparmor_profile, seccomp_profile
 from kube.cri.oci.records import ContainerRecord, SandboxRecord
@@ -62,7 +63,7 @@ class Bundler:
             devices=container_devices(config),
             seccomp=seccomp_profile(context, platform.machine(), capabilities),
             apparmor=apparmor_profile(context),
-            is_unified=cgroups.is_unified(),
+            is_unified=is_unified(),
         )
         spec = runtime_spec(config, image.config, user, place)
         link = self._folder / container_id / specifications.CONFIG

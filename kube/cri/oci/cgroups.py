@@ -6,22 +6,18 @@ from pathlib import Path
 from typing import Final
 
 from kube.apimachinery.meta.struct import EMPTY_MAP
+from kube.cri.host import cgroups as host
+from kube.cri.host.cgroups import is_unified
 from kube.cri.interface import ContainerStatus
 from kube.cri.stats import ContainerStats, CpuUsage, DiskIo, MemoryUsage, PsiData, PsiStats, SwapUsage
 
-_ROOT: Final = Path("/sys/fs/cgroup")
 _DISKS: Final = Path("/sys/dev/block")
 _IO: Final = ("reads", "writes", "read_bytes", "written_bytes")
 
 
-def is_unified() -> bool:
-    """Whether this host has only cgroup v2."""
-    return (_ROOT / "cgroup.controllers").exists()
-
-
 def pressure_of(cgroup: str) -> Mapping[str, PsiStats]:
     """Empty with cgroup v1, which doesn't measure it for groups."""
-    return pressure(_ROOT / cgroup.lstrip("/"), ".pressure") if is_unified() else EMPTY_MAP
+    return pressure(host.ROOT / cgroup.lstrip("/"), ".pressure") if is_unified() else EMPTY_MAP
 
 
 def oom_kills(cgroup: str) -> int:
@@ -143,7 +139,7 @@ def process_count(cgroup: str) -> int | None:
 
 
 def _file(controller: str, cgroup: str, name: str) -> Path:
-    return _ROOT / ("" if is_unified() else controller) / cgroup.lstrip("/") / name
+    return host.ROOT / ("" if is_unified() else controller) / cgroup.lstrip("/") / name
 
 
 def _lines(controller: str, cgroup: str, name: str) -> list[list[str]]:

@@ -1,21 +1,25 @@
 """A node with real containers: machine, images, pod network and runtime (see ``kube.cri.node_runtime``)."""
 
+import asyncio
 from collections.abc import Awaitable, Callable
+from contextlib import closing
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import Final, Protocol
 
 import msgspec
 
 from kube.base.chance import Chance
+from kube.cri.host import programs
+from kube.cri.host.cgroups import is_unified
 from kube.cri.images.image_root import ImageConfig, RootFileSystems
 from kube.cri.images.store import ImageStore
 from kube.cri.interface import ContainerConfig, ImageService, Mount, RuntimeService, RuntimeServiceError
-from kube.cri.linux import LinuxContainerConfig, LinuxContainerResources, LinuxContainerUser
+from kube.cri.linux import LinuxContainerUser
 from kube.cri.machine import Machine
 from kube.cri.network.pod_network import PodNetwork
-from kube.cri.node_runtime import NodeOptions, NodeRuntime
+from kube.cri.node_runtime import TRIAL_LIMITS, NodeOptions, NodeRuntime
 from kube.cri.oci.bundle import own_rights
+from kube.cri.oci.conmon import SEARCH, ConmonWatch
 from kube.cri.oci.containers import Containers
 from kube.cri.oci.engine import Engine, find_engines
 from kube.cri.oci.rootfs import overlay_option
@@ -26,19 +30,12 @@ from kube.cri.streaming import StreamingService
 
 _TRIAL: Final = """
 ip link add trial0 type veth peer name trial1
-mkdir -p /run/trial/lower /run/trial/upper /run/trial/work /run/trial/rootfs
-cd /run/trial
-mount -t overlay overlay -o "lowerdir=lower,upperdir=upper,workdir=work$0" rootfs
+mkdir lower written rootfs
+[ -z "$1" ] || mount -t tmpfs written written
+mkdir written/upper written/work
+mount -t overlay overlay -o "lowerdir=lower,upperdir=written/upper,workdir=written/work$0" rootfs
 cat >config.json
 """
-
-
-_LIMITED: Final = LinuxContainerConfig(
-    LinuxContainerResources(
-        cpu_shares=2, cpu_period=100_000, cpu_quota=100_000, memory_limit_in_bytes=64 << 20
-    )
-)
-"""So that a host whose control groups can't limit containers is noticed."""
 
 
 class Images(ImageService, RootFileSystems, Protocol):
@@ -81,6 +78,7 @@ class OciNode:
         self.streams: StreamingService = self._streams
         self.cgroup_root = self.machine.cgroup if self.machine.is_root else ""
         self.node_ip = ""
+        self.resolv_conf = options.network.resolv_conf
         self._ips: tuple[str, ...] = ()
 
     def _route(self, pod_cidrs: tuple[str, ...]) -> Awaitable[None]:
@@ -113,27 +111,25 @@ def make(options: NodeOptions) -> NodeRuntime:
     return OciNode(options, ImageStore(options.images, options.registries, options.clock))
 
 
-async def unavailable() -> str:
-    """Why this host can't run containers, or "". It runs one in namespaces of its own."""
+async def trial(folder: Path, *, in_memory: bool = False) -> str:
+    """With ``in_memory``, what a container writes is kept there rather than in the folder."""
+    programs.require(programs.missing("conmon", programs.ENGINE, path=SEARCH))
+    name, path = next(iter(find_engines().items()))
+    machine = Machine("trial", folder)
+    await machine.start()
     try:
-        engine = next(iter(find_engines().values()))
-        with TemporaryDirectory(prefix="kube-trial-") as folder:
-            machine = Machine("trial", Path(folder))
-            await machine.start()
-            try:
-                await _run_container(machine, engine)
-            finally:
-                await machine.close()
-    except (RuntimeServiceError, OSError) as error:
-        return str(error)
-    return ""
+        engine = Engine(machine, path, folder)
+        await _run_container(machine, engine, in_memory=in_memory)
+        return f"{name} {await engine.version()}"
+    finally:
+        await machine.close()
 
 
-async def _run_container(machine: Machine, engine: str) -> None:
-    """Run the program ``true`` of the host. Raises MachineError."""
+async def _run_container(machine: Machine, engine: Engine, *, in_memory: bool) -> None:
+    """Run the program ``true`` of the host, with the machine's folder as its bundle. Raises RuntimeServiceError."""
     capabilities, lowest_oom_score = own_rights(machine)
     config = ContainerConfig(
-        name="trial", image="", image_ref="", command=("true",), mounts=_programs(), linux=_LIMITED
+        name="trial", image="", image_ref="", command=("true",), mounts=_programs(), linux=TRIAL_LIMITS
     )
     place = Place(
         hostname="trial",
@@ -142,10 +138,19 @@ async def _run_container(machine: Machine, engine: str) -> None:
         cgroup=f"{machine.cgroup}/trial" if machine.is_root else "",
         capabilities=container_capabilities(config, capabilities),
         lowest_oom_score=lowest_oom_score,
+        is_unified=is_unified(),
     )
-    spec = runtime_spec(config, ImageConfig(), LinuxContainerUser(0, 0), place)
-    await machine.run("sh", "-ec", _TRIAL, overlay_option(machine), stdin=msgspec.json.encode(spec))
-    await Engine(machine, engine, Path("/run")).run("run", "--bundle", "/run/trial", "trial")
+    spec = msgspec.json.encode(runtime_spec(config, ImageConfig(), LinuxContainerUser(0, 0), place))
+    bundle, ended = machine.folder, asyncio.Event()
+    await machine.run(
+        "sh", "-ec", _TRIAL, overlay_option(machine), "yes" if in_memory else "", stdin=spec, cwd=bundle
+    )
+    await engine.conmon.create("trial", bundle, "", has_input=False, has_terminal=False, once=False)
+    with closing(ConmonWatch(bundle, ended.set)):
+        await engine.run("start", "trial")
+        await ended.wait()
+    if (code := (bundle / "exit").read_text()) != "0":
+        raise RuntimeServiceError(f"the program true has ended with the exit code {code} in a container")
 
 
 def _programs() -> tuple[Mount, ...]:

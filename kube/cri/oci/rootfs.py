@@ -13,11 +13,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kube.cri.host.user_namespace import in_user_namespace
 from kube.cri.images.image_root import RootFileSystems
 from kube.cri.interface import ContainerConfig, Mount, RuntimeServiceError
 from kube.cri.machine import Machine
 from kube.cri.oci import image_files
-from kube.cri.subordinate_ids import in_user_namespace
 
 MOUNT_OVERLAY: Final = "env LIBMOUNT_FORCE_MOUNT2=always mount -t overlay overlay"
 """Without the variable, util-linux 2.39 and later use a system call that allows an option 256 bytes, or 53 layers."""

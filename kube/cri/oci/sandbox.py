@@ -12,13 +12,13 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from kube.cri.host.user_namespace import in_user_namespace
 from kube.cri.interface import DNSConfig, Mount, PodSandboxConfig
 from kube.cri.linux import NamespaceMode, UserNamespace
 from kube.cri.local_sockets import answer_pipe
 from kube.cri.machine import Machine, MachineError
 from kube.cri.oci import pause, user_namespace
 from kube.cri.oci.user_namespace import PodUsers
-from kube.cri.subordinate_ids import in_user_namespace
 
 _SHARED: Final = "/run/sandboxes"
 _MAKE: Final = """

@@ -3,17 +3,17 @@
 from functools import partial
 
 from kube.cri.node_runtime import NodeOptions, NodeRuntime
-from kube.cri.oci.node import OciNode, unavailable
+from kube.cri.oci import node as oci
 from kube.cri.process.containers import ProgramContainers
 from kube.cri.process.images import ProgramImages
 from kube.cri.programs.references import RUNTIME
 from kube.cri.programs.runner import HostPrograms
 
-__all__ = ("make", "unavailable")
+trial = partial(oci.trial, in_memory=True)
 
 
 def make(options: NodeOptions) -> NodeRuntime:
     programs = options.programs or HostPrograms((), options.clock, lambda: None)
-    return OciNode(
+    return oci.OciNode(
         options, ProgramImages(programs, options.clock), RUNTIME, partial(ProgramContainers, programs)
     )

@@ -133,7 +133,7 @@ def parse_resolv_conf(text: str) -> DNSConfig:
                 searches = tuple(each.removesuffix(".") for each in domains if each != ".")
             case ["options", *given]:
                 options |= {each.partition(":")[0]: each for each in given}
-    return DNSConfig(tuple(servers), searches, tuple(options.values()))
+    return DNSConfig(_distinct(servers), searches, tuple(options.values()))
 
 
 def port_mappings(pod: Pod) -> tuple[PortMapping, ...]:

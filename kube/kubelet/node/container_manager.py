@@ -45,7 +45,6 @@ from kube.kubelet.containers.termination import termination_message
 from kube.kubelet.node.devices import check_devices
 
 HOSTS: Final = "/etc/hosts"
-_RESOLV_CONF: Final = "/etc/resolv.conf"
 _IN_MEMORY: Final = Path("/run/kubelet/pods")
 _REMOVE: Final = """
 for place in "$1"/volume-subpaths/*/*/* "$1"/volumes/*; do
@@ -78,6 +77,7 @@ class ContainerManager:
         self._run = machine.machine.run
         self._runtime = machine.runtime
         self._streams = machine.streams
+        self._resolv_conf = machine.resolv_conf
         self.isolate = isolate
         """Enforces the NetworkPolicies at the addresses of a new sandbox. Raises RuntimeServiceError."""
         self._cgroups = Cgroups()
@@ -103,7 +103,7 @@ class ContainerManager:
     def sandbox(self, pod: Pod, config: PodSandboxConfig) -> tuple[PodSandboxConfig, str]:
         """The complete configuration of a pod's sandbox, and a warning about it or "". Raises ValueError."""
         domain, metadata, context = self._config.cluster_domain, pod.metadata, pod.spec.security_context
-        of_node = parse_resolv_conf(_text(_RESOLV_CONF))
+        of_node = parse_resolv_conf(self._resolv_conf())
         dns, warning = dns_config(pod, self._config.cluster_dns, domain, of_node)
         sysctls = () if context is None else context.sysctls
         complete = replace(

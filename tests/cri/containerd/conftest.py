@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from kube.base.clock import SystemClock
+from kube.cri.host.finding import is_root
 from kube.cri.interface import ContainerConfig, ImageSpec, PodSandboxConfig
 from kube.cri.linux import LinuxPodSandboxConfig
 from kube.cri.node_runtime import NodeOptions
@@ -100,12 +101,15 @@ class Pod:
 @pytest.fixture
 async def node(real_node, tmp_path):
     pytest.importorskip("grpc")
-    from kube.cri.containerd.node import ContainerdNode, unavailable
+    from kube.cri.containerd.engine import missing_programs
+    from kube.cri.containerd.node import ContainerdNode
     from kube.cri.machine import MachineError
     from kube.cri.network.node_network import NodeNetwork
 
-    if reason := await unavailable():
-        refuse(reason)
+    if not is_root():
+        refuse("containerd needs root")
+    if missing := missing_programs():
+        refuse(f"this host lacks {', '.join(missing)}")
     root = tmp_path / "node"
     network = NodeNetwork(tmp_path / "network")
     node = ContainerdNode(

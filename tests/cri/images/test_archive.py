@@ -112,5 +112,5 @@ def test_an_ordinary_user_without_newuidmap_is_told_the_package(tmp_path, monkey
     docker_archive(tmp_path / "saved.tar", Built(FIRST, FIRST, compress=bytes), "app:1")
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr("os.geteuid", lambda: 1000)
-    with pytest.raises(RuntimeServiceError, match=r"unshare: .* apt install uidmap"):
+    with pytest.raises(RuntimeServiceError, match=r"unshare: .* need the program newuidmap.*Install"):
         asyncio.run(ImageStore(tmp_path / "images").import_archive(tmp_path / "saved.tar"))

@@ -43,7 +43,7 @@ def test_both_versions_say_the_same(tmp_path, monkeypatch, files):
         path = tmp_path / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(f"{content}\n")
-    monkeypatch.setattr(cgroups, "_ROOT", tmp_path)
+    monkeypatch.setattr("kube.cri.host.cgroups.ROOT", tmp_path)
     assert cgroups.oom_kills("/pod/c") == 1
     assert cgroups.cpu_usage("/pod/c", 1.0) == CpuUsage(1.0, 2_500_000_000, None, 9, 3, 4_000_000)
     usage = cgroups.memory_usage("/pod/c", 1.0)
@@ -59,7 +59,7 @@ def test_groups_of_version_2_say_how_long_their_processes_have_waited(tmp_path, 
     (tmp_path / "c/io.pressure").write_text(
         "some avg10=1.50 avg60=0.20 avg300=0.00 total=7\nfull avg10=0.00 avg60=0.00 avg300=0.00 total=2\n"
     )
-    monkeypatch.setattr(cgroups, "_ROOT", tmp_path)
+    monkeypatch.setattr("kube.cri.host.cgroups.ROOT", tmp_path)
     expected = PsiStats(full=PsiData(2, 0.0, 0.0, 0.0), some=PsiData(7, 1.5, 0.2, 0.0))
     assert cgroups.pressure_of("/c") == {"io": expected}
 
@@ -68,7 +68,7 @@ def test_without_a_limit_nothing_is_available(tmp_path, monkeypatch):
     (tmp_path / "c").mkdir()
     for name, content in {"cgroup.controllers": "", "c/memory.max": "max", "c/memory.current": "5"}.items():
         (tmp_path / name).write_text(content)
-    monkeypatch.setattr(cgroups, "_ROOT", tmp_path)
+    monkeypatch.setattr("kube.cri.host.cgroups.ROOT", tmp_path)
     assert cgroups.memory_usage("/c", 1.0).available_bytes is None
 
 

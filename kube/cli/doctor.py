@@ -1,0 +1,48 @@
+"""``kube doctor``."""
+
+import json
+
+import click
+
+from kube.cli.flags.options import output_option
+from kube.cli.runner import run
+from kube.cri.runtimes import AUTO, NAMES, Choice, Verdict, best, examine
+
+
+@click.command()
+@output_option
+def doctor(output: str) -> None:
+    """Try each runtime on this machine, and say what would make it work.
+
+    Each runtime runs one container as your user, in namespaces of its own. Nothing is left behind, and nothing is
+    installed or changed. The exit code is 0 even if a runtime does not work.
+    """
+    verdicts, auto = run(_examine_all())
+    if output == "json":
+        runtimes = [
+            {"name": name, "works": works, "found": text, "remedy": remedy, "command": command}
+            for name, (works, (text, remedy, command)) in verdicts.items()
+        ]
+        click.echo(json.dumps({"runtimes": runtimes, "auto": auto._asdict()}))
+        return
+    for name, (works, (text, remedy, command)) in verdicts.items():
+        click.echo(f"{name:12}{'works' if works else 'does not work'}: {text}")
+        if remedy:
+            click.echo(f"{'':12}{remedy}{':' if command else '.'}")
+        if command:
+            click.echo(f"{'':14}{command}")
+    hint = (
+        ", because only root's containers have limits"
+        if auto.name == "simulated" and verdicts["oci"].works
+        else ""
+    )
+    click.echo(f"{AUTO:12}chooses {auto.name}{hint}")
+
+
+async def _examine_all() -> tuple[dict[str, Verdict], Choice]:
+    verdicts = {name: await examine(name) for name in NAMES if name != AUTO}
+
+    async def known(name: str) -> Verdict:
+        return verdicts[name]
+
+    return verdicts, await best(known)

@@ -1,0 +1,66 @@
+"""Whether root can limit containers on this host. Semantics: the kernel's admin-guide/cgroup-v2."""
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+from kube.cri.host.finding import Finding, UnfitHostError
+
+ROOT: Final = Path("/sys/fs/cgroup")
+_NEEDED: Final = ("cpu", "memory")
+_MOVE_PROCESSES: Final = (
+    "(cd /sys/fs/cgroup && mkdir -p init && for p in $(cat cgroup.procs); do echo $p 2>/dev/null >init/cgroup.procs; done;"
+    " echo +cpu +memory >cgroup.subtree_control)"
+)
+"""Once the group passes controllers on, ``docker exec`` no longer puts processes into it."""
+
+
+def is_unified() -> bool:
+    """Whether this host has only cgroup v2."""
+    return (ROOT / "cgroup.controllers").exists()
+
+
+def require_limits() -> None:
+    """Raises UnfitHostError. It only reads: an engine that tried its luck in a container would turn the container's
+    group into a threaded one, in which no later engine can limit memory.
+    """
+    if is_unified():
+        folders = dict.fromkeys(_words("cgroup.controllers"), ROOT)
+    else:
+        folders = {name: ROOT / name for name in _NEEDED if (ROOT / name / "cgroup.procs").exists()}
+    is_nested = (ROOT / "cgroup.type").exists()  # only the machine's own root has no type
+    if absent := [name for name in _NEEDED if name not in folders]:
+        remedy = "Mount the cgroups there, and boot without cgroup_disable (on a Raspberry Pi, with cgroup_enable=memory)"
+        if is_nested:
+            remedy = "Delegate them to this container on its host (for rootless Docker: Delegate=yes in user@.service)"
+        raise UnfitHostError(Finding(f"{ROOT} lacks the controllers {', '.join(absent)}", remedy))
+    if not all(os.access(folders[name], os.W_OK) for name in _NEEDED):
+        remedy = (
+            "Give this container or user namespace a cgroup of its own (docker run --privileged --cgroupns private),"
+            " or run kube as an ordinary user, whose containers have no limits"
+        )
+        raise UnfitHostError(Finding(f"root can't make cgroups in {ROOT}", remedy))
+    if is_nested and _words("cgroup.procs"):
+        text = "the cgroup of this container has processes, so the kernel allows no limits below it"
+        raise UnfitHostError(Finding(text, "Move them into a group of their own", _MOVE_PROCESSES))
+
+
+@contextmanager
+def controllers_restored() -> Iterator[None]:
+    """Engines enable all controllers of cgroup v2 at its root. This disables those again that the block has enabled."""
+    before = _words("cgroup.subtree_control")
+    try:
+        yield
+    finally:
+        for name in _words("cgroup.subtree_control") - before:
+            with suppress(
+                OSError
+            ):  # the kernel refuses it if another program has begun to use the controller
+                (ROOT / "cgroup.subtree_control").write_text(f"-{name}")
+
+
+def _words(name: str) -> set[str]:
+    file = ROOT / name
+    return set(file.read_text().split()) if file.exists() else set()

@@ -1,0 +1,44 @@
+"""Finds the cause of a failed trial, whose own message is that of some program deep inside."""
+
+from pathlib import Path
+from typing import Final
+
+from kube.cri.host.finding import Finding, UnfitHostError, as_root
+from kube.cri.host.user_namespace import why_refused
+
+_SYS_ADMIN: Final = 1 << 21
+_NO_UPPER_LAYER: Final = ("overlay", "nfs", "cifs", "9p", "virtiofs", "fuse", "ecryptfs")
+"""The beginnings of the types of file systems on which overlayfs can't keep what a container writes."""
+_IN_MEMORY: Final = "/mnt/kube"
+
+
+def require_rights() -> None:
+    """Raises UnfitHostError if root can't make namespaces."""
+    status = dict(line.split(":", 1) for line in Path("/proc/self/status").read_text().splitlines())
+    if not int(status["CapEff"], 16) & _SYS_ADMIN:
+        remedy = "In a container, start that with --privileged"
+        raise UnfitHostError(Finding("root lacks the capability CAP_SYS_ADMIN", remedy))
+
+
+def diagnose(message: str, folder: Path) -> Finding:
+    """``folder`` is where the trial had its files."""
+    if refused := why_refused(message):
+        return refused
+    if (kind := _file_system(folder)).startswith(_NO_UPPER_LAYER):
+        mount = f"{as_root(f'mkdir -p {_IN_MEMORY}')} && {as_root(f'mount -t tmpfs kube {_IN_MEMORY}')}"
+        return Finding(
+            f"{message} (containers can't have their files in {folder}, whose file system is {kind})",
+            "Put TMPDIR, KUBE_IMAGE_DIR and any --data-dir on a local disk or a volume, or in memory",
+            f"{mount} && export TMPDIR={_IN_MEMORY} KUBE_IMAGE_DIR={_IN_MEMORY}/images",
+        )
+    if Path("/proc/self/gid_map").read_text().split()[2::3] == ["1"]:
+        remedy = "Make the namespace with unshare --map-auto, or run kube outside of it"
+        return Finding(f"{message} (this user namespace has no other users than root)", remedy)
+    return Finding(message)
+
+
+def _file_system(folder: Path) -> str:
+    mounts = map(str.split, Path("/proc/self/mounts").read_text(errors="replace").splitlines())
+    types = {Path(place): kind for _, place, kind, *_ in mounts}
+    place = folder.resolve()
+    return next((types[each] for each in (place, *place.parents) if each in types), "")

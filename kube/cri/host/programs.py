@@ -1,0 +1,57 @@
+"""The programs that real nodes run, and the packages that have them."""
+
+import os
+import shutil
+from collections.abc import Sequence
+from typing import Final
+
+from kube.cri.host.finding import Finding, UnfitHostError, as_root, is_root
+
+ENGINE: Final = "crun or runc"
+CNI_PLUGINS: Final = "the CNI plugins"
+_SYSTEM_FOLDERS: Final = ("/usr/local/sbin", "/usr/sbin", "/sbin")
+"""Ordinary users don't have them on their PATH. ``nft`` and ``tc`` are there."""
+_OF_NODES: Final = ("unshare", "nsenter", "setsid", "mount", "ip")
+_OF_USERS: Final = ("newuidmap", "newgidmap")
+_INSTALLERS: Final = ("apt-get", "dnf")
+_PACKAGES: Final = {
+    **dict.fromkeys(("unshare", "nsenter", "setsid"), ("util-linux", "util-linux")),
+    **dict.fromkeys(_OF_USERS, ("uidmap", "shadow-utils")),
+    "mount": ("mount", "util-linux"),
+    "ip": ("iproute2", "iproute"),
+    "nft": ("nftables", "nftables"),
+    "busybox": ("busybox-static", "busybox"),
+    "ctr": ("containerd", "containerd"),
+    ENGINE: ("crun", "crun"),
+    CNI_PLUGINS: ("containernetworking-plugins", "containernetworking-plugins"),
+}
+"""For each of the installers. Other programs have a package of their own name."""
+
+
+def search_path() -> str:
+    """The PATH of programs in a node."""
+    return os.pathsep.join((*os.get_exec_path(), *_SYSTEM_FOLDERS))
+
+
+def missing(*names: str, path: str = "") -> list[str]:
+    """The programs that are not on ``path``, by default that of a node. A name may be ``ENGINE``."""
+    path = path or search_path()
+    return [name for name in names if not any(shutil.which(each, path=path) for each in name.split(" or "))]
+
+
+def require(lacking: Sequence[str]) -> None:
+    """Raises UnfitHostError if a runtime is ``lacking`` programs of its own, or those that every node needs."""
+    if names := [*lacking, *missing(*_OF_NODES, *(() if is_root() else _OF_USERS))]:
+        raise UnfitHostError(to_install(f"this host lacks {', '.join(names)}", *names, *missing("nft")))
+
+
+def to_install(text: str, *programs: str) -> Finding:
+    for column, installer in enumerate(_INSTALLERS):
+        if shutil.which(installer):
+            packages = dict.fromkeys(
+                _PACKAGES[name][column] if name in _PACKAGES else name for name in programs
+            )
+            return Finding(
+                text, "Install what is missing", as_root(f"{installer} install {' '.join(packages)}")
+            )
+    return Finding(text, "Install what is missing")

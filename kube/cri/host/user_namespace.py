@@ -1,0 +1,75 @@
+"""The user namespace in which an ordinary user is root, and files and processes can belong to other users."""
+
+import getpass
+from pathlib import Path
+from typing import Final
+
+from kube.cri.host.finding import Finding, is_root, needs_root
+from kube.cri.host.programs import missing, to_install
+
+NEW_USER: Final = ("--user", "--map-root-user", "--map-auto")
+"""The options of ``unshare`` for such a namespace."""
+_SETTINGS: Final = Path("/proc/sys")
+_SWITCHES: Final = (
+    ("user.max_user_namespaces", "0", "15000"),
+    ("kernel.unprivileged_userns_clone", "0", "1"),
+    ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),
+)
+"""Settings of the kernel, each with the value that forbids such namespaces and one that allows them. Ubuntu has the last
+since 23.10: it lets users make the namespace, but gives them no rights in it.
+"""
+_RANGES: Final = (Path("/etc/subuid"), Path("/etc/subgid"))
+_IDS: Final = 65536
+_FIRST_ID: Final = 100_000
+
+
+def in_user_namespace() -> bool:
+    """Whether this process has only some of the host's users, as in unprivileged LXC or rootless Docker."""
+    return Path("/proc/self/uid_map").read_bytes().split() != [b"0", b"0", b"4294967295"]
+
+
+def why_refused(message: str) -> Finding | None:
+    """Explain the last line of a program that has failed in such a namespace, or of ``unshare`` itself. Returns None
+    if the namespace is not to blame.
+    """
+    is_of_unshare = message.startswith(("unshare:", "newuidmap:", "newgidmap:"))
+    if is_root() or not (is_of_unshare or "not permitted" in message or "ermission denied" in message):
+        return None
+    if "--map-auto" in message:
+        return needs_root(f"{message} (users other than root need util-linux 2.38 or later)")
+    for name, forbidding, allowing in _SWITCHES:
+        if _lines(_SETTINGS / name.replace(".", "/")) == [forbidding]:
+            text = f"{message} ({name} is {forbidding}, which keeps user namespaces from ordinary users)"
+            remedy = "Run kube as root, or allow them for all programs until the next boot"
+            return Finding(text, remedy, f"sudo sysctl {name}={allowing}")
+    if not is_of_unshare:
+        return None
+    if missing("newuidmap"):
+        return to_install(f"{message} (users other than root need the program newuidmap)", "newuidmap")
+    return _without_ranges(message) or needs_root(f"{message} (this host refuses you a user namespace)")
+
+
+def _without_ranges(message: str) -> Finding | None:
+    """Returns None if the user has subordinate IDs."""
+    try:
+        user = getpass.getuser()
+    except (KeyError, OSError):
+        return needs_root(f"{message} (your user is not in /etc/passwd)")
+    tables = [[line.split(":") for line in _lines(file) if line.count(":") == 2] for file in _RANGES]
+    if all(any(row[0] == user for row in table) for table in tables):
+        return None
+    ends = [int(row[1]) + int(row[2]) for table in tables for row in table if (row[1] + row[2]).isdecimal()]
+    first = max((_FIRST_ID, *ends))
+    ids = f"{first}-{first + _IDS - 1}"
+    return Finding(
+        f"{message} (the users of containers need a range of yours in /etc/subuid and /etc/subgid)",
+        "Add one",
+        f"sudo usermod --add-subuids {ids} --add-subgids {ids} {user}",
+    )
+
+
+def _lines(file: Path) -> list[str]:
+    try:
+        return file.read_text().split()
+    except OSError:  # most hosts have only some of these files
+        return []
