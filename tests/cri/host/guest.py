@@ -5,6 +5,7 @@ and this repository at their usual paths, and can't change them.
 """
 
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -20,8 +21,14 @@ KERNEL = Path(os.environ.get("KUBE_TEST_KERNEL", "/"))
 REPOSITORY = Path(__file__).parents[3]
 USER = 1000
 _END = "the command has ended with "
+_QEMU = """
+qemu-system-x86_64 -nodefaults -nic none -display none -no-reboot -cpu Nehalem -m 2G -device virtio-rng-pci
+-initrd initrd -drive file=disk,format=raw,if=virtio,cache=unsafe -serial file:console -serial stdio
+-append "console=ttyS0 quiet panic=-1 mitigations=off cryptomgr.notests init_on_alloc=0"
+"""
+"""NumPy needs more than qemu's default processor has. The options of the kernel save time."""
 _BOOT = """#!/busybox sh
-for module in /*.ko; do /busybox insmod "$module" 2>/dev/null; done  # some need another processor
+for module in /*.ko; do /busybox insmod "$module"; done
 /busybox mkdir /new
 /busybox mount -t devtmpfs dev /dev
 /busybox mount -t ext4 /dev/vda /new
@@ -109,19 +116,7 @@ def booted(folder: Path, *, systemd: bool) -> Iterator[Guest]:
         _BOOT.format(shared=" ".join(map(str, shared)), init=init),
     )
     _write_disk(folder)
-    command = [
-        *("qemu-system-x86_64", "-nodefaults", "-nic", "none", "-display", "none", "-no-reboot", "-m", "2G"),
-        *(
-            "-kernel",
-            str(kernel),
-            "-initrd",
-            "initrd",
-            "-drive",
-            "file=disk,format=raw,if=virtio,cache=unsafe",
-        ),
-        *("-append", "console=ttyS0 quiet panic=-1 mitigations=off cryptomgr.notests init_on_alloc=0"),
-        *("-serial", "file:console", "-serial", "stdio", "-device", "virtio-rng-pci"),
-    ]
+    command = [*shlex.split(_QEMU), "-kernel", str(kernel)]
     for number, path in enumerate(shared, 1):
         options = "security_model=none,readonly=on,multidevs=remap"
         command += ["-virtfs", f"local,path={path},mount_tag=share{number},{options}"]

@@ -52,11 +52,9 @@ sh -c "$({PYTHON} -S -c 'import json; print(json.loads(input())["runtimes"][1]["
 
 @pytest.fixture(scope="module", params=["without-systemd", "with-systemd"])
 def guest(request, tmp_path_factory):
-    # The guest can't store bytecode, and would take minutes to compile the modules.
-    subprocess.run([sys.executable, "-m", "compileall", "-q", "kube"], cwd=REPOSITORY, check=True)
-    subprocess.run(
-        [sys.executable, "-m", "pytest", "-q", "--co", *OF_ALL, *OF_ROOT], cwd=REPOSITORY, check=True
-    )
+    # The guest can't store bytecode, and would take minutes to compile the modules. A run on the host stores it.
+    subprocess.run([sys.executable, "-m", "kube", "doctor"], check=True)
+    subprocess.run([sys.executable, "-m", "pytest", "-q", *OF_ALL, *OF_ROOT], cwd=REPOSITORY, check=True)
     with booted(tmp_path_factory.mktemp("guest"), systemd=request.param == "with-systemd") as made:
         yield made
 
