@@ -29,7 +29,7 @@ from typing import Any
 from benchmarks.results import Result, Row, Timeline
 
 PACKAGES = ("kube-actors", "aiohttp", "msgspec", "numpy", "uvloop")
-EXTRA = {"google": "protobuf", "google.protobuf": "protobuf", "grpc": "grpcio", "hpack": "hpack"}
+EXTRA = {"google": "protobuf", "hpack": "hpack"}
 """The packages that only some benchmarks need, by their modules."""
 STOP_SIGNALS = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name)]
 
@@ -173,16 +173,18 @@ def load(name: str) -> ModuleType:
     """Raises BenchmarkError if a package is missing."""
     try:
         return import_module(f"benchmarks.{name.replace('/', '.')}")
-    except ModuleNotFoundError as error:
-        if error.name in EXTRA:
-            needed = f"the package {EXTRA[error.name]}: pip install hpack grpcio protobuf"
-            raise BenchmarkError(f"{name} needs {needed}") from None
-        if (error.name or "").startswith("kube."):
+    except ImportError as error:
+        package = (error.name or "").partition(".")[0]
+        if package in EXTRA:
             raise BenchmarkError(
-                f"{name} needs {error.name}, which the kube-actors of {sys.prefix} lacks"
+                f"{name} needs the package {EXTRA[package]}: pip install hpack protobuf"
             ) from None
-        if error.name in {"uvloop", "resource"}:
-            raise BenchmarkError(f"{name} needs Linux or macOS") from None
+        if package == "kube":
+            raise BenchmarkError(f"{name} does not run on the kube-actors of {sys.prefix}: {error}") from None
+        if package == "uvloop":
+            raise BenchmarkError(
+                f"{name} needs uvloop, which runs on Linux and macOS: pip install uvloop"
+            ) from None
         raise
 
 

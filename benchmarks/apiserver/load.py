@@ -3,6 +3,7 @@
 import gc
 import selectors
 import time
+from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Self
@@ -159,6 +160,35 @@ class ClosedLoop:
         self.left -= 1
         if self._requests:
             caller.send(self._requests.pop(), now)
+
+
+class OpenLoop:
+    """Sends each request when it is due, or as soon afterwards as a connection is free. Any answer but a success is an error."""
+
+    def __init__(self, generator: Generator, endpoint: Endpoint, connections: int) -> None:
+        self._free = deque(Caller(generator, endpoint, self._answered) for _ in range(connections))
+        self._waiting: deque[tuple[bytes, float, list[float]]] = deque()
+        self._busy: dict[Caller, list[float]] = {}
+
+    @property
+    def unanswered(self) -> int:
+        return len(self._waiting) + len(self._busy)
+
+    def send(self, request: bytes, due: float, latencies: list[float]) -> None:
+        """The seconds from ``due`` until the answer are added to ``latencies``."""
+        if self._free:
+            caller = self._free.popleft()
+            self._busy[caller] = latencies
+            caller.send(request, due)
+        else:
+            self._waiting.append((request, due, latencies))
+
+    def _answered(self, caller: Caller) -> None:
+        caller.connection.check()
+        self._busy.pop(caller).append(time.perf_counter() - caller.since)
+        self._free.append(caller)
+        if self._waiting:
+            self.send(*self._waiting.popleft())
 
 
 def closed_loop(

@@ -3,19 +3,14 @@
 import asyncio
 import gc
 import json
-import random
 import subprocess
 import sys
 from argparse import Namespace
 
 from benchmarks.harness import Parser, Report
 from benchmarks.processes import megabytes, require_linux
+from benchmarks.store.members import local_store
 from benchmarks.store.puts import settled
-from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
-from kube.base.clock import StallGuard, SystemClock
-from kube.store.config import StoreConfig
-from kube.store.local import LocalStore
 
 DESCRIPTION = "Each key is put once, by 64 clients; what the log keeps for followers counts too. Each run is a process of its own. Checked: every value, and the hashes of the replicas."
 CLIENTS = 64
@@ -28,11 +23,7 @@ def value(number: int, size: int) -> bytes:
 
 async def fill(replicas: int, keys: int, size: int) -> float:
     """Bytes for each key beside its value."""
-    guard = StallGuard(SystemClock())
-    guard.start()
-    async with ActorSystem(clock=guard) as system:
-        store = LocalStore(StoreConfig(replicas=replicas), guard, random.Random(1))
-        await start_members(system, store)
+    async with local_store(replicas) as store:
         numbers = iter(range(keys))
         gc.collect()
         before = megabytes()
@@ -53,8 +44,6 @@ async def fill(replicas: int, keys: int, size: int) -> float:
                 number, size
             ):
                 raise ValueError(f"key {number} has another value")
-        await store.aclose()
-    guard.stop()
     return used / keys - len(value(0, size))
 
 

@@ -11,14 +11,10 @@ import uvloop
 
 from benchmarks.harness import Parser, Report, timed
 from benchmarks.processes import KUBE, directory, free_port, process
+from benchmarks.store.members import local_store
 from benchmarks.store.memory import value
 from benchmarks.store.servers import serving
 from benchmarks.store.workloads import count
-from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
-from kube.base.clock import StallGuard, SystemClock
-from kube.store.config import StoreConfig
-from kube.store.local import LocalStore
 from kube.store.wal.directory import open_store
 
 DESCRIPTION = "The directory is filled and closed before the clock starts. Checked: the number of keys."
@@ -26,12 +22,8 @@ CLIENTS = 512
 
 
 async def fill(path: Path, replicas: int, keys: int, size: int) -> None:
-    guard = StallGuard(SystemClock())
-    guard.start()
     opened = open_store(path, replicas, random.Random(1))
-    async with ActorSystem(clock=guard) as system:
-        store = LocalStore(StoreConfig(replicas=replicas), guard, random.Random(1), directory=opened)
-        await start_members(system, store)
+    async with local_store(replicas, opened) as store:
         numbers = iter(range(keys))
 
         async def client() -> None:
@@ -39,9 +31,7 @@ async def fill(path: Path, replicas: int, keys: int, size: int) -> None:
                 await store.put(b"/bench/%08d" % number, value(number, size))
 
         await asyncio.gather(*(client() for _ in range(CLIENTS)))
-        await store.aclose()
     opened.close()
-    guard.stop()
 
 
 def forget(path: Path) -> None:

@@ -14,10 +14,7 @@ from benchmarks.harness import Parser, Report
 from benchmarks.loops import run_as_kube_up
 from benchmarks.processes import directory
 from benchmarks.results import Row
-from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
-from kube.base.clock import StallGuard, SystemClock
-from kube.store.config import StoreConfig
+from benchmarks.store.members import local_store
 from kube.store.kv import Compare, CompareResult, CompareTarget, Put, Range, Txn
 from kube.store.local import LocalStore
 from kube.store.member import Member
@@ -76,17 +73,12 @@ WRITES_KEYS = ("put", "create")
 async def measure(options: Namespace, op: str, size: int, clients: int) -> float:
     """Seconds for the whole run: ``ops_each`` operations by a single client, or eight times as many by all clients together."""
     each: int = options.ops_each if clients == 1 else max(1, options.ops_each * 8 // clients)
-    guard = StallGuard(SystemClock())
-    guard.start()
     with ExitStack() as stack:
         opened = None
         if options.directory is not None:
             path = stack.enter_context(directory(options.directory)) / "data"
             opened = stack.enter_context(closing(open_store(path, options.replicas, random.Random(1))))
-        async with ActorSystem(clock=guard) as system:
-            config = StoreConfig(replicas=options.replicas)
-            store = LocalStore(config, guard, random.Random(1), directory=opened)
-            await start_members(system, store)
+        async with local_store(options.replicas, opened) as store:
             value = b"x" * size
             await work([Client(store, 99_999, value)], OPS[op], 200)
             await store.delete_range(b"/", b"0")
@@ -95,8 +87,6 @@ async def measure(options: Namespace, op: str, size: int, clients: int) -> float
             await work([Client(store, number, value) for number in range(clients)], OPS[op], each)
             seconds = time.perf_counter() - begin
             await verify(store, clients * each if op in WRITES_KEYS else clients, value)
-            await store.aclose()
-    guard.stop()
     return seconds / (clients * each)
 
 

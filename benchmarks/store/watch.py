@@ -2,16 +2,12 @@
 
 import asyncio
 import gc
-import random
 import statistics
 import time
 from argparse import Namespace
 
 from benchmarks.harness import Parser, Report
-from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
-from kube.base.clock import StallGuard, SystemClock
-from kube.store.config import StoreConfig
+from benchmarks.store.members import local_store
 from kube.store.kv import WatchStream, prefix_end
 from kube.store.local import LocalStore
 
@@ -50,18 +46,12 @@ async def write(store: LocalStore, readers: list[Reader], writes: int) -> tuple[
 
 async def measure(watches: int, writes: int) -> tuple[float, float]:
     """Medians of ``write``."""
-    guard = StallGuard(SystemClock())
-    guard.start()
-    async with ActorSystem(clock=guard) as system:
-        store = LocalStore(StoreConfig(replicas=3), guard, random.Random(1))
-        await start_members(system, store)
+    async with local_store(3) as store:
         readers = [Reader(await store.watch(PREFIX, prefix_end(PREFIX))) for _ in range(watches)]
         gc.collect()
         acknowledged, delivered = await write(store, readers, writes)
         if any(reader.revisions != list(range(2, writes + 2)) for reader in readers):
             raise ValueError("a watch missed an event or had one twice")
-        await store.aclose()
-    guard.stop()
     return statistics.median(acknowledged), statistics.median(delivered)
 
 

@@ -1,0 +1,176 @@
+"""Kubernetes' own limit in one `kube up`: 5,000 nodes and 150,000 pods."""
+
+import re
+import time
+from argparse import Namespace
+from collections import defaultdict
+from dataclasses import replace
+
+from benchmarks.apiserver.connection import TIMEOUT, Connection, Endpoint
+from benchmarks.apiserver.load import Generator, OpenLoop
+from benchmarks.apiserver.servers import kube_up_with_nodes, programs
+from benchmarks.apiserver.target import Target
+from benchmarks.harness import BenchmarkError, Parser, Report, amount
+from benchmarks.processes import megabytes, processor_seconds, require_linux
+from benchmarks.results import percentile
+
+DESCRIPTION = (
+    "The nodes are Ready before the clock starts. Pods are created over HTTPS at a fixed rate, whether or not the server keeps "
+    "up, with 3,000 in a namespace. For every tenth pod, an earlier one is read. Times count from when a request was due. A pod "
+    "has started when a watch shows it Running. The targets are Kubernetes' objectives. The cost of a pod includes that of the "
+    "idle nodes meanwhile. Checked: every answer, every pod runs, and no node was ever NotReady."
+)
+PODS_IN_NAMESPACE = 3000
+"""Kubernetes' limit."""
+CONNECTIONS = 128
+PERIOD = 5.0
+"""Seconds between two points of the charts."""
+NUMBER = re.compile(rb'"name":"pod-(\d+)"')
+
+
+def add_options(parser: Parser) -> None:
+    parser.option("--nodes", 5000, "the nodes")
+    parser.option("--pods", 150_000, "the pods")
+    parser.option("--rate", 500, "the pods that are created in a second")
+    parser.option(
+        "--fractions", [0.1, 1.0], "the parts of these nodes and pods to measure", type=amount, metavar="X"
+    )
+    parser.add_argument(
+        "--profile", metavar="FILE", help="write cProfile's statistics of `kube up` to this file"
+    )
+
+
+class Running(Connection):
+    """A watch that notes when each pod was first seen Running, by its number."""
+
+    def __init__(self, endpoint: Endpoint) -> None:
+        super().__init__(endpoint)
+        self.times: dict[int, float] = {}
+        self._rest = b""
+        self.send(endpoint.request("GET", "/api/v1/pods?watch=1&fieldSelector=status.phase%3DRunning"))
+
+    def on_body(self, data: bytes) -> None:
+        *events, self._rest = (self._rest + data).split(b"\n")
+        for found in filter(None, map(NUMBER.search, events)):
+            self.times.setdefault(int(found[1]), time.perf_counter())
+
+    def receive(self) -> None:
+        super().receive()
+        if self.status:
+            raise self.broken("the server ended the watch of running pods")
+
+
+class Load:
+    """Creates pods at a fixed rate, and follows them until they run."""
+
+    def __init__(self, generator: Generator, first: Target, pods: int, rate: int) -> None:
+        self._generator, self._pods, self._rate = generator, pods, rate
+        self._targets = [replace(first, namespace=f"bench-{at}") for at in range(0, pods, PODS_IN_NAMESPACE)]
+        for target in self._targets:
+            target.create_namespace()
+        self._loop = OpenLoop(generator, first.endpoint, CONNECTIONS)
+        self.running = Running(first.endpoint)
+        generator.add(self.running, self.running.receive)
+        self.creates: list[float] = []
+        self.gets: list[float] = []
+        self._sent = 0
+
+    def due(self, number: int) -> float:
+        return self._generator.began + number / self._rate
+
+    @property
+    def is_done(self) -> bool:
+        return len(self.running.times) == self._pods and not self._loop.unanswered
+
+    def run_until(self, end: float) -> None:
+        while (now := time.perf_counter()) < end and not self.is_done:
+            while self._sent < self._pods and self.due(self._sent) <= now:
+                self._send(self._sent)
+                self._sent += 1
+            self._generator.poll((self.due(self._sent) if self._sent < self._pods else end) - now)
+
+    def _send(self, number: int) -> None:
+        target = self._targets[number // PODS_IN_NAMESPACE]
+        request = target.endpoint.request
+        self._loop.send(
+            request("POST", target.pods, target.pod(f"pod-{number}")), self.due(number), self.creates
+        )
+        if number % 10 == 9 and self.running.times:
+            earlier = next(reversed(self.running.times))
+            path = f"{self._targets[earlier // PODS_IN_NAMESPACE].pods}/pod-{earlier}"
+            self._loop.send(request("GET", path), self.due(number), self.gets)
+
+    def starts(self, skipped: int = 0) -> list[float]:
+        """The seconds that pods took to start, in the order in which they did."""
+        return [seen - self.due(number) for number, seen in list(self.running.times.items())[skipped:]]
+
+
+def follow(report: Report, name: str, load: Load, pid: int) -> None:
+    """Run the load to its end, with progress and charts."""
+    series: dict[str, list[float]] = defaultdict(list)
+    started = answered = 0
+    used, last_start = processor_seconds([pid]), time.perf_counter()
+    while not load.is_done:
+        began = time.perf_counter()
+        load.run_until(began + PERIOD)
+        starts, creates, before = load.starts(started), load.creates[answered:], used
+        started, answered, used = started + len(starts), answered + len(creates), processor_seconds([pid])
+        if starts:
+            last_start = time.perf_counter()
+        elif began - last_start > TIMEOUT:
+            raise BenchmarkError(f"no pod has started for {TIMEOUT:.0f} s; {started:,} are running")
+        series["pod start"].append(percentile(starts or [0], 99))
+        series["create"].append(percentile(creates or [0], 99))
+        series["resident set"].append(megabytes(pid))
+        series["kube up"].append(100 * (used - before) / (time.perf_counter() - began))
+        report.progress(
+            f"{name}: {started:,} run, p99 of their start {series['pod start'][-1]:.2f} s, "
+            f"{series['resident set'][-1]:,.0f} MB, {series['kube up'][-1]:.0f} % of a core"
+        )
+    for title, unit, keys in (
+        ("p99", "seconds", ("create", "pod start")),
+        ("Memory", "MB", ("resident set",)),
+        ("Processor time", "% of a core", ("kube up",)),
+    ):
+        report.timeline(f"{title}, {name}", unit, PERIOD, {key: series[key] for key in keys})
+
+
+def measure(report: Report, nodes: int, pods: int, options: Namespace) -> None:
+    name = f"{nodes:,} nodes, {pods:,} pods"
+    report.progress(f"{name}: starting the nodes")
+    with programs() as cluster, Generator() as generator:
+        kube_up_with_nodes(cluster, nodes, options.profile)
+        [pid] = cluster.pids
+        load = Load(generator, Target(cluster.admin, "", scheduler="default-scheduler"), pods, options.rate)
+        empty, used = megabytes(pid), processor_seconds([pid])
+        generator.start_clock()
+        follow(report, name, load, pid)
+        sample, used, peak = (
+            generator.sample(pods, load.creates),
+            processor_seconds([pid]) - used,
+            megabytes(pid, "VmHWM"),
+        )
+        if cluster.admin.call("GET", "/api/v1/namespaces/default/events?fieldSelector=reason%3DNodeNotReady")[
+            "items"
+        ]:
+            raise BenchmarkError("a node was NotReady")
+    for what, value, unit, bar, chart in (
+        ("memory without pods", empty, "MB", None, "Memory"),
+        ("peak of memory", peak, "MB", 2048, "Memory"),
+        ("p99 of creates", percentile(load.creates, 99), "s", 1, "Latency"),
+        ("p99 of GETs", percentile(load.gets or [0], 99), "s", 1, "Latency"),
+        ("p99 of pod start", percentile(load.starts(), 99), "s", 5, "Latency"),
+        ("processor time for each pod", used / pods * 1e3, "ms", None, "Processor time for each pod"),
+        ("memory for each pod", (peak - empty) * 1024 / pods, "KB", None, "Memory for each pod"),
+    ):
+        report.row(f"{name}: {what}", unit, bar=bar, chart=chart).samples.append(value)
+    report.row(f"{name}: pods started", "1/s", better="more").samples.append(sample.rate)
+    sample.add_costs_to(report, name)
+
+
+def run(report: Report, options: Namespace) -> None:
+    require_linux()
+    for fraction in options.fractions:
+        measure(
+            report, max(1, round(options.nodes * fraction)), max(1, round(options.pods * fraction)), options
+        )

@@ -1,0 +1,30 @@
+"""A store in this process."""
+
+import random
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import Any
+
+from kube.actors.runtime.system import ActorSystem
+from kube.actors.store_member import start_members
+from kube.base.clock import SystemClock
+from kube.store.config import StoreConfig
+from kube.store.local import LocalStore
+
+try:
+    from kube.base.clock import StallGuard
+except ImportError:  # its place in release 0.2.0, for --against
+    from kube.base.stall import StallGuard
+
+
+@asynccontextmanager
+async def local_store(replicas: int, directory: Any = None) -> AsyncIterator[LocalStore]:
+    """It has a leader. ``directory`` is what ``open_store`` returns; without it, the store is in memory."""
+    guard = StallGuard(SystemClock())
+    guard.start()
+    async with ActorSystem(clock=guard) as system:
+        store = LocalStore(StoreConfig(replicas=replicas), guard, random.Random(1), directory=directory)
+        await start_members(system, store)
+        yield store
+        await store.aclose()
+    guard.stop()
