@@ -15,7 +15,7 @@ from kube.apiserver.admission.metrics import Step, StepTimes
 from kube.apiserver.storage.interface import Presence
 from kube.base.metrics import Metrics
 
-_MAX_PLANS: Final = 4096
+_MAX_PLANS: Final = 1024
 """Plans outlive the definitions of custom resources, so a full table is emptied."""
 
 _Key = tuple[str, str, str, str]

@@ -26,7 +26,7 @@ MAX_AMOUNT: Final = 2**52
 
 _MILLI: Final = NANO // 1000
 _NON_MISSING: Final = {CPU: DEFAULT_MILLI_CPU * _MILLI, MEMORY: DEFAULT_MEMORY * NANO}
-_CACHE_SIZE: Final = 8192
+_CACHE_SIZE: Final = 1024
 ANY_IP: Final = "0.0.0.0"
 
 HostPort = tuple[str, str, int]
