@@ -2,11 +2,14 @@
 
 import re
 from collections.abc import Iterator
+from itertools import count
 
 import pytest
 
 from tests.e2e.harness import Kubectl, Running, first_kubectl, kubectls, start, stop
 from tests.e2e.stores import MEMORY, store_flags
+
+_NUMBERS = count()
 
 
 @pytest.fixture(scope="module")
@@ -28,7 +31,9 @@ def kubectl(
 @pytest.fixture
 def namespace(kubectl: Kubectl, request: pytest.FixtureRequest) -> Iterator[str]:
     """A new namespace for the test, which is deleted with its content."""
-    name = re.sub(r"[^a-z0-9]+", "-", request.node.name.lower())[:50].strip("-")
+    name = re.sub(r"[^a-z0-9]+", "-", f"{request.node.name.lower()[:45]}-{next(_NUMBERS)}")
     kubectl("create", "namespace", name)
     yield name
-    kubectl("delete", "namespace", name, "--wait=true", "--timeout=30s")
+    # The namespace's controller waits five seconds before it begins, so the pods and ports are freed here.
+    kubectl("delete", "all", "--all", "--now", "--namespace", name)
+    kubectl("delete", "namespace", name, "--wait=false")

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import re
 import warnings
 from importlib.machinery import SourceFileLoader
 from pathlib import Path
@@ -97,7 +98,7 @@ def test_without_pytest_asyncio_kube_server_works_and_kube_cluster_says_what_to_
     """
     failures = Session(tmp_path, source).failures
     assert list(failures) == ["test_cluster"]
-    assert "pip install pytest-asyncio" in failures["test_cluster"].longreprtext
+    assert re.search("pip install .*pytest-asyncio", failures["test_cluster"].longreprtext)
 
 
 def test_a_marker_without_effect_gives_a_warning(tmp_path: Path) -> None:
