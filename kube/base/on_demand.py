@@ -4,6 +4,7 @@ An import is lazy, here or inside a function, only if it needs an extra or one p
 The figures are what the import would add to the processor time of ``from kube import Cluster`` with a first cluster.
 
     aiohttp 24 %, gRPC and protobuf 12 %, dnspython 10 %, CEL 6 %, rich 6 %, structlog 4 %, YAML 3 %
+    the scheduler and NumPy, for a cluster that has no scheduler                                          29 %
     what a setting turns on: data directory, configuration files, audit, tracing, programs, test bench     8 %
     real nodes and their network                                                                           8 %
     custom resources, extension servers, OpenAPI                                                           3 %

@@ -14,7 +14,6 @@ from kube.actors.elected import Candidacy, Elected, part
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.scheduler.actor import SchedulerActor
 from kube.api.resources import builtin_table
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.authentication.interface import CONTROLLER_MANAGER, SCHEDULER, component_user
@@ -98,7 +97,9 @@ class ClusterComponents:
             )
         await system.stop_actor(self._running.pop(name))
 
-    def _scheduler(self, transport: Transport) -> SchedulerActor:
+    def _scheduler(self, transport: Transport) -> Actor[Any]:
+        from kube.actors.scheduler.actor import SchedulerActor  # noqa: PLC0415  # envtest's cluster needs no NumPy
+
         found = self._scheduler_configuration
         options = {} if found is None else found.options()
         resources = builtin_table(self._config.runtime_config)
