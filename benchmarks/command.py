@@ -23,6 +23,8 @@ from kube.cli.errors import CommandError, warn
 
 FOLDER = Path(__file__).parent
 TURNS = 5
+FORMER = {"scheduler_perf/scheduling_basic": ["scheduler_perf", "SchedulingBasic"]}
+"""Names of earlier releases."""
 USAGE = """Usage: kube bench NAME [OPTIONS]
        kube bench compare BEFORE.json AFTER.json
        kube bench --list
@@ -44,7 +46,7 @@ def main(arguments: list[str]) -> None:
     elif rest[0] == "compare":
         compare_files(rest[1:], options)
     else:
-        name, *own = rest
+        name, *own = FORMER.get(rest[0], rest[:1]) + rest[1:]
         name = name.rstrip("/")
         chosen = {each: text for each, text in known.items() if each == name or each.startswith(f"{name}/")}
         if not chosen:
@@ -156,12 +158,14 @@ def measure(python: str, name: str, arguments: list[str]) -> Result:
 @contextmanager
 def passing_signals_to(worker: subprocess.Popen[bytes]) -> Iterator[None]:
     """The worker has servers and namespaces to remove, so this process waits for it even after Ctrl-C."""
-    handlers = {each: signal.signal(each, lambda *_: worker.terminate()) for each in STOP_SIGNALS}
+    # On Windows, terminate() would kill the worker, which gets Ctrl-C from the console anyway.
+    handler = (lambda *_: None) if os.name == "nt" else (lambda *_: worker.terminate())
+    handlers = {each: signal.signal(each, handler) for each in STOP_SIGNALS}
     try:
         yield
     finally:
-        for number, handler in handlers.items():
-            signal.signal(number, handler)
+        for number, earlier in handlers.items():
+            signal.signal(number, earlier)
 
 
 def by_turns(other: str, name: str, arguments: list[str], turns: int) -> tuple[Result, Result]:

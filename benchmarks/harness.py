@@ -159,14 +159,16 @@ def parse(name: str, module: ModuleType, arguments: list[str]) -> argparse.Names
         description=module.__doc__,
         epilog=f"Method: {module.DESCRIPTION}",
         parents=[common_options()],
+        allow_abbrev=False,
     )
     module.add_options(parser)
-    _, unnamed = parser.parse_known_args(arguments)
+    given, unnamed = parser.parse_known_args(arguments)
     flags = getattr(module, "POSITIONAL", ())
     if not unnamed or not flags or any(each.startswith("-") for each in unnamed):
         return parser.parse_args(arguments)
+    # Earlier releases took these options by their position. The last one takes all that are left.
     named = [word for pair in zip(flags, unnamed, strict=False) for word in pair]
-    return parser.parse_args([*named, *unnamed[len(flags) :]], parser.parse_known_args(arguments)[0])
+    return parser.parse_args([*named, *unnamed[len(flags) :]], given)
 
 
 def load(name: str) -> ModuleType:

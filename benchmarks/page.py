@@ -1,5 +1,6 @@
 """Results as one HTML page that refers to nothing outside of it, with the charts and the style of `kube simulate`."""
 
+import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from html import escape
@@ -59,7 +60,7 @@ def plot(result: Result) -> str:
 
 def _section(result: Result) -> Iterator[str]:
     notes = "".join(f'<p class="warning">{escape(note)}</p>' for note in result.notes)
-    yield f"<header><h1>{escape(result.benchmark)}</h1><p>{escape(result.description)}</p></header>"
+    yield f"<header><h1>{escape(result.benchmark)}</h1><p>{_prose(result.description)}</p></header>"
     headings, *lines = result.table()
     cells = _cells("th", headings) + "".join(_cells("td", line) for line in lines)
     yield f"<figure><h2>Figures</h2><table>{cells}</table>{notes}</figure>"
@@ -76,6 +77,10 @@ def _section(result: Result) -> Iterator[str]:
     facts = result.settings | result.machine | result.packages
     listed = "\n".join(f"{name}: {value}" for name, value in facts.items() if value is not None)
     yield f"</section><details><summary>Options, machine and versions</summary><pre>{escape(listed)}</pre></details>"
+
+
+def _prose(text: str) -> str:
+    return re.sub("`(.+?)`", r"<code>\1</code>", escape(text))
 
 
 def _cells(tag: str, cells: Sequence[str]) -> str:

@@ -12,7 +12,7 @@ from benchmarks.apiserver.servers import Kubernetes, Programs, add_kubernetes_op
 from benchmarks.apiserver.target import Target
 from benchmarks.harness import BenchmarkError, Parser, Report
 from benchmarks.processes import megabytes, processor_seconds
-from benchmarks.results import figure
+from benchmarks.results import Row, figure
 
 DESCRIPTION = (
     "Each round starts both sides afresh: etcd on a tmpfs, kube-apiserver, and the controller manager and scheduler with "
@@ -131,23 +131,26 @@ def record(report: Report, side: int, measured: Measured) -> None:
 
 
 def summarize(report: Report, works: list[Measured]) -> None:
-    """Put the ratios before the other rows, and make the table."""
-    result, others = report.result, len(report.result.rows)
+    """Make the table, and order the rows: the ratios, both sides of each work, and then the costs."""
+    result, ratios, sides = report.result, [], []
     result.summary = [["Work", "Kubernetes", "kube-actors", "Ratio", "Range", "Target", "Generator"]]
     for work, _, unit, target, sample in works:
         ours, theirs = (report.row(f"{side}: {work}", unit) for side in SIDES)
-        ratio = report.row(
-            work, "times", bar=target, better="more", chart="How many times as fast as Kubernetes"
-        )
-        for own, their in zip(ours.samples, theirs.samples, strict=True):
-            ratio.samples.append(own / their if unit == "1/s" else their / own)
+        pairs = zip(ours.samples, theirs.samples, strict=True)
+        samples = [own / their if unit == "1/s" else their / own for own, their in pairs]
+        ratio = Row(work, "times", samples, target, "more", "How many times as fast as Kubernetes")
         values = [with_unit(row.median, unit) for row in (theirs, ours)]
-        spread = f"{min(ratio.samples):.1f}-{max(ratio.samples):.1f}"
+        spread = f"{min(samples):.1f}-{max(samples):.1f}"
         busy = (
             "" if sample is None else f"{report.row(f'{ours.name}: generator', '% of a core').median:.0f} %"
         )
         result.summary.append([work, *values, f"{ratio.median:.2f}", spread, ratio.target, busy])
-    result.rows = result.rows[others:] + result.rows[:others]
+        ratios.append(ratio)
+        sides += [ours, theirs]
+    costs = sorted(
+        (row for row in result.rows if row not in sides), key=lambda row: row.name.partition(": ")[2]
+    )
+    result.rows = ratios + sides + costs
 
 
 def run(report: Report, options: Namespace) -> None:

@@ -1,6 +1,7 @@
 """The servers that a benchmark starts on the loopback interface: `kube up`, and Kubernetes' own programs."""
 
 import json
+import os
 import secrets
 import shutil
 import signal
@@ -100,6 +101,10 @@ def programs() -> Iterator[Programs]:
 
 def kube_up(cluster: Programs, *flags: str, loop: str = "uvloop", profile: str | None = None) -> None:
     """Start `kube up`, and wait until it is ready. ``profile`` is a file for cProfile's statistics from then on."""
+    if profile is not None and not os.access(Path(profile).parent, os.W_OK):
+        raise BenchmarkError(
+            f"cannot write {profile}: --profile takes a file in a folder that you can write to"
+        )
     is_plain = loop == "uvloop" and profile is None
     command = KUBE if is_plain else (sys.executable, "-m", "benchmarks.apiserver.serve", loop, profile or "")
     files = f"--kubeconfig={cluster.folder}/written", f"--token-auth-file={cluster.tokens}"

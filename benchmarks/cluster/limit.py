@@ -135,6 +135,16 @@ def follow(report: Report, name: str, load: Load, pid: int) -> None:
         report.timeline(f"{title}, {name}", unit, PERIOD, {key: series[key] for key in keys})
 
 
+def readiness(endpoint: Endpoint) -> dict[str, str]:
+    """When the condition Ready of each node has last changed."""
+    return {
+        node["metadata"]["name"]: condition["lastTransitionTime"]
+        for node in endpoint.call("GET", "/api/v1/nodes")["items"]
+        for condition in node["status"]["conditions"]
+        if condition["type"] == "Ready"
+    }
+
+
 def measure(report: Report, nodes: int, pods: int, options: Namespace) -> None:
     name = f"{nodes:,} nodes, {pods:,} pods"
     report.progress(f"{name}: starting the nodes")
@@ -142,6 +152,7 @@ def measure(report: Report, nodes: int, pods: int, options: Namespace) -> None:
         kube_up_with_nodes(cluster, nodes, options.profile)
         [pid] = cluster.pids
         load = Load(generator, Target(cluster.admin, "", scheduler="default-scheduler"), pods, options.rate)
+        ready = readiness(cluster.admin)
         empty, used = megabytes(pid), processor_seconds([pid])
         generator.start_clock()
         follow(report, name, load, pid)
@@ -150,10 +161,8 @@ def measure(report: Report, nodes: int, pods: int, options: Namespace) -> None:
             processor_seconds([pid]) - used,
             megabytes(pid, "VmHWM"),
         )
-        if cluster.admin.call("GET", "/api/v1/namespaces/default/events?fieldSelector=reason%3DNodeNotReady")[
-            "items"
-        ]:
-            raise BenchmarkError("a node was NotReady")
+        if changed := len(readiness(cluster.admin).items() - ready.items()):
+            raise BenchmarkError(f"{changed} nodes were NotReady at some time")
     for what, value, unit, bar, chart in (
         ("memory without pods", empty, "MB", None, "Memory"),
         ("peak of memory", peak, "MB", 2048, "Memory"),

@@ -47,7 +47,7 @@ COMMANDS: Final = {
     ),
     "doctor": ("kube.cli.doctor", "Try each runtime on this machine, and say what would make it work."),
     "version": ("kube.cli.version", "Print the version of this program and of the Kubernetes it is."),
-    "bench": ("kube.cli.bench", "Run a benchmark and print its table."),
+    "bench": ("kube.cli.bench", "Run benchmarks, also beside Kubernetes, and compare their results."),
     "scheduler": ("kube.cli.components.scheduler", "Run a scheduler alone against an API server."),
     "controller-manager": (
         "kube.cli.components.controller_manager",

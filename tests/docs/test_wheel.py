@@ -32,6 +32,9 @@ def test_the_readme_runs_where_only_the_wheel_is_installed(tmp_path):
     [wheel] = tmp_path.glob("*.whl")
     with zipfile.ZipFile(wheel) as archive:
         assert "kube/py.typed" in archive.namelist()
+        assert {name.partition("/")[0] for name in archive.namelist() if ".dist-info/" not in name} == {
+            "kube"
+        }
     install = ("install", "--no-compile", "--constraint", REPOSITORY / "constraints.txt", wheel, "pytest")
     run(*pip, "--python", made.env_exe, *install, cwd=tmp_path, env=environment)
 
@@ -40,6 +43,8 @@ def test_the_readme_runs_where_only_the_wheel_is_installed(tmp_path):
     outside = {"cwd": home, "env": {**environment, "HOME": str(home)}}
     assert run(made.env_exe, "-c", "import kube; print(kube.__file__)", **outside).startswith(str(tmp_path))
     assert "kube-actors" in run(f"{made.bin_path}/kube", "version", **outside)
+    run(f"{made.bin_path}/kube", "bench", "store/raft", "--runs", "1", **outside)
+    assert (home / "benchmarks/results/store-raft.html").exists()
     snippets = [block for block in SNIPPETS if block.document == REPOSITORY / "README.md"]
     assert {block.has_tests for block in snippets} == {True, False}
     for block in snippets:

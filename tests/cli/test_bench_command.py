@@ -1,0 +1,240 @@
+"""``kube bench`` as a command: options, files, comparisons, and other people's clusters."""
+
+import io
+import json
+import re
+import signal
+import socket
+import sys
+from pathlib import Path
+from xml.etree import ElementTree as ET
+
+import click
+import msgspec
+import pytest
+
+from benchmarks import command, harness, loops, page, versus
+from benchmarks.apiserver.kubeconfig import is_loopback
+from benchmarks.apiserver.load import Sample
+from benchmarks.apiserver.servers import COMPONENTS, Kubernetes
+from benchmarks.harness import BenchmarkError, Report
+from benchmarks.results import Result, Row
+from kube.cli.up.process import GC_THRESHOLDS
+from kube.testing import KubeServer
+from tests.e2e.harness import kube
+
+LINUX = pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
+QUIET = [10.0, 10.2, 9.9, 10.1, 9.8]
+
+
+@pytest.fixture(autouse=True)
+def in_a_folder_of_its_own(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def options(name, arguments):
+    return harness.parse(name, harness.load(name), arguments.split())
+
+
+def saved(name, *rows, **fields):
+    Path(name).write_bytes(msgspec.json.encode(Result(**{"benchmark": "b", "rows": list(rows)} | fields)))
+    return name
+
+
+def kubeconfig_of(server):
+    config = {
+        "clusters": [{"name": "c", "cluster": {"server": server}}],
+        "users": [{"name": "u", "user": {}}],
+        "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u"}}],
+        "current-context": "x",
+    }
+    Path("config").write_text(json.dumps(config))
+    return "config"
+
+
+@pytest.mark.parametrize("name", command.sources())
+def test_each_benchmark_has_a_help_of_its_own(name, capsys):
+    with pytest.raises(SystemExit, match="0"):
+        options(name, "--help")
+    assert re.search(
+        rf"(?s)usage: kube bench {name} .*\n  --\w+.*every benchmark.*Method: ", capsys.readouterr().out
+    )
+
+
+@pytest.mark.parametrize(
+    ("name", "released", "named"),
+    [
+        ("cluster/rollout", "5 5000", "--runs 5 --replicas 5000"),
+        ("cluster/memory", "0 --fraction 0.1", "--runs 0 --fraction 0.1"),
+        ("cluster/stalls", "1 job-200 orphan-5000", "--runs 1 --cases job-200 orphan-5000"),
+        ("scheduler_perf/throughput", "SchedulingBasic --nodes 9", "--workloads SchedulingBasic --nodes 9"),
+    ],
+)
+def test_the_positional_arguments_of_earlier_releases_still_work(name, released, named):
+    assert options(name, released) == options(name, named) != options(name, "")
+
+
+@pytest.mark.parametrize("arguments", ["--runs 0", "--runs -1", "--runs x", "x", "--rusn 3"])
+def test_a_wrong_option_is_refused(arguments, capsys):
+    with pytest.raises(SystemExit, match="2"):
+        options("cluster/idle", arguments)
+    assert "Try 'kube bench cluster/idle --help'" in capsys.readouterr().err
+
+
+def test_a_run_shows_progress_and_writes_json_and_a_report_to_the_working_directory(capfd):
+    command.main(["store/raft", "--runs", "2", "-o", "json"])
+    printed = capfd.readouterr()
+    assert "store/raft: leader" in printed.err
+    result = json.loads(Path("benchmarks/results/store-raft.json").read_text())
+    assert json.loads(printed.out) == result
+    assert (result["settings"], {len(row["samples"]) for row in result["rows"]}) == ({"runs": 2}, {2})
+    assert "<h2>Time</h2>" in Path("benchmarks/results/store-raft.html").read_text()
+
+
+def test_a_folder_that_cannot_take_the_results_is_refused_before_the_run():
+    Path("file").touch()
+    with pytest.raises(click.ClickException, match="file is not a folder that you can write to"):
+        command.main(["cluster/day", "--results", "file/below"])
+
+
+def test_the_rows_of_a_chart_share_its_scale():
+    rows = [Row("<a>", "ms", [10.0]), Row("b", "ms", [40.0]), Row("c", "MB", [1.0])]
+    drawn = ET.fromstring(page.plot(Result(benchmark="b", rows=rows)))
+    short, long = (float(bar.attrib["width"]) for bar in drawn.iterfind(".//*[@class='bar']"))
+    assert long == pytest.approx(4 * short)
+    assert {"Time", "<a>", "0", "20"} <= set(drawn.itertext())
+
+
+@pytest.mark.parametrize(
+    ("after", "better", "verdict"),
+    [
+        ([12.0, 12.1, 11.9, 12.3, 12.2], "less", "worse"),
+        ([12.0, 12.1, 11.9, 12.3, 12.2], "more", "better"),
+        ([8.0, 8.1, 7.9, 8.3], "less", "better"),
+        ([8.0, 14.0, 12.0, 9.0, 13.0], "less", "noise"),
+        ([10.21, 10.22, 10.23, 10.24, 10.25], "less", "noise"),
+        ([20.0], "less", "too few runs"),
+    ],
+)
+def test_compare_tells_a_change_from_noise(after, better, verdict, capsys):
+    files = saved("a", Row("x", "ms", QUIET, better=better)), saved("b", Row("x", "ms", after, better=better))
+    command.main(["compare", *files])
+    assert capsys.readouterr().out.endswith(f" {verdict}\n")
+
+
+def test_compare_says_what_else_differs(capsys):
+    first = saved("a", Row("x", "ms", QUIET), Row("y", "ms", QUIET), settings={"pods": 1})
+    command.main(["compare", first, saved("b", Row("x", "ms", QUIET), settings={"pods": 2})])
+    assert re.search(r"differ in pods: 1 and 2.*\n.*Only the first result has: y", capsys.readouterr().err)
+
+
+@pytest.mark.parametrize(
+    ("content", "message"),
+    [
+        ('{\n"benchmark": b}', "line 2 is not JSON"),
+        ('{"benchmark": "b"}', "missing required field `rows`"),
+        ('{"benchmark": "other", "rows": []}', "different benchmarks: b and other"),
+        ('{"benchmark": "b", "rows": []}', "no row in common"),
+    ],
+)
+def test_compare_refuses_other_files(content, message):
+    Path("b").write_text(content)
+    with pytest.raises(click.ClickException, match=message):
+        command.main(["compare", saved("a", Row("x", "ms", QUIET)), "b"])
+
+
+@pytest.mark.parametrize(("share", "notes"), [(0.3, 0), (0.95, 1)])
+def test_the_generator_says_when_it_was_the_limit(share, notes):
+    report = Report(Result(benchmark="b", rows=[]))
+    Sample(1, 1.0, [1.0], generator=share).add_to(report, "gets")
+    assert report.row("gets: generator", "% of a core").samples == [100 * share]
+    assert len(report.result.notes) == notes
+
+
+def test_a_ratio_is_above_one_where_this_project_is_ahead():
+    report = Report(Result(benchmark="versus", rows=[]))
+    for side, rate, time in ((0, 300.0, 10.0), (1, 100.0, 5.0)):
+        works = [versus.Measured("creates", rate, "1/s", 3), versus.Measured("list", time, "ms", 15)]
+        for each in works:
+            versus.record(report, side, each)
+    versus.summarize(report, works)
+    assert [line[:4] + line[5:6] for line in report.result.summary[1:]] == [
+        ["creates", "100/s", "300/s", "3.00", "3 met"],
+        ["list", "5 ms", "10 ms", "0.50", "15 missed"],
+    ]
+
+
+def test_versus_says_what_to_install_and_prefers_the_etcd_beside_kubernetes(tmp_path):
+    with pytest.raises(BenchmarkError, match=r"no program kube-apiserver .* kubernetes-server"):
+        Kubernetes.find(tmp_path, None)
+    (tmp_path / "bin").mkdir()
+    for name in (*COMPONENTS, "etcd"):
+        (tmp_path / "bin" / name).touch(0o755)
+    assert Kubernetes.find(tmp_path, None) == Kubernetes(tmp_path / "bin", tmp_path / "bin/etcd")
+
+
+def test_embedded_clusters_are_measured_with_the_collector_of_kube_up():
+    assert loops.GC_THRESHOLDS == GC_THRESHOLDS
+
+
+def test_only_loopback_counts_as_this_machine():
+    assert all(map(is_loopback, ["https://127.0.0.2:6443", "https://[::1]", "http://LOCALHOST:8001"]))
+    assert not any(
+        map(is_loopback, ["https://192.0.2.1", "https://localhost.example", "https://127.0.0.1.example"])
+    )
+
+
+@pytest.mark.parametrize("answer", ["", "\n", "no\n"])
+def test_another_machine_gets_no_connection_without_a_yes(answer, monkeypatch, capsys):
+    monkeypatch.setattr(sys, "stdin", io.StringIO(answer))
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        # The check takes 127.1 for the name of another machine, but a connection would arrive here.
+        config = kubeconfig_of(f"http://127.1:{listener.getsockname()[1]}")
+        with pytest.raises(BenchmarkError, match="nothing was sent"):
+            harness.measure("apiserver/get", ["--kubeconfig", config])
+        listener.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            listener.accept()
+    assert "is not on this machine" in capsys.readouterr().err
+
+
+@pytest.mark.long
+def test_another_cluster_is_left_as_it_was_even_after_ctrl_c(tmp_path):
+    def names():
+        return [each.metadata.name for kind in ("namespaces", "crds") for each in server.client.list(kind)]
+
+    with KubeServer(nodes=0) as server:
+        before, small = names(), ["--kubeconfig", str(server.kubeconfig), "--runs", "1"]
+        for name, arguments, row in (
+            ("custom", "--objects 3", "apply"),
+            ("create", "--requests 3 --before 0 --connections 2", "2 connections, 0 pods before"),
+            ("watch", "--streams 2 --patches 2 --requests 2", "2 streams: deliveries"),
+        ):
+            assert row in [
+                each.name for each in harness.measure(f"apiserver/{name}", small + arguments.split()).rows
+            ]
+            assert names() == before
+        running = kube(tmp_path, "bench", "apiserver/get", *small, "--before", "1", "--runs", "9999")
+        assert "creating" in running.stdout.readline()
+        assert names() != before
+        running.send_signal(signal.SIGINT)
+        assert "Traceback" not in running.communicate(timeout=120)[0]
+        assert (running.returncode, names()) == (130, before)
+
+
+@LINUX
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("name", "arguments", "row"),
+    [
+        (
+            "versus",
+            "--alone --rounds 1 --watchers 2 --patches 2 --burst 2 --pods 7 --gets 5",
+            "kube-actors: LIST 10 pods",
+        ),
+        ("cluster/limit", "--nodes 2 --pods 30 --fractions 1", "2 nodes, 30 pods: p99 of pod start"),
+    ],
+)
+def test_a_small_run_passes_its_own_checks(name, arguments, row):
+    [measured] = [each for each in harness.measure(name, arguments.split()).rows if each.name == row]
+    assert measured.median > 0
