@@ -14,6 +14,7 @@ import msgspec
 
 from kube.apimachinery import field as validation
 from kube.apimachinery.yaml import YamlError, yaml_to_json
+from kube.apimachinery.yaml.remedies import remedy
 from kube.base import text as texts
 
 F = TypeVar("F")
@@ -131,8 +132,6 @@ class ConfigFile:
                 raise YamlError(repeated[0])
             return msgspec.json.decode(found)
         except (YamlError, msgspec.DecodeError) as error:
-            from kube.apimachinery.yaml.remedies import remedy  # noqa: PLC0415  # only mistakes need it
-
             place = _LINE.match(str(error))
             line, why = (int(place[1]), str(error)[place.end() :]) if place else (0, str(error))
             why = why.partition("\n")[0]

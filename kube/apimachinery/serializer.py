@@ -9,25 +9,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 import msgspec
 
 from kube.apimachinery import errors, quantity, time
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.gofmt import quote
+from kube.apimachinery.json import exact_decoder
 from kube.apimachinery.json import text as jsontext
 from kube.apimachinery.json.scalar_shapes import KEPT_ZERO
 from kube.apimachinery.json.text import JsonSyntaxError, JsonTree
 from kube.apimachinery.json.walk import BadValueError, Mismatch, Walk
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import ZERO_TIME, Duration, MicroTime, Time
-from kube.base.on_demand import OnDemand
-
-if TYPE_CHECKING:
-    from kube.apimachinery.json import exact_decoder
-else:
-    exact_decoder = OnDemand("kube.apimachinery.json.exact_decoder")
 
 IGNORE: Final = "Ignore"
 WARN: Final = "Warn"

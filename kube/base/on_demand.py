@@ -10,7 +10,6 @@ The figures are what the import would add to the processor time of ``from kube i
     custom resources, extension servers, OpenAPI                                                           3 %
     logs, commands, ports and statistics of pods                                                           3 %
     the users' client, kubeconfig files, ``kube why``                                                      3 %
-    what the first pod, gang, patch, quota, conversion or protobuf request needs                           3 %
 
 The pytest plugin, and the commands ``up``, ``simulate``, ``shake`` and ``envtest`` with their flags, import the cluster
 only when they run one. Otherwise their help, the waiting process of ``kube up --detach`` and every run of pytest would each

@@ -6,7 +6,7 @@ Semantics: pkg/controller/namespace with its ``deletion`` package; KEP-5080 (ord
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -17,14 +17,9 @@ from kube.api.types.core_v1 import Namespace, NamespaceCondition, Pod
 from kube.apimachinery.errors import ApiError, ignoring, is_method_not_supported, is_not_found
 from kube.apimachinery.meta.accessor import find_condition, set_condition
 from kube.apimachinery.time import from_seconds, to_seconds
-from kube.base.on_demand import OnDemand
+from kube.client import extension_kinds
 from kube.client.keys import HasMetadata
 from kube.controllers.framework.interface import Environment, Result, Watch, left_behind, own_key
-
-if TYPE_CHECKING:
-    from kube.client import extension_kinds
-else:
-    extension_kinds = OnDemand("kube.client.extension_kinds")
 
 FINALIZER: Final = "kubernetes"
 PODS: Final = ("", "pods")

@@ -15,9 +15,9 @@ from msgspec.structs import replace
 
 from kube.api.defaults import default
 from kube.api.types.core_v1 import Namespace, Node, Pod
-from kube.base.on_demand import OnDemand
 from kube.client.cache.lister import Lister
 from kube.client.typed import TypedClient
+from kube.scheduler import beside_nominated, comparer
 from kube.scheduler.cache.cache import Cache
 from kube.scheduler.event_handlers import EventHandlers, hints_of
 from kube.scheduler.explain import Explanation
@@ -27,6 +27,7 @@ from kube.scheduler.framework.handle import Handle, ListerOf, PluginFactory
 from kube.scheduler.framework.profile import Profile
 from kube.scheduler.framework.runtime import Framework
 from kube.scheduler.framework.status import Code, Status
+from kube.scheduler.gang_cycle import GangCycle
 from kube.scheduler.instructions import Bind, Consult, Decision, Failed, Instruction, new_condition, truncated
 from kube.scheduler.nominations import Nominations
 from kube.scheduler.plugins.registry import IN_TREE
@@ -35,11 +36,7 @@ from kube.scheduler.queue.scheduling_queue import INITIAL_BACKOFF, MAX_BACKOFF, 
 from kube.scheduler.schedule_one import Placed, Rejected, SchedulingCycle, failure, late_rejection
 
 if TYPE_CHECKING:
-    from kube.scheduler import beside_nominated, comparer
     from kube.scheduler.extenders import Extenders
-else:
-    beside_nominated = OnDemand("kube.scheduler.beside_nominated")
-    comparer = OnDemand("kube.scheduler.comparer")
 
 
 class Scheduler:
@@ -119,8 +116,6 @@ class Scheduler:
 
     def _schedule_gang(self, queued: QueuedPod, cycle: SchedulingCycle, now: float) -> Decision:
         """Decide about all waiting pods of a group. ``schedule_one`` returns the further decisions next."""
-        from kube.scheduler.gang_cycle import GangCycle  # noqa: PLC0415  # few pods have a group
-
         if self.extenders is not None and self.extenders.interested_in(queued.pod):
             raise PluginError("extenders can't take part in the scheduling of a pod group")
         run_one = partial(self._run_beside_nominated, cycle)

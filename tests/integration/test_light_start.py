@@ -19,7 +19,6 @@ PARTS = (
     *(
         "kube.api.apiextensions.rows",
         "kube.api.openapi.documents",
-        "kube.api.protobuf",
         "kube.cel",
         "kube.etcd.server",
     ),
@@ -48,7 +47,7 @@ PARTS = (
 )
 """Packages and modules that a cluster without such objects and clients does not need."""
 
-MOST = 644
+MOST = 710
 """The project's modules that a start may import, without its packages. Each takes about a quarter of a millisecond."""
 
 

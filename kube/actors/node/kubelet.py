@@ -31,19 +31,15 @@ from kube.kubelet.node.admission import is_counted
 from kube.kubelet.node.heartbeat import Heartbeat
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.objects.manager import ObjectManager, ObjectReader
+from kube.kubelet.pods import comparer
 from kube.kubelet.pods.status_manager import StatusManager
 from kube.kubelet.pods.table import PodTable
+from kube.kubelet.pods.worker import PodWorker
 
 if TYPE_CHECKING:
     from kube.actors.node import traced_pods
-    from kube.kubelet.pods import comparer
-    from kube.kubelet.pods import worker as pod_worker
     from kube.kubelet.pods.static_pods import StaticPods
 else:
-    comparer = OnDemand("kube.kubelet.pods.comparer")
-    pod_worker = OnDemand(
-        "kube.kubelet.pods.worker"
-    )  # with 16 more modules, which a node without pods does not need
     traced_pods = OnDemand("kube.actors.node.traced_pods")
 
 RETRY: Final = Backoff(1.0, 10.0)
@@ -229,9 +225,9 @@ class Kubelet(Actor[StreamMessage | Compare]):
             self._static = StaticPods(self._state, self._client, self)
         return self._static
 
-    def _new_worker(self, pod: Pod, manager: StatusManager) -> "pod_worker.PodWorker":
+    def _new_worker(self, pod: Pod, manager: StatusManager) -> PodWorker:
         if (tracer := self.context.system.causes.tracer) is None:
-            return pod_worker.PodWorker(pod, self._state, manager, self)
+            return PodWorker(pod, self._state, manager, self)
         return traced_pods.TracedPodWorker(tracer, pod, self._state, manager, self)
 
     def run_static(self, pod: Pod, manager: StatusManager) -> None:

@@ -2,25 +2,20 @@
 
 from abc import abstractmethod
 from collections.abc import Awaitable
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
 from msgspec import Struct
 
 from kube.apimachinery.errors import bad_request, not_found
 from kube.apimachinery.meta.v1 import Preconditions
+from kube.apiserver.backend import patch
 from kube.apiserver.backend.apply import APPLY_PATCH, Configuration, check_options, uid_mismatch
 from kube.apiserver.backend.target import Target
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.metadata import check_name, with_namespace
 from kube.apiserver.storage.interface import Entry
 from kube.base.offload import offload
-from kube.base.on_demand import OnDemand
 from kube.client.interface import Patch
-
-if TYPE_CHECKING:
-    from kube.apiserver.backend import patch
-else:
-    patch = OnDemand("kube.apiserver.backend.patch")
 
 
 class Change(Struct, frozen=True, kw_only=True):

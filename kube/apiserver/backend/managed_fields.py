@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -12,6 +12,7 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.json.body_limits import UNCOUNTED, check_growth
 from kube.apimachinery.json.text import JsonTree, parse
+from kube.apimachinery.managedfields import validation
 from kube.apimachinery.managedfields.elements import ElementError
 from kube.apimachinery.managedfields.manager import (
     RESET,
@@ -27,6 +28,7 @@ from kube.apimachinery.meta.accessor import with_metadata
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import DecodeError, encode
 from kube.apimachinery.time import Time, from_seconds
+from kube.apiserver.backend import patch
 from kube.apiserver.backend.conversions import Conversions
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.errors import split_api_version
@@ -34,15 +36,7 @@ from kube.apiserver.registry.given_lists import ALWAYS_PRESENT, GIVEN_EMPTY, Lis
 from kube.apiserver.registry.metadata import with_entries
 from kube.apiserver.registry.reset_fields import everything, reset_fields
 from kube.base.cache import LruCache, memoize
-from kube.base.on_demand import OnDemand
 from kube.base.work_budget import spend
-
-if TYPE_CHECKING:
-    from kube.apimachinery.managedfields import validation
-    from kube.apiserver.backend import patch
-else:
-    validation = OnDemand("kube.apimachinery.managedfields.validation")
-    patch = OnDemand("kube.apiserver.backend.patch")
 
 _PLAIN: Final = frozenset(
     (

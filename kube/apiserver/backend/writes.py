@@ -6,7 +6,7 @@ pkg/registry/generic/registry.
 """
 
 from collections.abc import Awaitable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -20,6 +20,7 @@ from kube.apiserver.backend.changes import Change
 from kube.apiserver.backend.managed_fields import with_valid_managers
 from kube.apiserver.backend.permissions import attributes, authorize
 from kube.apiserver.backend.target import Target
+from kube.apiserver.registry import corrupt_object_deleter
 from kube.apiserver.registry.context import Context, Undo
 from kube.apiserver.registry.errors import interpret
 from kube.apiserver.registry.metadata import with_entries, without_duplicate_owners
@@ -29,13 +30,7 @@ from kube.apiserver.registry.subresources import ScaleRest
 from kube.apiserver.storage.errors import StorageError
 from kube.apiserver.storage.interface import Update
 from kube.base.offload import offload
-from kube.base.on_demand import OnDemand
 from kube.store.errors import RequestTooLargeError
-
-if TYPE_CHECKING:
-    from kube.apiserver.registry import corrupt_object_deleter
-else:
-    corrupt_object_deleter = OnDemand("kube.apiserver.registry.corrupt_object_deleter")
 
 MAX_NAME_ATTEMPTS: Final = 8
 """The number of generated names to try for one metadata.generateName."""

@@ -6,10 +6,11 @@ and KEP-2885 for unknown and repeated fields.
 
 import asyncio
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kube.api import protobuf
 from kube.api.resources import Resource, ResourceTable, Subresource
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, bad_request
@@ -24,14 +25,8 @@ from kube.apiserver.registry.deletion import check_delete_options
 from kube.apiserver.registry.errors import kind_is_missing, other_kind, split_api_version, unconvertible
 from kube.apiserver.registry.given_lists import as_given
 from kube.base.offload import offload
-from kube.base.on_demand import OnDemand
 from kube.base.work_budget import spend
 from kube.client.interface import Patch
-
-if TYPE_CHECKING:
-    from kube.api import protobuf
-else:
-    protobuf = OnDemand("kube.api.protobuf")
 
 INLINE_YAML: Final = 4 * 1024
 """The most bytes of YAML that are parsed on the event loop. Longer documents can take seconds."""

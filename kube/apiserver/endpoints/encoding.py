@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
+from kube.api import protobuf
 from kube.api.printers.registry import printer_for
 from kube.api.resources import FOLDERS, Resource
 from kube.apimachinery.json.text import parse
@@ -25,10 +26,8 @@ from kube.base.on_demand import OnDemand
 from kube.base.work_budget import load, spend
 
 if TYPE_CHECKING:
-    from kube.api import protobuf
     from kube.apimachinery.yaml import writer as yaml_writer
 else:
-    protobuf = OnDemand("kube.api.protobuf")
     yaml_writer = OnDemand("kube.apimachinery.yaml.writer")
 
 Body = bytes | Iterator[Piece]

@@ -4,10 +4,11 @@ Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers.
 """
 
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kube.api import protobuf
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError
@@ -29,14 +30,8 @@ from kube.base.cause import Tracer
 from kube.base.clock import Clock
 from kube.base.metrics import Metrics
 from kube.base.offload import offload
-from kube.base.on_demand import OnDemand
 from kube.client.http.codec import TRACED_EVENTS
 from kube.client.interface import NO_OPTIONS, Options, Request
-
-if TYPE_CHECKING:
-    from kube.api import protobuf
-else:
-    protobuf = OnDemand("kube.api.protobuf")
 
 _BODIES: Final = frozenset({"create", "update"})
 _SENT_AS_EVENT: Final = frozenset({410, 500, 504})

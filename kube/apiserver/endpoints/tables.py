@@ -11,6 +11,7 @@ from typing import Any, Final, cast
 from msgspec import Raw
 from msgspec.structs import replace
 
+from kube.api.conversion.convert import convert
 from kube.api.printers.columns import DEFAULT, Printer
 from kube.api.types import autoscaling_v1, autoscaling_v2, core_v1, events_v1
 from kube.apimachinery.errors import bad_request
@@ -68,8 +69,6 @@ class TableMaker:
         """`encoded` is the object's JSON, which is needed only if rows contain whole objects."""
         printer, printed = self._printer, obj
         if (stored := _PRINTED_AS.get(type(obj))) is not None:
-            from kube.api.conversion.convert import convert  # noqa: PLC0415  # few kinds have several versions
-
             printed = convert(obj, stored)
         cells, conditions = printer.cells(printed, now), printer.conditions(printed)
         return TableRow(cells=cells, conditions=conditions, object=self._object(obj, encoded))

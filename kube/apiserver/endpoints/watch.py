@@ -10,10 +10,11 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
 from time import perf_counter
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec import Raw, Struct
 
+from kube.api import protobuf
 from kube.api.resources import Resource
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.serializer import encode
@@ -28,13 +29,7 @@ from kube.base.byte_limit import ByteLimit
 from kube.base.cause import Tracer
 from kube.base.logging import get_logger
 from kube.base.metrics import Counter
-from kube.base.on_demand import OnDemand
 from kube.client.interface import WatchHandle
-
-if TYPE_CHECKING:
-    from kube.api import protobuf
-else:
-    protobuf = OnDemand("kube.api.protobuf")
 
 MAX_PENDING: Final = 10_000
 """The most events that wait for a slow client, not counting the initial state."""

@@ -8,7 +8,7 @@ Source of the semantics: k8s.io/apiserver/pkg/registry/generic/registry (store.g
 
 import sys
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -18,6 +18,7 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions
 from kube.apimachinery.names import path_segment_name
 from kube.apimachinery.time import from_seconds
+from kube.apiserver.registry import corrupt_object_deleter
 from kube.apiserver.registry.context import Context, Undo
 from kube.apiserver.registry.deleter import Deleter
 from kube.apiserver.registry.deletion import is_deleted_by_update
@@ -44,13 +45,7 @@ from kube.apiserver.storage.interface import (
     WatchOptions,
     rewritten,
 )
-from kube.base.on_demand import OnDemand
 from kube.store.errors import RequestTooLargeError
-
-if TYPE_CHECKING:
-    from kube.apiserver.registry import corrupt_object_deleter
-else:
-    corrupt_object_deleter = OnDemand("kube.apiserver.registry.corrupt_object_deleter")
 
 _NOT_WRITTEN: Final = (ApiError, StorageError, RequestTooLargeError)
 """After any other error the write may have succeeded, so its reservations (quota, addresses) must not be released."""

@@ -1,25 +1,20 @@
 """Finds the replica sets of a deployment and passes them to ``sync`` (pkg/controller/deployment)."""
 
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from msgspec.structs import replace
 
 from kube.api.helpers.pods import is_pod_terminal
 from kube.api.types.apps_v1 import Deployment, ReplicaSet
 from kube.api.types.core_v1 import Pod
-from kube.base.on_demand import OnDemand
 from kube.client.events import WARNING
 from kube.client.keys import meta_namespace_key
+from kube.controllers.deployment import sync
 from kube.controllers.deployment.arithmetic import is_rolling
 from kube.controllers.framework.dependents import DependentObserver
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 from kube.controllers.framework.ownership import BY_CONTROLLER, INDEXES, RefManager, owner_of, selector_of
-
-if TYPE_CHECKING:
-    from kube.controllers.deployment import sync
-else:
-    sync = OnDemand("kube.controllers.deployment.sync")
 
 
 class DeploymentController:

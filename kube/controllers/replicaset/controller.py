@@ -1,15 +1,15 @@
 """Keeps the number of pods that a replica set or replication controller asks for (pkg/controller/replicaset)."""
 
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from msgspec.structs import replace
 
 from kube.api.helpers.pods import active_pods, is_pod_active, is_pod_terminating
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import controller_of
-from kube.base.on_demand import OnDemand
 from kube.client.cache.lister import Lister
+from kube.controllers.framework import pod_ranking
 from kube.controllers.framework.dependents import DependentObserver
 from kube.controllers.framework.interface import Environment, Result, Watch, left_behind, own_key
 from kube.controllers.framework.metrics import Meter
@@ -19,11 +19,6 @@ from kube.controllers.framework.pod_control import BURST, PodControl, pod_from_t
 from kube.controllers.framework.replacement import Replacements, recently_rejected, soonest
 from kube.controllers.replicaset.kinds import REPLICA_SET, REPLICATION_CONTROLLER, Kind
 from kube.controllers.replicaset.status import new_status
-
-if TYPE_CHECKING:
-    from kube.controllers.framework import pod_ranking
-else:
-    pod_ranking = OnDemand("kube.controllers.framework.pod_ranking")
 
 
 class ReplicaSetController:

@@ -7,7 +7,7 @@ results learn from ``changed_since`` and ``structure`` what has changed.
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import numpy as np
 import numpy.typing as npt
@@ -17,7 +17,7 @@ from kube.api.helpers.resource_names import PODS
 from kube.api.helpers.volumes import uses_storage
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.quantity import parse_quantity
-from kube.base.on_demand import OnDemand
+from kube.scheduler.cache import pod_volumes
 from kube.scheduler.cache.affinity_terms import AffinityTerms
 from kube.scheduler.cache.images import ImageStates
 from kube.scheduler.cache.labels import LabelColumns
@@ -26,11 +26,6 @@ from kube.scheduler.cache.pod_groups import PodGroups, is_same_group
 from kube.scheduler.cache.ports import PortColumns
 from kube.scheduler.cache.resource_columns import Cells, ResourceColumns, cells
 from kube.scheduler.cache.taints import TaintSets
-
-if TYPE_CHECKING:
-    from kube.scheduler.cache import pod_volumes
-else:
-    pod_volumes = OnDemand("kube.scheduler.cache.pod_volumes")
 
 Ints = npt.NDArray[np.int64]
 Bools = npt.NDArray[np.bool_]

@@ -4,7 +4,7 @@ Semantics: pkg/scheduler/framework/plugins/defaultpreemption, pkg/scheduler/fram
 """
 
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import numpy as np
 from msgspec import Struct, field
@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Pod
 from kube.api.types.policy_v1 import PodDisruptionBudget
+from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.base.cache import LruCache
 from kube.client.cache.lister import Lister
 from kube.scheduler.cache.cache import Cache
@@ -31,12 +32,9 @@ from kube.scheduler.preemption.candidates import (
     priority_of,
     split_by_budget,
 )
+from kube.scheduler.preemption.gang import GangPreemption, GangTrial, Room
+from kube.scheduler.preemption.units import Units, victims_on
 from kube.scheduler.trial import Trial
-
-if TYPE_CHECKING:
-    from kube.api.types.scheduling_v1beta1 import PodGroup
-    from kube.scheduler.preemption.gang import GangTrial, Room
-    from kube.scheduler.preemption.units import Units
 
 GROUPED: Final = "not eligible due to workload aware preemption enabled"
 """Room for the pods of a PodGroup is made for all of them at once."""
@@ -119,9 +117,7 @@ class DefaultPreemption:
             reasons=(f"preemption: {found}, preempting {len(chosen.victims)} victims",)
         )
 
-    def post_filter_group(self, gang: "GangTrial") -> "tuple[Room | None, Status]":
-        from kube.scheduler.preemption.gang import GangPreemption  # noqa: PLC0415  # few pods have a group
-
+    def post_filter_group(self, gang: GangTrial) -> tuple[Room | None, Status]:
         units = self._units(gang.cycle.cache)
         assert units is not None
         room, status = GangPreemption(gang, units, self._budgets.list()).run()
@@ -130,21 +126,17 @@ class DefaultPreemption:
         return room, status
 
     @cached_property
-    def _groups(self) -> "Lister[PodGroup] | None":
+    def _groups(self) -> Lister[PodGroup] | None:
         """The PodGroups, if the API serves them. It is only read when a pod has a group."""
-        from kube.api.types.scheduling_v1beta1 import PodGroup  # noqa: PLC0415  # as above
-
         try:
             return self._handle.lister(PodGroup)
         except LookupError:
             return None
 
-    def _units(self, cache: "Cache") -> "Units | None":
+    def _units(self, cache: Cache) -> Units | None:
         """None if no pod has a group, so that each is preempted alone."""
         if not self._handle.gangs or self._groups is None:
             return None
-        from kube.scheduler.preemption.units import Units  # noqa: PLC0415  # as above
-
         return Units(self._groups, self._handle.gangs, cache)
 
     def _candidates(self, trial: "Trial", rejected: Diagnosis) -> tuple[list[Candidate], Diagnosis]:
@@ -200,8 +192,6 @@ class DefaultPreemption:
         """
         units = self._units(trial.cache)
         if units is not None:
-            from kube.scheduler.preemption.units import victims_on  # noqa: PLC0415  # few pods have a group
-
             return victims_on(trial, row, units, self._budgets.list())
         lower = [pod for pod in trial.pods(row) if priority_of(pod) < priority_of(trial.info.pod)]
         if not lower:

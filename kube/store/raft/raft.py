@@ -115,7 +115,7 @@ class Raft(RaftState):
             entries = (Entry(term, first, data, size),)
             whole = True
         else:
-            entries = tuple([Entry(term, at, data, size) for at, (data, size) in enumerate(items, first)])
+            entries = tuple(Entry(term, at, data, size) for at, (data, size) in enumerate(items, first))
             size = sum([entry.size for entry in entries])
             whole = count <= config.max_entries_per_message and size <= config.max_size_per_message
         if self.uncommitted_size + size > config.max_uncommitted_size:

@@ -2,22 +2,15 @@
 
 import random
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 import msgspec
 
-from kube.base.on_demand import OnDemand
-from kube.store.raft import replication, transfer
+from kube.store.raft import reconfiguration, replication, transfer
 from kube.store.raft.config import Config
 from kube.store.raft.messages import ConfChange, ConfState, Entry, HardState, Message, ReadState, Snapshot
 from kube.store.raft.raft import Raft, Role
 from kube.store.raft.status import Status, status_of
 from kube.store.raft.storage import Storage
-
-if TYPE_CHECKING:
-    from kube.store.raft import reconfiguration
-else:
-    reconfiguration = OnDemand("kube.store.raft.reconfiguration")
 
 _LEADER = Role.LEADER
 

@@ -5,6 +5,7 @@ from typing import Any
 
 from kube.api.resources import ResourceTable
 from kube.apiserver.admission.chain import Chain
+from kube.apiserver.admission.plugins import owner_references
 from kube.apiserver.admission.plugins.certificates import (
     CertificateApproval,
     CertificateSigning,
@@ -89,8 +90,6 @@ def optional_plugins(
     """The plugins that are off by default, for ``default_chain``."""
     if "OwnerReferencesPermissionEnforcement" not in enabled:
         return ()
-    from kube.apiserver.admission.plugins import owner_references  # noqa: PLC0415  # most clusters leave it off
-
     return (owner_references.OwnerReferencesPermissionEnforcement(table, authorizer),)
 
 

@@ -8,11 +8,12 @@ k8s.io/apiserver/pkg/admission/plugin/resourcequota; the page "Resource Quotas".
 
 from collections.abc import Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec.structs import replace
 
 from kube.api.helpers.resources import Amounts, add_amounts, amounts
+from kube.api.quota import scopes as quota_scopes
 from kube.api.quota.devices import UNKNOWN, Extended, extended_resources, is_made_for, maker_of
 from kube.api.quota.usage import (
     concerned,
@@ -29,12 +30,6 @@ from kube.apimachinery.quantity import Quantity, add
 from kube.apiserver.admission.context import AdmissionContext, Operation
 from kube.apiserver.admission.plugins.lookup import Lookup, Name, Stores, refusal
 from kube.base.logging import get_logger
-from kube.base.on_demand import OnDemand
-
-if TYPE_CHECKING:
-    from kube.api.quota import scopes as quota_scopes
-else:
-    quota_scopes = OnDemand("kube.api.quota.scopes")
 
 _LOG: Final = get_logger(__name__)
 _CHARGED_ON_UPDATE: Final = frozenset(("services", "persistentvolumeclaims"))
