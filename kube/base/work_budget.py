@@ -60,7 +60,9 @@ def spend(units: int) -> None:
     """Count work. Raises LengthyError."""
     found = ON_LOOP.get()
     if found is not None:
-        found.spend(units)
+        found.left -= units
+        if found.left <= 0:
+            raise LengthyError
 
 
 def load(module: str) -> None:

@@ -5,6 +5,7 @@ apiextensions-apiserver's pkg/apiserver/schema, packages pruning and defaulting.
 """
 
 from collections.abc import Iterator
+from operator import is_
 from typing import Any, Final
 
 from kube.api.apiextensions.custom_object import TYPED
@@ -32,11 +33,15 @@ def complete(value: JsonTree, schema: Schema | None, *, lenient: bool = False) -
 def _complete_object(value: dict[str, Any], schema: Schema, lenient: bool) -> dict[str, Any]:
     lenient = lenient or schema.preserves_unknown
     changes: dict[str, Any] = {}
+    fields = schema.fields
     for name, item in value.items():
-        if schema.has_child(name):
-            if item is not None and type(item) not in _CONTAINERS:
+        if name in fields or schema.is_open:
+            if item is None:
+                completed = _completed_null(schema.child(name))
+            elif type(item) in _CONTAINERS:
+                completed = complete(item, fields.get(name) or schema.additional)
+            else:
                 continue
-            completed = _complete_item(item, schema.child(name))
         elif lenient or (schema.is_embedded and name in TYPED):
             continue
         else:
@@ -51,10 +56,10 @@ def _complete_object(value: dict[str, Any], schema: Schema, lenient: bool) -> di
     return {name: item for name, item in (value | changes).items() if item is not _ABSENT}
 
 
-def _complete_item(item: JsonTree, schema: Schema | None) -> JsonTree:
+def _completed_null(schema: Schema | None) -> JsonTree:
     """A field that may not be null gets its default instead, or is removed."""
-    if item is not None or schema is None or schema.keeps_null:
-        return complete(item, schema)
+    if schema is None or schema.keeps_null:
+        return None
     return _default(schema) if schema.has_default else _ABSENT
 
 
@@ -75,8 +80,7 @@ def _complete_list(value: list[Any], schema: Schema | None, lenient: bool) -> li
         else complete(item, items, lenient=lenient)
         for item in value
     ]
-    is_same = all(new is old for new, old in zip(completed, value, strict=True))
-    return value if is_same else completed
+    return value if all(map(is_, completed, value)) else completed
 
 
 def unknown_fields(
@@ -89,7 +93,7 @@ def unknown_fields(
         for name, item in value.items():
             if schema is not None and schema.is_embedded and name in TYPED:
                 continue
-            if schema is not None and schema.has_child(name):
+            if schema is not None and (name in schema.fields or schema.is_open):
                 if type(item) in _CONTAINERS:
                     at = f"{path}.{name}" if path else name
                     yield from unknown_fields(item, schema.child(name), at)

@@ -30,24 +30,25 @@ def elements_by_key(elements: JsonTree, schema: JSONSchemaProps) -> dict[bytes, 
     return {element_key(element, schema): element for element in reversed(elements)}
 
 
-def is_unchanged(new: JsonTree, old: JsonTree, schema: object) -> bool:
+def is_unchanged(new: JsonTree, old: JsonTree, schema: Schema | None) -> bool:
     """Whether an update may keep the value although it is invalid.
 
     The order of a list of type map does not count. An object with a field that has no schema counts as changed, and so
     does every whole object, for the fields of its metadata.
     """
-    if not isinstance(schema, JSONSchemaProps):
+    if schema is None:
         return False
+    if schema.is_closed and is_same(new, old):
+        return True
     if type(new) is dict and type(old) is dict:
         spend(PART * len(new))
-        fields, other = schema.properties, schema.additional_properties
         return new.keys() == old.keys() and all(
-            is_unchanged(item, old[name], fields.get(name, other)) for name, item in new.items()
+            is_unchanged(item, old[name], schema.child(name)) for name, item in new.items()
         )
-    if type(new) is list and type(old) is list and (known := elements_by_key(old, schema)):
+    if type(new) is list and type(old) is list and (known := elements_by_key(old, schema.source)):
         spend(PART * len(new))
         return len(new) == len(old) and all(
-            is_unchanged(item, known.get(element_key(item, schema)), schema.items) for item in new
+            is_unchanged(item, known.get(element_key(item, schema.source)), schema.items) for item in new
         )
     return is_same(new, old)
 
@@ -59,10 +60,6 @@ class Correlation:
         self.new = new
         self.old = old
         self.schema = schema
-
-    @cached_property
-    def is_unchanged(self) -> bool:
-        return is_unchanged(self.new, self.old, self.schema.source)
 
     def field(self, name: str) -> "Correlation | None":
         """Returns the correlation of a field or map entry, or None if the old object has no such field or the

@@ -12,10 +12,11 @@ from typing import Any, ClassVar, Final
 from weakref import WeakValueDictionary
 
 import msgspec
-from msgspec.structs import replace
+from msgspec.structs import astuple
 
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.text import parse
+from kube.apimachinery.meta.accessor import with_metadata
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import DecodeError, encode
@@ -83,19 +84,13 @@ def custom_object(kind: str, api_version: str, metadata: ObjectMeta, body: Mappi
     """An object with these fields. They are encoded in the order of their names."""
     names = tuple(sorted(body))
     cls = _struct(names)
-    values = dict(zip(cls.__struct_fields__[len(TYPED) :], [body[name] for name in names], strict=True))
+    values = dict(zip(cls.__struct_fields__[len(TYPED) :], map(body.get, names), strict=True))
     return cls(kind=kind, api_version=api_version, metadata=metadata, **values)
 
 
 def body_of(obj: CustomObject) -> dict[str, Any]:
     """All fields except kind, apiVersion and metadata, by name."""
-    cls = type(obj)
-    names, attributes = cls.__struct_encode_fields__, cls.__struct_fields__
-    typed = len(TYPED)
-    return {
-        name: getattr(obj, attribute)
-        for name, attribute in zip(names[typed:], attributes[typed:], strict=True)
-    }
+    return dict(zip(obj.__struct_encode_fields__[len(TYPED) :], astuple(obj)[len(TYPED) :], strict=True))
 
 
 def with_body(obj: CustomObject, body: Mapping[str, Any]) -> CustomObject:
@@ -110,4 +105,4 @@ def tree_of(obj: CustomObject) -> dict[str, Any]:
 
 def checked_tree(obj: CustomObject) -> dict[str, Any]:
     """The tree for validation. It lacks the managed fields, which no schema or rule can see and which may be long."""
-    return tree_of(replace(obj, metadata=replace(obj.metadata, managed_fields=())))
+    return tree_of(with_metadata(obj, "managed_fields", ()))

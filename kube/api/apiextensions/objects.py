@@ -12,6 +12,7 @@ from kube.api.apiextensions.embedded import embeds_objects, settle_embedded
 from kube.api.apiextensions.schema import MergedSchema, PruningSchema, Schema
 from kube.api.merge_schema import merge_schema
 from kube.api.resources import Objects
+from kube.api.resources.objects import without_equal_fields
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.apimachinery.json.text import JsonTree, kind_of, parse
 from kube.apimachinery.managedfields import structural
@@ -19,7 +20,15 @@ from kube.apimachinery.managedfields.fieldsets import FieldSet
 from kube.apimachinery.managedfields.schema import Node
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apimachinery.serializer import IGNORE, Decoded, DecodeError, decode_strict, decode_tree, encode
+from kube.apimachinery.serializer import (
+    IGNORE,
+    Decoded,
+    DecodeError,
+    decode_strict,
+    decode_tree,
+    encode,
+    is_same,
+)
 from kube.base.work_budget import spend
 
 _GO_MAP: Final = "map[string]interface {}"
@@ -167,10 +176,17 @@ class CustomObjects(Objects):
         return None
 
     def changes(self, old: Any, new: Any) -> bytes:
-        return encode((old, new))
+        """A webhook's conversion of a field may depend on all others."""
+        return encode((old, new)) if self.is_converted_by_webhook else b"".join(self.differing(old, new))
 
     def differing(self, old: Any, new: Any) -> tuple[bytes, bytes]:
-        return encode(old), encode(new)
+        left, right = body_of(old), body_of(new)
+        for name in left.keys() & right.keys():
+            if is_same(left[name], right[name]):
+                del left[name], right[name]
+        if old.metadata != new.metadata:
+            left["metadata"], right["metadata"] = without_equal_fields(old.metadata, new.metadata)
+        return encode(left), encode(right)
 
 
 def _completed(obj: CustomObject, schema: Schema) -> CustomObject:

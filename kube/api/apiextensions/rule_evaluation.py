@@ -14,6 +14,7 @@ from typing import Any, Final, Self
 from kube.api.apiextensions.correlation import NEVER_KEPT, element_key, elements_by_key, is_unchanged
 from kube.api.apiextensions.field_path import resolve
 from kube.api.apiextensions.rule_programs import Rule, RuleError, has_rules, type_of
+from kube.api.apiextensions.schema import Schema
 from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
 from kube.api.validation_base.field import Field
 from kube.apimachinery.field import OMITTED
@@ -83,7 +84,9 @@ class _Place:
         place: _Place | None = self
         while place and place.old is None:
             place = place.around
-        return place is not None and is_unchanged(place.new, place.old, place.schema)
+        if place is None or place.schema is None:
+            return False
+        return is_unchanged(place.new, place.old, Schema(place.schema, is_embedded=place.around is None))
 
 
 class _Node:

@@ -4,7 +4,7 @@ Schemas of published definitions have thousands of parts, most of which no objec
 prepared when a value needs it. Upstream: apiextensions-apiserver's pkg/apiserver/schema (Structural).
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from functools import cached_property
 from typing import Any, Final
 
@@ -38,22 +38,21 @@ class Schema:
             self.types: tuple[str, ...] = ("integer", "string")
         else:
             self.types = (source.type,) if source.type else ()
-        self._children: dict[str, Schema] = {}
+        self.is_open = source.additional_properties is not None
+        """Whether a field may have any name. Additional ones may be allowed without a schema."""
+
+    @cached_property
+    def fields(self) -> Mapping[str, "Schema"]:
+        """The declared fields."""
+        typed = TYPED if self.is_embedded else ()
+        return {
+            name: type(self)(declared, is_in_metadata=self.is_in_metadata or name in typed)
+            for name, declared in self.source.properties.items()
+        }
 
     def child(self, name: str) -> "Schema | None":
         """Returns the schema of a field or map entry, or None if the schema does not declare it."""
-        child = self._children.get(name)
-        if child is None:
-            declared = self.source.properties.get(name)
-            if declared is None:
-                return self.additional
-            is_in_metadata = self.is_in_metadata or (self.is_embedded and name in TYPED)
-            child = self._children[name] = type(self)(declared, is_in_metadata=is_in_metadata)
-        return child
-
-    def has_child(self, name: str) -> bool:
-        """Whether a field may have this name. Additional ones may be allowed without a schema."""
-        return name in self.source.properties or self.source.additional_properties is not None
+        return self.fields.get(name) or self.additional
 
     @cached_property
     def additional(self) -> "Schema | None":
@@ -95,6 +94,22 @@ class Schema:
         return bool(source.all_of or source.any_of or source.one_of or source.not_ is not None)
 
     @cached_property
+    def has_unique_lists(self) -> bool:
+        """Whether the value is or contains a list of type set or map."""
+        return _anywhere(self.source, lambda part: part.x_kubernetes_list_type in ("set", "map"))
+
+    @cached_property
+    def is_closed(self) -> bool:
+        """Whether every part of a pruned value has a schema."""
+        return not (self.is_embedded or self.is_in_metadata or _anywhere(self.source, _keeps_undeclared))
+
+    @cached_property
+    def takes_any_text(self) -> bool:
+        source = self.source
+        limits = (source.max_length is not None, source.min_length, source.pattern, source.enum, self.format)
+        return "string" in self.types and not self.is_composed and not any(limits)
+
+    @cached_property
     def all_of(self) -> tuple["Schema", ...]:
         return tuple(map(Schema, self.source.all_of))
 
@@ -127,6 +142,19 @@ class Schema:
     def has_format(self) -> Callable[[str], bool] | None:
         """The check of a text's format."""
         return FORMATS.get(self.format.replace("-", "")) if self.format else None
+
+
+def _anywhere(source: object, holds: Callable[[JSONSchemaProps], bool]) -> bool:
+    """Whether a condition holds for a schema, or for one inside it."""
+    if not isinstance(source, JSONSchemaProps):
+        return False
+    parts = (source.items, source.additional_properties, *source.properties.values())
+    return holds(source) or any(_anywhere(part, holds) for part in parts)
+
+
+def _keeps_undeclared(source: JSONSchemaProps) -> bool:
+    flags = (source.x_kubernetes_preserve_unknown_fields, source.x_kubernetes_embedded_resource)
+    return any(flags) or isinstance(source.additional_properties, bool)
 
 
 def containers(

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from operator import itemgetter
 from typing import Any, Final
 
-from kube.api.apiextensions.correlation import NEVER_KEPT, Correlation
+from kube.api.apiextensions.correlation import NEVER_KEPT, Correlation, is_unchanged
 from kube.api.apiextensions.schema import Schema
 from kube.api.validation_base.field import PART
 from kube.apimachinery import field
@@ -17,6 +17,7 @@ from kube.apimachinery.gofmt import general, quote
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.regexp import RegexpError, compile_regexp
 from kube.apimachinery.serializer import encode, is_same
+from kube.base.cache import memoize
 from kube.base.work_budget import spend
 
 _INT32: Final = range(-(2**31), 2**31)
@@ -33,6 +34,8 @@ _KINDS: Final[Mapping[type, str]] = {
 }
 _FORMATS: Final = {"integer": "int64", "number": "float64"}
 """The formats that upstream gives to numbers, which errors name."""
+_PASSED_BY_TEXT: Final = 7
+"""What `validate` returns for a text without limits."""
 
 
 class Errors(dict[str, field.FieldError]):
@@ -81,7 +84,7 @@ def validate(
 
     If all of several alternatives fail, the errors of the one with the highest count are reported.
     """
-    if old is not None and old.is_unchanged:
+    if old is not None and is_unchanged(value, old.old, schema):
         return 1
     kind = type(value)
     passed = _check_type(value, schema, path, errors) if schema.types or schema.format else -1
@@ -153,6 +156,7 @@ def _check_text(value: str, schema: Schema, path: str, errors: Errors) -> int:
     return 2
 
 
+@memoize(256)  # RE2's module takes as long for one search as the validation of a small spec
 def _mismatch(value: str, expression: str) -> str:
     """The text about an expression that does not match; empty if it does."""
     try:
@@ -224,7 +228,7 @@ def _check_object(
     value: dict[str, Any], schema: Schema, path: str, errors: Errors, old: Correlation | None
 ) -> int:
     spend(PART * len(value))
-    source, properties, passed = schema.source, schema.source.properties, 1
+    source, fields, passed = schema.source, schema.fields, 1
     if source.min_properties is not None and len(value) < source.min_properties:
         errors.add(
             path, f"{path} in body should have at least {source.min_properties} properties", len(value)
@@ -234,13 +238,16 @@ def _check_object(
             f"{path} properties", field.too_many(errors.place(path), len(value), source.max_properties)
         )
     for name, item in value.items():
-        child = schema.child(name)
-        if child is not None:
-            is_first = not path and name in properties
+        child = fields.get(name) or schema.additional
+        if child is None:
+            if source.additional_properties is False:
+                errors.add(path, f"{path}.{name} in body is a forbidden property", name)
+        elif type(item) is str and child.takes_any_text:  # most values
+            passed += _PASSED_BY_TEXT
+        else:
+            is_first = not path and name in fields
             before = None if old is None or (not path and name in NEVER_KEPT) else old.field(name)
             passed += validate(item, child, name if is_first else f"{path}.{name}", errors, before)
-        elif source.additional_properties is False:
-            errors.add(path, f"{path}.{name} in body is a forbidden property", name)
     for name in source.required:
         if name not in value:
             errors.setdefault(f"{path}.{name} required", field.required(errors.place(f"{path}.{name}")))

@@ -148,7 +148,7 @@ class Objects:
 
     def differing(self, old: Any, new: Any) -> tuple[bytes, bytes]:
         """The JSON of two objects, without fields that are equal."""
-        left, right = _without_equal_fields(old, new)
+        left, right = without_equal_fields(old, new)
         return encode(left), encode(right)
 
 
@@ -174,7 +174,7 @@ def _with_sorted_maps(obj: Any) -> Any:
     return replace(obj, **maps) if maps else obj
 
 
-def _without_equal_fields(old: Struct, new: Struct) -> tuple[Struct, Struct]:
+def without_equal_fields(old: Struct, new: Struct) -> tuple[Struct, Struct]:
     """Two structs of one type, with the fields in which they differ."""
     left: dict[str, Any] = {}
     right: dict[str, Any] = {}
@@ -182,7 +182,7 @@ def _without_equal_fields(old: Struct, new: Struct) -> tuple[Struct, Struct]:
         if before is after or before == after:
             continue
         if isinstance(before, Struct) and before.__class__ is after.__class__:
-            left[name], right[name] = _without_equal_fields(before, after)
+            left[name], right[name] = without_equal_fields(before, after)
         else:
             left[name], right[name] = before, after
     return old.__class__(**left), new.__class__(**right)

@@ -39,7 +39,7 @@ def _merge_map(kind: Map, live: dict[str, JsonTree], applied: dict[str, JsonTree
     merged, fields, other = live, kind.fields, kind.element or DEDUCED
     for key, value in applied.items():
         held = live.get(key, ABSENT)
-        if value.__class__ is str and value == held:
+        if value == held and (value.__class__ is str or same(value, held)):
             continue
         result = value if held is ABSENT else merge(fields.get(key) or other, held, value)
         if result is not held:

@@ -77,7 +77,7 @@ class Transitions:
             return find(now)
         pieces: list[Any] = [*_OWN_VALUE.split(change), b"", *_pieces(identities)]
         texts = sorted(set(pieces[1::2]))
-        if not 1 < len(texts) <= _MOST_TEXTS:  # the empty one only separates the change from the entries
+        if len(texts) > _MOST_TEXTS:
             return find(now)
         pieces[1::2] = map(texts.index, pieces[1::2])
         key: _Key = (manager, *pieces)

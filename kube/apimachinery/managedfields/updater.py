@@ -93,7 +93,7 @@ class Updater:
         change = changes.at(self._version)
         owners = _taken(owners, changes, manager, force=True)
         held = owners[manager].fields if manager in owners else EMPTY
-        fields = self.keep((held - change.removed) | change.modified | change.added)
+        fields = self.keep(held - change.removed) | change.modified | change.added
         if fields:
             owners[manager] = Owned(fields, self._version, False)
         else:

@@ -1,8 +1,7 @@
 """Bearer tokens: the Authorization header, and the static tokens of a server's configuration."""
 
-import hmac
 from collections.abc import Mapping
-from hashlib import sha256
+from hashlib import blake2s
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.field import aggregate
@@ -55,8 +54,7 @@ class BearerAuthenticator:
 class StaticTokens:
     """The tokens of the server's configuration.
 
-    Only their digests are kept, and they are compared in constant time. So the time of an answer reveals
-    nothing about a token.
+    Only their digests are kept and compared. So the time of an answer reveals nothing about a token.
     """
 
     def __init__(self, users: Mapping[str, UserInfo]) -> None:
@@ -68,13 +66,8 @@ class StaticTokens:
         }
 
     async def authenticate_token(self, token: str, _: tuple[str, ...]) -> TokenUser | None:
-        shown = _digest(token)
-        found: TokenUser | None = None
-        for digest, user in self._users.items():
-            if hmac.compare_digest(digest, shown):
-                found = user
-        return found
+        return self._users.get(_digest(token))
 
 
 def _digest(token: str) -> bytes:
-    return sha256(token.encode("utf-8", "surrogateescape")).digest()
+    return blake2s(token.encode("utf-8", "surrogateescape")).digest()

@@ -3,14 +3,13 @@
 Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers/patch.go (applyPatcher) and ValidatePatchOptions.
 """
 
-from contextlib import suppress
 from typing import Final
 
 from kube.apimachinery import field
 from kube.apimachinery.errors import ApiError, bad_request, conflict, invalid
 from kube.apimachinery.field import Path
 from kube.apimachinery.json.body_limits import MAX_VALUES, check_content
-from kube.apimachinery.json.text import JsonSyntaxError, JsonTree, kind_of, may_repeat_keys, parse
+from kube.apimachinery.json.text import JsonTree, kind_of, may_repeat_keys, parse
 from kube.apimachinery.serializer import STRICT, WARN
 from kube.apimachinery.yaml import YamlError, warnings_of, yaml_to_json
 from kube.apiserver.registry.context import Context
@@ -44,10 +43,8 @@ def as_json(data: bytes) -> tuple[bytes, tuple[str, ...]]:
     """
     if data.lstrip()[:1] == b"{":
         check_content(data)
-        with suppress(JsonSyntaxError):
-            parse(data)
-            if not may_repeat_keys(data):
-                return data, ()
+        if not may_repeat_keys(data):
+            return data, ()
     repeated: list[str] = []
     data = yaml_to_json(data, repeated, max_values=MAX_VALUES)
     check_content(data)

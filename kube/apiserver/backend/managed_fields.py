@@ -154,8 +154,12 @@ class ManagedFields:
     def _of_object(self, new: Any) -> Entries:
         if self._resets_status:  # a Node is created with a large status
             new = replace(new, status=self._objects.zero.status)
-        data = encode(_without_system_fields(new))
-        return self._of_known_content(data)
+        # The values of labels and annotations often have the object's name, and don't matter for their owner.
+        bare = _without_system_fields(new)
+        for name in ("labels", "annotations"):
+            if texts := getattr(bare.metadata, name):
+                bare = with_metadata(bare, name, dict.fromkeys(texts, ""))
+        return self._of_known_content(encode(bare))
 
     def _of_content(self, data: bytes) -> Entries:
         """The entry of an object that is created with this content."""
@@ -239,7 +243,7 @@ class ManagedFields:
         """
         self._check(config)
         zero = self._zero
-        live = zero if old is None else self._objects.tree(old)
+        live = zero if old is None else self._objects.tree(with_entries(old, ()))
         held: Entries = () if old is None else old.metadata.managed_fields
         try:
             state = State(held)
