@@ -1,6 +1,6 @@
 """The objects of one version of a custom resource: how they are decoded, completed and converted."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import cached_property
 from typing import Any, Final
 
@@ -165,6 +165,15 @@ class CustomObjects(Objects):
         schema = encode(self.source or JSONSchemaProps())
         spend(len(schema))
         return structural.merge_schema(parse(schema), merge_schema("meta/v1", "ObjectMeta"))
+
+    def with_fields_of(self, obj: Any, source: Any, names: Iterable[str]) -> Any:
+        body, given = body_of(obj), body_of(source)
+        for name in names:
+            if name in given:
+                body[name] = given[name]
+            else:
+                body.pop(name, None)
+        return with_body(obj, body)
 
     def tree(self, obj: Any) -> JsonTree:
         return tree_of(obj)

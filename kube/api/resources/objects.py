@@ -1,6 +1,6 @@
 """The objects of a row of the resource table: how they are read, completed and patched."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import cache, cached_property, partial
 from importlib import import_module
 from typing import Any, Final
@@ -126,6 +126,10 @@ class Objects:
         """How server-side apply treats the fields, and which of them can have an owner."""
         return merge_schema(*type_key(self.type))
 
+    def with_fields_of(self, obj: Any, source: Any, names: Iterable[str]) -> Any:
+        """``obj`` with the top-level fields of ``source`` that have these names in JSON."""
+        return with_fields_of(obj, source, names)
+
     def tree(self, obj: Any) -> JsonTree:
         """The JSON tree of an object."""
         return parse(encode(obj))
@@ -172,6 +176,13 @@ def _with_sorted_maps(obj: Any) -> Any:
         if isinstance(value, dict) and len(value) > _MANY
     }
     return replace(obj, **maps) if maps else obj
+
+
+def with_fields_of(struct: Any, source: Any, names: Iterable[str]) -> Any:
+    """A copy of a struct with those fields of another one that have these names in JSON. Unknown names are ignored."""
+    known = struct.__struct_encode_fields__
+    attributes = [struct.__struct_fields__[known.index(name)] for name in names if name in known]
+    return replace(struct, **{attribute: getattr(source, attribute) for attribute in attributes})
 
 
 def without_equal_fields(old: Struct, new: Struct) -> tuple[Struct, Struct]:

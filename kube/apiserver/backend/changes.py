@@ -45,7 +45,7 @@ class _Patch(Change, frozen=True):
     async def applied_to(self, stored: Entry | None, ctx: Context) -> Any:
         if stored is None:
             raise not_found(ctx.resource.group_resource, ctx.name)
-        new = await offload(self.patcher.apply, self.target.entry(stored).encoded, ctx)
+        new = await offload(self.patcher.apply, self.target.entry(stored), ctx)
         new = await self.target.completed(ctx, stored.object, new, has_managers=self.has_managers)
         return _at_url(new, ctx)
 

@@ -3,6 +3,7 @@
 Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers/patch.go; field validation: KEP-2885.
 """
 
+from contextlib import suppress
 from itertools import chain, repeat
 from typing import Any, Final
 
@@ -15,14 +16,16 @@ from kube.apimachinery import errors, field, serializer
 from kube.apimachinery.field import Path
 from kube.apimachinery.gofmt import plain
 from kube.apimachinery.json import text as jsontext
-from kube.apimachinery.json.body_limits import check_growth
+from kube.apimachinery.json.body_limits import UNCOUNTED, check_growth
 from kube.apimachinery.json.text import JsonTree, kind_of
 from kube.apimachinery.patch import json_patch, merge, strategic
 from kube.apimachinery.patch.errors import PatchError
 from kube.apiserver.backend.apply import APPLY_PATCH
+from kube.apiserver.backend.excerpt import completed, excerpt, has_excerpt
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.errors import kind_is_missing, other_kind, split_api_version, unconvertible
 from kube.apiserver.registry.given_lists import as_given
+from kube.apiserver.storage.interface import Entry
 from kube.base.work_budget import spend
 from kube.client.interface import Patch
 
@@ -65,12 +68,16 @@ class Patcher:
         assert schema is not None
         return strategic.merge(document, self._patch, schema)
 
-    def apply(self, current: bytes, ctx: Context) -> Any:
-        """The patched object, without defaults for removed fields. ``current`` is the JSON of the present
-        object.
+    def apply(self, current: Entry, ctx: Context) -> Any:
+        """The patched object, without defaults for removed fields. Raises ApiError (400, 413, 422)."""
+        document, patch = current.encoded, self._patch
+        if self._type != JSON_PATCH and len(document) + self._size <= UNCOUNTED and has_excerpt(patch):
+            with suppress(errors.ApiError):  # it is raised again below, where it can show the whole object
+                part = self._patched(excerpt(document, patch), ctx)
+                return completed(part, current.object, patch, self._objects)
+        return self._patched(document, ctx)
 
-        Raises ApiError (400, 413, 422).
-        """
+    def _patched(self, current: bytes, ctx: Context) -> Any:
         spend(2 * (self._size + len(current)))
         converts = self._type == STRATEGIC_MERGE_PATCH
         document = jsontext.parse(current, verbatim=True)
