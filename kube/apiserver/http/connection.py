@@ -43,9 +43,9 @@ HEAD_SECONDS: Final = 32.0
 """The number of seconds in which the rest of a request's head has to arrive (upstream's ReadHeaderTimeout)."""
 _MAX_HEAD: Final = 1024 * 1024 + 4096
 """The maximum size of a request's head, as in Go's server."""
-_SLICE: Final = 32 * 1024
+_SLICE: Final = 96 * 1024
 """The most bytes that the transport gets at once. The TLS buffer of a connection keeps the size of its largest write, and
-growing it takes a quarter of the time of a burst to 1,000 watchers.
+growing it costs a fifth of the rate of a first burst to 1,000 watchers. Smaller slices cost more in system calls.
 """
 _LINGER_SECONDS: Final = 0.5
 """The number of seconds for which a client can continue to send after its last answer. Closing a connection
