@@ -155,11 +155,16 @@ class ResourceHandler:
         single_revision(options.resource_version or "")
         is_watch_list = bool(options.send_initial_events and options.allow_watch_bookmarks)
         gzipped = is_watch_list and not websocket and takes_gzip(request.header("Accept-Encoding"))
+        tracer = self._tracer if request.header(TRACED_EVENTS) else None
         frames = Frames(
-            form, route.resource, include, self._clock.now, chunked=not websocket, gzipped=gzipped
+            form,
+            route.resource,
+            include,
+            self._clock.now,
+            chunked=not websocket,
+            gzipped=gzipped,
+            tracer=tracer,
         )
-        if self._tracer is not None and request.header(TRACED_EVENTS):
-            frames.name_traces(self._tracer)
         stream = WatchStream(frames, self._flusher, self._events.child(*route.resource.gvr))
         try:
             stream.started(

@@ -9,8 +9,9 @@ watches after their time.
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
+from sys import intern
 from time import perf_counter
-from typing import Any, Final
+from typing import Final
 
 from msgspec import Raw, Struct
 
@@ -101,11 +102,13 @@ class Frames:
         *,
         chunked: bool,
         gzipped: bool = False,
+        tracer: Tracer | None = None,
     ) -> None:
         """`resource` is the row of the objects. `now` is read for the ages in tables.
 
         `chunked` frames are parts of one body and may be written together. Otherwise each frame is a message.
-        `gzipped` frames become a chunk only when they are packed for a write.
+        `gzipped` frames become a chunk only when they are packed for a write. With a `tracer`, each event in
+        plain JSON names its trace, for a component of another process.
         """
         self._chunked = chunked
         self._gzipped = gzipped
@@ -114,31 +117,23 @@ class Frames:
         self._first = False
         self._now = now
         self._line = _protobuf_line if form.media == "protobuf" else _line
-        self._key: tuple[Any, ...]
         self._make: Callable[[StoredEvent], bytes]
         if form.transform == "Table":
             self._tables = TableMaker(resource.printer, include, form.version)
             self._first = True
-            self._key, self._make = ("table", form.version, include, wrapped), self._table
+            kind, self._make = f"table {form.version} {include}", self._table
         elif form.transform:
             self._version = f"{META_GROUP}/{form.version}"
-            self._key, self._make = (form.media, "metadata", form.version, wrapped), self._metadata
+            kind, self._make = f"{form.media} metadata {form.version}", self._metadata
         elif form.media == "protobuf":
-            self._key = ("protobuf", wrapped)
-            self._make = lambda event: self._wrap(_protobuf_frame(event))
+            kind, self._make = "protobuf", lambda event: self._wrap(_protobuf_frame(event))
+        elif tracer is not None:
+            kind, self._make = "traced", lambda event: self._wrap(_traced_line(event, tracer))
         else:
-            self._key, self._make = ("plain", wrapped), _plain_chunk if wrapped else _plain_line
-
-    def name_traces(self, tracer: Tracer) -> None:
-        """Add to each event the trace that it belongs to, for a component of another process."""
-        if self._key[0] == "plain":
-            self._key = ("traced", self._key[1])
-            self._make = lambda event: self._wrap(_traced_line(event, tracer))
-
-    @property
-    def shared(self) -> tuple[Any, ...] | None:
+            kind, self._make = "plain", _plain_chunk if wrapped else _plain_line
+        self._key = intern(f"{kind} {wrapped}")
+        self.shared = self._key if chunked and not self._first else None
         """The key of streams that write the same frames for the same events; None if there are none."""
-        return self._key if self._chunked and not self._first else None
 
     def write_of(self, events: list[StoredEvent]) -> _Write:
         """The write with as many of the first events as fit into it, and at least one."""
@@ -154,7 +149,7 @@ class Frames:
 
     def _frame(self, event: StoredEvent) -> bytes:
         if self._first:
-            self._first = False
+            self._first, self.shared = False, self._key if self._chunked else None
             return self._wrap(self._table_line(event, columns=True))
         return event.view(self._key, self._make)
 
@@ -192,7 +187,7 @@ class Flusher:
         """The streams of the next round, after the pause."""
         self._scheduled = False
         self._spent = 0.0
-        self._last: dict[tuple[Any, ...], _Write] = {}
+        self._last: dict[str, _Write] = {}
         """The last write of this round, by the common key of the streams that could use it."""
 
     def schedule(self, stream: "WatchStream") -> None:
@@ -340,32 +335,29 @@ class WatchStream:
     def flush(self) -> None:
         """Write the new events, as far as the client accepts them."""
         self._scheduled = False
-        writer = self._writer
+        writer, pending = self._writer, self._pending
         if writer is None or writer.congested:
             return
         try:
-            if self._pending:
-                self._write(writer)
+            if pending:
+                write = self._flusher.next_write(self._frames, pending)
+                count = len(write.events)
+                del pending[:count]
+                if self._initial:
+                    self._initial = max(self._initial - count, 0)
+                self._sent.value += count
+                for message in write.messages:
+                    writer.write(message)
         except Exception as error:  # noqa: BLE001  # without this the stream would stay open and silent
             _LOG.error("watch event could not be encoded", exc_info=error)
             self.lost()
             writer.abort()
             return
-        if self._pending:
+        if pending:
             if not writer.congested:
                 self._schedule()
         elif self._ended:
             self._end(writer)
-
-    def _write(self, writer: StreamWriter) -> None:
-        write = self._flusher.next_write(self._frames, self._pending)
-        count = len(write.events)
-        del self._pending[:count]
-        if self._initial:
-            self._initial = max(self._initial - count, 0)
-        self._sent.inc(count)
-        for message in write.messages:
-            writer.write(message)
 
     def _end(self, writer: StreamWriter) -> None:
         if isinstance(self._error, ConnectionDroppedError):

@@ -107,6 +107,7 @@ class Connection(asyncio.Protocol):
         self._stream: Stream | None = None
         self._stream_ended: Callable[[], None] | None = None
         self._successor: asyncio.Protocol | None = None
+        self.congested = False
         self._drained = asyncio.Event()
         self.ended = asyncio.Event()
         """Set when the connection is closed."""
@@ -181,11 +182,13 @@ class Connection(asyncio.Protocol):
         self.ended.set()
 
     def pause_writing(self) -> None:
+        self.congested = True
         self._drained.clear()
         if self._successor is not None:
             self._successor.pause_writing()
 
     def resume_writing(self) -> None:
+        self.congested = False
         self._drained.set()
         if self._successor is not None:
             self._successor.resume_writing()
@@ -476,10 +479,6 @@ class Connection(asyncio.Protocol):
                 self.write(frame[start : start + _SLICE])
         elif self._transport is not None and not self._transport.is_closing():
             self._transport.write(frame)
-
-    @property
-    def congested(self) -> bool:
-        return not self._drained.is_set()
 
     def abort(self) -> None:
         self._stream = None
