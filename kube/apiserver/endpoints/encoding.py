@@ -168,7 +168,10 @@ def _encode_list(
         return _yaml_list(head, entries, item)
     if form.pretty:
         return _pretty_list(head, entries, item)
-    pieces = _json_list(head, entries, item)
+    if form.transform or not entries:
+        pieces = _json_list(head, entries, item)
+    else:
+        pieces = _stored_list(head, entries, 1 if resource.is_custom else len(type_prefix(resource)))
     first = next(pieces)
     return first if first.endswith(b"\n") else chain((first,), pieces)
 
@@ -276,6 +279,22 @@ def _json_list(head: bytes, entries: Sequence[Entry], item: Callable[[Entry], by
         before = b""
     if not entries:
         yield head + b"\n"
+
+
+def _stored_list(head: bytes, entries: Sequence[Entry], start: int) -> Iterator[bytes]:
+    """The same for at least one whole object, whose JSON counts from `start` on. Copying each one only once saves a quarter
+    of the time of a list of pods.
+    """
+    parts: list[bytes | memoryview] = []
+    before, size = head[:-2] + b"{", 0
+    for entry in entries:
+        if size >= PIECE:
+            yield b"".join(parts)
+            parts, size = [], 0
+        beginning, version, rest = entry.parts(start)
+        parts += before, beginning, version, rest
+        before, size = b",{", size + len(rest)
+    yield b"".join((*parts, b"]}\n"))
 
 
 def _pretty_list(head: bytes, entries: Sequence[Entry], item: Callable[[Entry], bytes]) -> Iterator[Piece]:

@@ -75,6 +75,8 @@ class Entry(Viewed, eq=False, gc=False):
     _value: bytes | KeyValue | None = None
     cause: Cause | None = None
     _encoded: bytes | None = None
+    _version_at: int = 0
+    """The place in ``value`` where the resourceVersion belongs; 0 if that is not known."""
 
     def seal(self, revision: int, stored: KeyValue | None = None) -> None:
         """Sets the revision that wrote this entry. Only the first call does that.
@@ -103,19 +105,24 @@ class Entry(Viewed, eq=False, gc=False):
 
     @property
     def encoded(self) -> bytes:
-        """The object as one line of JSON, with kind, apiVersion and resourceVersion.
+        """The object as one line of JSON, with kind, apiVersion and resourceVersion."""
+        parts = self.parts(0)
+        return self._encoded or b"".join(parts)
+
+    def parts(self, start: int) -> tuple[bytes, bytes, memoryview]:
+        """The same from an offset on, which is not behind its type, in parts that are yet to be joined.
 
         For a stored object the resourceVersion is inserted into the stored bytes. A second copy of every
         object would take more memory than this takes time.
         """
-        if self._encoded is not None:
-            return self._encoded
-        value = self.value
-        if value is not None and (start := _UP_TO_UID.match(value)) and b"\n" not in value:
-            at = start.end()
-            return b"".join((value[:at], b'"resourceVersion":"%d",' % self.revision, value[at:]))
-        self._encoded = in_one_line(with_nulls(self.object, encode(self.object)))
-        return self._encoded
+        if self._encoded is None:
+            value = self.value or b""
+            if not self._version_at and (found := _UP_TO_UID.match(value)) and b"\n" not in value:
+                self._version_at = found.end()
+            if at := self._version_at:
+                return value[start:at], b'"resourceVersion":"%d",' % self.revision, memoryview(value)[at:]
+            self._encoded = in_one_line(with_nulls(self.object, encode(self.object)))
+        return b"", b"", memoryview(self._encoded)[start:]
 
     def __repr__(self) -> str:
         return f"<Entry {self.key.decode()} at {self.revision}>"

@@ -293,3 +293,34 @@ async def test_a_patch_does_not_make_something_else_of_an_object(made, patch, ch
     assert why in refused.value.message
     for changed in (await patch(STRATEGIC, change), await patch(MERGE, '{"kind":"","apiVersion":null}')):
         assert (changed.kind, changed.api_version) == ("ConfigMap", "v1")
+
+
+@pytest.mark.parametrize("type_", [MERGE, STRATEGIC])
+@pytest.mark.parametrize(
+    "data",
+    [
+        '{"data":{"k":null,"m":"x"}}',
+        '{"data":null,"immutable":true}',
+        '{"metadata":{"labels":{"y":"2"},"finalizers":null,"odd":1},"odd":1}',
+        '{"metadata":{"managedFields":[]},"kind":null}',
+        '{"metadata":{"$deleteFromPrimitiveList/finalizers":["x/y"]}}',
+        '{"$retainKeys":["metadata"]}',
+        '{"metadata":null}',
+        '{"data":5}',
+        "{}",
+    ],
+)
+async def test_patching_an_excerpt_gives_what_patching_the_whole_object_gives(
+    made, patch, type_, data, monkeypatch
+):
+    async def outcome():
+        warnings = []
+        try:
+            found = await patch(type_, data, warnings=warnings, dry_run=True)
+        except ApiError as error:
+            return error.message
+        return found, warnings
+
+    of_excerpt = await outcome()
+    monkeypatch.setattr("kube.apiserver.backend.patch.has_excerpt", lambda _: False)
+    assert of_excerpt == await outcome()
