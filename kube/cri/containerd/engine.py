@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from kube.base.clock import Clock
-from kube.cri.containerd.pause_image import PAUSE, write_pause_image
+from kube.cri.containerd.pause_image import PAUSE, has_static_busybox, write_pause_image
 from kube.cri.host import programs
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.machine import Machine
@@ -101,8 +101,12 @@ _NETWORK: Final = {
 
 def missing_programs() -> list[str]:
     """What containerd needs and this host lacks."""
-    names = programs.missing("containerd", "ctr", programs.ENGINE, "busybox", path=os.environ.get("PATH", ""))
-    return names if _plugins() else [*names, programs.CNI_PLUGINS]
+    names = programs.missing("containerd", "ctr", programs.ENGINE, path=os.environ.get("PATH", ""))
+    if not has_static_busybox():
+        names.append(programs.STATIC_BUSYBOX)
+    if not _plugins():
+        names.append(programs.CNI_PLUGINS)
+    return names
 
 
 def _plugins() -> str:

@@ -13,7 +13,14 @@ from platform import machine
 from typing import Any, Final
 
 PAUSE: Final = "localhost/pause:1"
+_HEADERS: Final = 2048
 _ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
+
+
+def has_static_busybox() -> bool:
+    """The image has no libraries. A program that needs some names their loader right after its headers."""
+    path = shutil.which("busybox")
+    return path is not None and b"/ld-" not in Path(path).read_bytes()[:_HEADERS]
 
 
 def write_pause_image(target: Path) -> None:

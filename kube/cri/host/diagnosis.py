@@ -1,4 +1,4 @@
-"""Finds the cause of a failed trial, whose own message is that of some program deep inside."""
+"""Finds the cause of a failed trial or unpacking, whose own message is that of a program that the user has not called."""
 
 from pathlib import Path
 from typing import Final
@@ -22,19 +22,28 @@ def require_rights() -> None:
 
 def diagnose(message: str, folder: Path) -> Finding:
     """``folder`` is where the trial had its files."""
-    if refused := why_refused(message):
-        return refused
-    if (kind := _file_system(folder)).startswith(_NO_UPPER_LAYER):
-        mount = f"{as_root(f'mkdir -p {_IN_MEMORY}')} && {as_root(f'mount -t tmpfs kube {_IN_MEMORY}')}"
-        return Finding(
-            f"{message} (containers can't have their files in {folder}, whose file system is {kind})",
-            "Put TMPDIR, KUBE_IMAGE_DIR and any --data-dir on a local disk or a volume, or in memory",
-            f"{mount} && export TMPDIR={_IN_MEMORY} KUBE_IMAGE_DIR={_IN_MEMORY}/images",
-        )
+    of_overlay = unfit_folder(folder) if "overlay" in message else None
+    return of_overlay or why_refused(message) or _only_root(message) or Finding(message)
+
+
+def unfit_folder(folder: Path) -> Finding | None:
+    """Returns None unless the folder's file system can't hold the layers of containers."""
+    kind = _file_system(folder)
+    if not kind.startswith(_NO_UPPER_LAYER):
+        return None
+    mount = f"{as_root(f'mkdir -p {_IN_MEMORY}')} && {as_root(f'mount -t tmpfs kube {_IN_MEMORY}')}"
+    return Finding(
+        f"the layers of containers can't be kept in {folder}, whose file system is {kind}",
+        "Put TMPDIR, KUBE_IMAGE_DIR and any --data-dir on a local disk or a volume, or in memory",
+        f"{mount} && export TMPDIR={_IN_MEMORY} KUBE_IMAGE_DIR={_IN_MEMORY}/images",
+    )
+
+
+def _only_root(message: str) -> Finding | None:
     if Path("/proc/self/gid_map").read_text().split()[2::3] == ["1"]:
         remedy = "Make the namespace with unshare --map-auto, or run kube outside of it"
         return Finding(f"{message} (this user namespace has no other users than root)", remedy)
-    return Finding(message)
+    return None
 
 
 def _file_system(folder: Path) -> str:

@@ -8,6 +8,7 @@ from typing import Final
 from kube.cri.host.finding import Finding, UnfitHostError, as_root, is_root
 
 ENGINE: Final = "crun or runc"
+STATIC_BUSYBOX: Final = "a static busybox"
 CNI_PLUGINS: Final = "the CNI plugins"
 _SYSTEM_FOLDERS: Final = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 """Ordinary users don't have them on their PATH. ``nft`` and ``tc`` are there."""
@@ -20,7 +21,7 @@ _PACKAGES: Final = {
     "mount": ("mount", "util-linux"),
     "ip": ("iproute2", "iproute"),
     "nft": ("nftables", "nftables"),
-    "busybox": ("busybox-static", "busybox"),
+    STATIC_BUSYBOX: ("busybox-static", "busybox"),
     "ctr": ("containerd", "containerd"),
     ENGINE: ("crun", "crun"),
     CNI_PLUGINS: ("containernetworking-plugins", "containernetworking-plugins"),

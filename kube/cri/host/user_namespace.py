@@ -37,6 +37,8 @@ def why_refused(message: str) -> Finding | None:
         return None
     if "--map-auto" in message:
         return needs_root(f"{message} (users other than root need util-linux 2.38 or later)")
+    if missing("newuidmap"):
+        return to_install(f"{message} (users other than root need the program newuidmap)", "newuidmap")
     for name, forbidding, allowing in _SWITCHES:
         if _lines(_SETTINGS / name.replace(".", "/")) == [forbidding]:
             text = f"{message} ({name} is {forbidding}, which keeps user namespaces from ordinary users)"
@@ -44,8 +46,6 @@ def why_refused(message: str) -> Finding | None:
             return Finding(text, remedy, f"sudo sysctl {name}={allowing}")
     if not is_of_unshare:
         return None
-    if missing("newuidmap"):
-        return to_install(f"{message} (users other than root need the program newuidmap)", "newuidmap")
     return _without_ranges(message) or needs_root(f"{message} (this host refuses you a user namespace)")
 
 

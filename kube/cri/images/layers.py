@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import IO
 
 from kube.base.child_process import output_of
+from kube.cri.host.diagnosis import unfit_folder
 from kube.cri.host.user_namespace import NEW_USER, why_refused
 from kube.cri.images.documents import ImageError
 from kube.cri.images.folder import FILES, UNPACKED
@@ -26,7 +27,8 @@ async def unpack(archive: Path, diff_id: str, target: Path) -> None:
         try:
             result = await _run(*program, stdin=source)
         except ImageError as error:
-            raise ImageError(f"failed to extract layer {diff_id}: {error}") from None
+            cause = unfit_folder(target.parent) if "Operation not" in str(error) else None
+            raise ImageError(f"failed to extract layer {diff_id}: {cause or error}") from None
     found = json.loads(result)["diff_id"]
     if found != diff_id:
         raise ImageError(

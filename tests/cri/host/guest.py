@@ -22,11 +22,13 @@ REPOSITORY = Path(__file__).parents[3]
 USER = 1000
 _END = "the command has ended with "
 _QEMU = """
-qemu-system-x86_64 -nodefaults -nic none -display none -no-reboot -cpu Nehalem -m 2G -device virtio-rng-pci
+qemu-system-x86_64 -nodefaults -nic none -display none -no-reboot -cpu Nehalem -icount shift=0 -m 2G -device virtio-rng-pci
 -initrd initrd -drive file=disk,format=raw,if=virtio,cache=unsafe -serial file:console -serial stdio
 -append "console=ttyS0 quiet panic=-1 mitigations=off cryptomgr.notests init_on_alloc=0"
 """
-"""NumPy needs more than qemu's default processor has. The options of the kernel save time."""
+"""NumPy needs more than qemu's default processor has. With ``-icount``, a busy guest's clock counts instructions, so
+the tests' time limits hold however slow the emulation is. The options of the kernel save time.
+"""
 _BOOT = """#!/busybox sh
 for module in /*.ko; do /busybox insmod "$module"; done
 /busybox mkdir /new
@@ -42,6 +44,7 @@ exec /busybox switch_root /new {init}
 """
 _INIT = """#!/bin/sh
 mkdir /dev/pts /dev/shm
+ln -s /proc/self/fd /dev/fd
 mount -t proc proc /proc
 mount -t sysfs sys /sys
 mount -t cgroup2 cgroup /sys/fs/cgroup

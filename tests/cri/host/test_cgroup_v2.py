@@ -24,7 +24,7 @@ OF_ROOT = (
     "tests/actors/node/container_node/test_stats.py::test_the_summary_of_a_real_node",
 )
 PYTHON = shlex.quote(sys.executable)
-PYTEST = f"PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 {PYTHON} -m pytest -q -p asyncio -p timeout -p no:cacheprovider"
+PYTEST = f"PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 {PYTHON} -m pytest -q --tb=short -p asyncio -p timeout -p no:cacheprovider"
 DOCTOR = f"{PYTHON} -m kube doctor -o json"
 AS_USER = f"setpriv --reuid {USER} --regid {USER} --clear-groups"
 GROUPS = "grep -r '' /sys/fs/cgroup --include cgroup.subtree_control --include cgroup.type | sort"

@@ -12,6 +12,8 @@ from kube.cri.host import cgroups, user_namespace
 from kube.cri.host.finding import UnfitHostError
 from kube.cri.host.user_namespace import why_refused
 from tests.cri.gate import refuse
+from tests.cri.images.building import Built, entry, layer
+from tests.cri.images.test_archive import docker_archive
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has namespaces")
 
@@ -72,6 +74,19 @@ def test_a_host_is_refused(after, script, reason, remedy):
     assert not works
     assert reason in text
     assert remedy in advice
+
+
+def test_an_image_that_removes_a_file_names_the_unfit_folder(after, tmp_path):
+    image = Built(layer(entry(".wh.gone")), layer(entry(".wh.gone")), compress=bytes)
+    docker_archive(tmp_path / "saved.tar", image, "app:1")
+    script = f'{ON_OVERLAY}\nKUBE_IMAGE_DIR=merged "$@" 2>&1 || exit 0'
+    assert "whose file system is overlay" in after(script, "-m", "kube", "image", "import", "saved.tar")
+
+
+def test_containerd_needs_a_busybox_without_libraries(after):
+    pytest.importorskip("grpc")
+    _, text, *_ = examined(after, "cp /bin/sh busybox; PATH=$PWD:$PATH", "containerd")
+    assert "a static busybox" in text
 
 
 def test_programs_need_no_disk_for_what_they_write(after):

@@ -170,3 +170,40 @@ async def test_a_tag_names_one_image(front, store):
     await store.pull(f"{front.address}/app:1")
     tags = {each.id: each.repo_tags for each in await store.list_images()}
     assert tags == {first.id: (), second.id: (f"{front.address}/app:1",)}
+
+
+INDEX_OF_AN_EARLIER_RELEASE = """[{"id":"sha256:ID","config":{"entrypoint":[],"cmd":["sleep","1000"],"env":["PATH=/bin"],
+"user":"web","working_dir":"/app","stop_signal":"","volumes":[],"exposed_ports":[],"labels":{}},
+"layers":["LAYER","top-ID"],"size":2048444,"repo_tags":["localhost/app:1"],"repo_digests":[]}]"""
+
+
+async def test_a_store_of_an_earlier_release_opens_and_lends_its_layers_to_new_images(front, tmp_path):
+    image, base = "3" * 64, digest(BASE).partition(":")[2]
+    unpacked = {
+        f"top-{image}": {"implied": [], "size": 0, "inodes": 1},
+        base: {"diff_id": digest(BASE), "implied": [], "size": 300_000, "inodes": 2},
+    }
+    for name, facts in unpacked.items():
+        (tmp_path / "layers" / name / "fs/bin").mkdir(parents=True)
+        (tmp_path / "layers" / name / "unpacked.json").write_text(json.dumps(facts))
+    (tmp_path / "index.json").write_text(
+        INDEX_OF_AN_EARLIER_RELEASE.replace("ID", image).replace("LAYER", base)
+    )
+    store = ImageStore(tmp_path)
+
+    assert await store.list_images() == (
+        Image(f"sha256:{image}", ("localhost/app:1",), (), 2048444, username="web"),
+    )
+    root = await store.rootfs(f"sha256:{image}")
+    assert root.layers == tuple(tmp_path / "layers" / name / "fs" for name in unpacked)
+    assert (root.config.cmd, root.config.env, root.config.working_dir) == (
+        ("sleep", "1000"),
+        ("PATH=/bin",),
+        "/app",
+    )
+
+    newer = Built(BASE, SETTINGS)
+    await push(front.registry, "app", newer)
+    await store.pull(f"{front.address}/app:1")
+    assert digest(newer.layers[0]) not in front.sent
+    assert all(each.exists() for each in root.layers)
