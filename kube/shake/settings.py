@@ -95,6 +95,6 @@ def settings_of(**given: Any) -> Settings:
         if isinstance(given[name], str):
             given[name] = [given[name]]
     if given["jobs"] is None:
-        # A trial waits about half of its time. All clusters share one thread, which more trials would overload.
-        given["jobs"] = min(2 * (os.cpu_count() or 1), 8)
+        # A trial waits for about two thirds of its time. All clusters share one thread, which more trials would overload.
+        given["jobs"] = min(3 * (os.cpu_count() or 1), 8)
     return Settings(**given)

@@ -20,6 +20,7 @@ from kube.shake.core.records import Run
 from kube.shake.core.report import Finding, ShakeResult, writes_around
 from kube.shake.settings import Settings, ShakeSetupError
 from kube.shake.trial import LOG_LINES, new_cluster, prepared_trial
+from kube.why.client import Client
 
 
 class Shaker:
@@ -90,6 +91,10 @@ class Shaker:
     async def _prepare(self) -> None:
         settings = self._settings
         async with new_cluster(settings) as cluster:
+            if settings.has_commands:
+                # The first request over HTTP makes the server write the status of its FlowSchemas. Trials are spared that.
+                async with Client.from_kubeconfig(cluster.kubeconfig()) as client:
+                    await client.list("namespaces")
             if settings.setup:
                 try:
                     await cluster.client.apply(settings.setup)

@@ -65,6 +65,9 @@ class _RunFailedError(Exception):
 def new_cluster(settings: Settings, **more: Any) -> Cluster:
     """Raises the errors of ``Cluster``."""
     defaults = {"leader_election": False, "namespace_deletion_delay": 0.0}
+    # A cluster that listens has 50 more objects. Unless the prepared one has them, each trial creates and compares them.
+    if settings.has_commands:
+        more["listen"] = ("127.0.0.1", 0)
     if settings.virtual_time:
         more["clock"] = LoopClock(SystemClock().now() + asyncio.get_running_loop().time())
     return Cluster(**{**defaults, **settings.cluster, **more})
@@ -76,12 +79,8 @@ async def prepared_trial(
 ) -> AsyncIterator["Trial"]:
     """Afterwards the cluster, the processes and the files are gone. ``learned`` is empty while it is being learned."""
     tokens = {user.username: secrets.token_hex() for user in (OPERATOR, TEST)}
-    access: dict[str, Any] = {}
-    if settings.has_commands:
-        access = {
-            "listen": ("127.0.0.1", 0),
-            "tokens": {tokens[user.username]: user for user in (OPERATOR, TEST)},
-        }
+    users = {tokens[user.username]: user for user in (OPERATOR, TEST)}
+    access = {"tokens": users} if settings.has_commands else {}
     async with AsyncExitStack() as parts:
         cluster = await parts.enter_async_context(new_cluster(settings, snapshot=snapshot, **access))
 
@@ -265,11 +264,12 @@ class Trial:
                 return False
             changes = self._tap.changes
             await asyncio.sleep(self._tick)
-            is_busy = self._tap.unanswered or self._operator.is_busy() or self.test.is_busy()
-            self._silence += self._tick * (_BUSY_SHARE if is_busy else 1)
             self._elapsed += self._tick
             if self._tap.changes > changes:
                 self._silence = 0.0
+            else:
+                is_busy = self._tap.unanswered or self._operator.is_busy() or self.test.is_busy()
+                self._silence += self._tick * (_BUSY_SHARE if is_busy else 1)
             if self._tap.changes > LIMIT:
                 raise self._unsettled()
             if not self._is_down and (ending := self._operator.ending()) is not None:

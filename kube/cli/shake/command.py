@@ -41,7 +41,7 @@ _REPLAYED: Final = ("setup", "test", "ignore", "runs", "quiet", "patience", "tim
     help="Run only these trials: kill, lose-answer, fail, conflict, hold, hide, stale, or names with *. Can be repeated.",
 )
 @click.option("--replay", metavar="TRIAL", help="Run this trial, and leave its cluster running until Ctrl-C.")
-@click.option("--jobs", "-j", type=int, help="Trials at a time.  [default: twice the cores, at most 8]")
+@click.option("--jobs", "-j", type=int, help="Trials at a time.  [default: three for each core, at most 8]")
 @click.option("--budget", metavar="DURATION", help="Begin no trial after this time, such as 5m.")
 @click.option("--runs", default=3, show_default=True, help="Runs without faults to learn from.")
 @click.option(
