@@ -74,7 +74,7 @@ class Settings(Struct, frozen=True, kw_only=True):
 
     @property
     def learning_quiet(self) -> float:
-        """A run without faults has no state to wait for, so it waits longer."""
+        """The first run has no state to wait for, so it waits longer. So do other runs without faults that end differently."""
         return 4 * self.quiet
 
 

@@ -105,34 +105,31 @@ class Shaker:
 
     async def _learn(self) -> None:
         """The first run is alone. The others show whether runs can share the machine."""
-        runs = [await self._run_without_faults()]
-
-        async def add() -> None:
-            runs.append(await self._run_without_faults())
-
+        await self._learn_once()
         if self._jobs > 1:
             try:
-                await _together([add() for _ in range(min(max(self._settings.runs - 1, 2), self._jobs))])
+                together = min(max(self._settings.runs - 1, 2), self._jobs)
+                await _together([self._learn_once() for _ in range(together)])
             except ShakeSetupError:
                 self._jobs = 1
                 self.result.notes.append(
                     "The trials ran one at a time, because runs side by side failed. Does the operator listen on a fixed port?"
                 )
-        while len(runs) < self._settings.runs:
-            await add()
-        self._learned = runs
-        if not any(write.by == "operator" and write.changed for run in runs for write in run.writes):
+        while len(self._learned) < self._settings.runs:
+            await self._learn_once()
+        if not any(write.by == "operator" and write.changed for run in self._learned for write in run.writes):
             raise ShakeSetupError(
                 "the operator has changed nothing, so there is nothing to disturb: let the test create what the operator "
                 "acts on, and wait for the result"
             )
 
-    async def _run_without_faults(self) -> Run:
+    async def _learn_once(self) -> None:
+        """Run the test without faults."""
         async with prepared_trial(self._settings, self._snapshot, self._learned, self._masks, None) as trial:
             run = await trial.run(next(self._numbers))
             if run.failure:
                 raise trial.setup_error(run)
-            return run
+            self._learned.append(run)
 
     def _chosen_faults(self) -> Sequence[Fault]:
         planned = plan(self._learned, Names(self._learned), self._masks)
@@ -161,7 +158,7 @@ class Shaker:
             return
         second = await self._run(fault)
         if second.fault_at is not None and self._repeated(first, second):
-            self._learned.append(await self._run_without_faults())
+            await self._learn_once()
             if found := self._repeated(first, second):
                 self._report(fault, second, found)
                 return

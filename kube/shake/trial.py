@@ -77,7 +77,7 @@ def new_cluster(settings: Settings, **more: Any) -> Cluster:
 async def prepared_trial(
     settings: Settings, snapshot: object, learned: Sequence[Run], masks: Masks, fault: Fault | None
 ) -> AsyncIterator["Trial"]:
-    """Afterwards the cluster, the processes and the files are gone. ``learned`` is empty while it is being learned."""
+    """Afterwards the cluster, the processes and the files are gone. ``learned`` is empty in the first run."""
     tokens = {user.username: secrets.token_hex() for user in (OPERATOR, TEST)}
     users = {tokens[user.username]: user for user in (OPERATOR, TEST)}
     access = {"tokens": users} if settings.has_commands else {}
@@ -128,6 +128,7 @@ class Trial:
         self._tap = Tap(cluster, fault, Names(learned), masks, self._kill)
         self._tick = settings.quiet / _TICKS
         self._quiet = settings.quiet if learned else settings.learning_quiet
+        self._patience = settings.learning_quiet if fault is None else settings.patience
         self._timeout = settings.timeout + (0 if fault is None else _ALL_PAUSES + 2 * settings.patience)
         self._first_watches = frozenset[str]()
         self._expected_watches = frozenset.intersection(
@@ -152,7 +153,8 @@ class Trial:
             await self._start_test()
             while await self._until_checkpoint():
                 run = await self._settled_run()
-                if self._can_compare() and differences(self._learned, run, self._masks):
+                is_judged = self._fault is not None and self._can_compare()
+                if is_judged and differences(self._learned, run, self._masks):
                     return run
                 self._checkpoints.append(run)
                 self._tap.open_gate()
@@ -243,7 +245,7 @@ class Trial:
         )
 
     def _is_out_of_patience(self) -> bool:
-        return self._silence >= self._settings.patience
+        return self._silence >= self._patience
 
     def _open_watches(self) -> frozenset[str]:
         return frozenset(watch.call.request.resource.kind for watch in self._tap.open_watches())

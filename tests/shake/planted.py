@@ -8,6 +8,8 @@ from tests.e2e.harness import REPOSITORY
 
 EXAMPLE = REPOSITORY / "examples/operator"
 CRD = EXAMPLE / "crd.yaml"
+SMALL_CLUSTER: dict[str, Any] = {"nodes": 0, "scheduler": False, "controllers": ["garbagecollector"]}
+"""All that a site needs."""
 
 
 class Bug(NamedTuple):

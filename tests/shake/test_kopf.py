@@ -7,7 +7,7 @@ import pytest
 
 from kube import Client
 from kube.testing import ShakeResult, shake
-from tests.shake.planted import CRD, ENTRY, Bug, set_pages, with_edits
+from tests.shake.planted import CRD, ENTRY, SMALL_CLUSTER, Bug, set_pages, with_edits
 
 OPERATOR = """
 import sys
@@ -102,7 +102,8 @@ async def create_and_delete(client: Client) -> None:
 
 def shaken(folder: Path, edits: tuple[str, ...]) -> ShakeResult:
     (folder / "sites.py").write_text(with_edits(OPERATOR, edits))
-    return shake([sys.executable, folder / "sites.py"], create_and_delete, setup=CRD, check=not edits)
+    command = [sys.executable, folder / "sites.py"]
+    return shake(command, create_and_delete, setup=CRD, check=not edits, **SMALL_CLUSTER)
 
 
 @pytest.mark.slow

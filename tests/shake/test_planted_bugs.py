@@ -11,16 +11,15 @@ import pytest
 from kube.testing import ShakeResult, shake
 from tests.docs.test_documents import blocks, shows
 from tests.e2e.harness import REPOSITORY
-from tests.shake.planted import BUGS, CRD, Bug, create_scale_delete, operator
+from tests.shake.planted import BUGS, CRD, SMALL_CLUSTER, Bug, create_scale_delete, operator
 
 
 def shaken(bug: Bug | None, *, check: bool = False, **options: Any) -> ShakeResult:
     # A site without a finalizer shows that it is being deleted only in the foreground, and only briefly.
     is_brief = bug is None or bug.trial.startswith("hide")
     test = partial(create_scale_delete, propagation="Foreground" if is_brief else "Background")
-    return shake(
-        operator(*bug.edits if bug else ()), test, setup=CRD, virtual_time=True, check=check, **options
-    )
+    planted = operator(*bug.edits if bug else ())
+    return shake(planted, test, setup=CRD, virtual_time=True, check=check, **SMALL_CLUSTER, **options)
 
 
 @pytest.mark.long
@@ -63,5 +62,5 @@ def test_a_bug_is_found_without_a_hint(name: str) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("_", range(20))
 def test_the_correct_operator_has_no_finding(_: int) -> None:  # it is no fixture
-    result = shake(operator(), create_scale_delete, setup=CRD)
+    result = shake(operator(), create_scale_delete, setup=CRD, **SMALL_CLUSTER)
     assert result.trials > 45

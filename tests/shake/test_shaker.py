@@ -99,6 +99,20 @@ def test_a_difference_that_is_not_due_to_the_fault_is_no_finding(odd_runs: set[i
 
 
 @pytest.mark.long
+def test_runs_without_faults_go_to_their_end_though_they_differ_before_a_deletion() -> None:
+    async def operator(client: Client) -> None:
+        await client.wait_for("cm", "order", lambda _: True, timeout=None)
+        await client.wait_for_deletion("cm", "order")
+        await careless(client)
+
+    async def order(client: Client) -> None:
+        await put(client, "order", number=secrets.token_hex())
+        await client.delete("cm", "order")
+
+    assert found(shaken(operator, order, only=KILL)) == ["ConfigMap default/second is missing"]
+
+
+@pytest.mark.long
 def test_random_values_versions_heartbeats_and_a_lease_give_no_false_alarm() -> None:
     async def operator(client: Client) -> None:
         lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "leader"}}
