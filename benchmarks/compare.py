@@ -26,20 +26,14 @@ METHOD = (
 def read(path: Path) -> Result:
     """Raises CommandError."""
     try:
-        return msgspec.json.decode(_checked(text.decode(path.read_bytes())), type=Result)
+        return msgspec.convert(json.loads(text.decode(path.read_bytes())), Result, strict=False)
     except OSError as error:
         raise CommandError(f"cannot read {path}: {error.strerror}") from None
     except json.JSONDecodeError as error:
         why = f"line {error.lineno} is not JSON: {error.msg}"
-    except (text.EncodingError, msgspec.DecodeError, RecursionError) as error:
+    except (text.EncodingError, msgspec.ValidationError, RecursionError) as error:
         why = str(error)
     raise CommandError(f"{path} is not a result of kube bench: {why}")
-
-
-def _checked(content: str) -> str:
-    """Python's parser names the line of a mistake, and msgspec's only the byte."""
-    json.loads(content)
-    return content
 
 
 def chance(before: list[float], after: list[float]) -> float:

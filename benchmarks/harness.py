@@ -29,8 +29,6 @@ from typing import Any
 from benchmarks.results import Result, Row, Timeline
 
 PACKAGES = ("kube-actors", "aiohttp", "msgspec", "numpy", "uvloop")
-EXTRA = {"google": "protobuf", "hpack": "hpack"}
-"""The packages that only some benchmarks need, by their modules."""
 STOP_SIGNALS = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name)]
 
 
@@ -172,15 +170,11 @@ def parse(name: str, module: ModuleType, arguments: list[str]) -> argparse.Names
 
 
 def load(name: str) -> ModuleType:
-    """Raises BenchmarkError if a package is missing."""
+    """Raises BenchmarkError if it cannot run here."""
     try:
         return import_module(f"benchmarks.{name.replace('/', '.')}")
     except ImportError as error:
         package = (error.name or "").partition(".")[0]
-        if package in EXTRA:
-            raise BenchmarkError(
-                f"{name} needs the package {EXTRA[package]}: pip install hpack protobuf"
-            ) from None
         if package == "kube":
             raise BenchmarkError(f"{name} does not run on the kube-actors of {sys.prefix}: {error}") from None
         if package == "uvloop":

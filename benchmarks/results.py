@@ -5,14 +5,16 @@ from typing import Annotated, Any, Literal
 
 from msgspec import Meta, Struct
 
+Finite = Annotated[float, Meta(gt=-1e300, lt=1e300)]
+
 
 class Row(Struct):
     """One measurement. ``bar`` is the project's target; ``better`` says whether "less" or "more" meets it."""
 
     name: str
     unit: str
-    samples: Annotated[list[float], Meta(min_length=1)]
-    bar: float | None = None
+    samples: Annotated[list[Finite], Meta(min_length=1)]
+    bar: Finite | None = None
     better: Literal["less", "more"] = "less"
     chart: str = ""
     """The title of its chart. Rows with the same title and unit share a scale."""

@@ -162,8 +162,12 @@ class Kubernetes:
             try:
                 said = subprocess.run([program, "--version"], capture_output=True, text=True, check=True)
                 found[program.name] = said.stdout.partition("\n")[0].rpartition(" ")[2]
-            except (OSError, subprocess.CalledProcessError) as error:
-                raise BenchmarkError(f"{program} does not run here: {error}") from None
+            except OSError as error:
+                raise BenchmarkError(f"{program} does not run here: {error.strerror}") from None
+            except subprocess.CalledProcessError as error:
+                raise BenchmarkError(
+                    f"{program} --version failed with exit code {error.returncode}: {error.stderr[-500:]}"
+                ) from None
         return found
 
     def api_server(self, cluster: Programs, *flags: str) -> None:

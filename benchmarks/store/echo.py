@@ -12,21 +12,19 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import cast
 
-import hpack
 import uvloop
 
 from benchmarks.processes import free_port
+from benchmarks.store.extras import hpack, messages
 from benchmarks.store.http2 import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, SETTINGS, WINDOW_UPDATE, frame
 from benchmarks.store.servers import Server
-from kube.etcd.protobuf import messages
-
-ANSWER = messages.PutResponse(
-    header=messages.ResponseHeader(cluster_id=2**60, member_id=2**60, revision=2**20, raft_term=2)
-).SerializeToString()
 
 
 class Echo(asyncio.Protocol):
     def __init__(self) -> None:
+        header = messages.ResponseHeader(cluster_id=2**60, member_id=2**60, revision=2**20, raft_term=2)
+        answer = messages.PutResponse(header=header).SerializeToString()
+        self._answer = struct.pack(">BI", 0, len(answer)) + answer
         encoder = hpack.Encoder()
         head = [(":status", "200"), ("content-type", "application/grpc")]
         tail = [("grpc-status", "0"), ("grpc-message", "")]
@@ -56,7 +54,7 @@ class Echo(asyncio.Protocol):
                     head, tail = self._blocks[stream > 1]
                     out += [
                         frame(HEADERS, END_HEADERS, stream, head),
-                        frame(DATA, 0, stream, struct.pack(">BI", 0, len(ANSWER)) + ANSWER),
+                        frame(DATA, 0, stream, self._answer),
                         frame(HEADERS, END_HEADERS | END_STREAM, stream, tail),
                     ]
             elif kind == SETTINGS and not flags & ACK:

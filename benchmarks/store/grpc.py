@@ -17,9 +17,9 @@ from benchmarks.harness import BenchmarkError, Parser, Report, amount
 from benchmarks.processes import require_linux
 from benchmarks.results import Row
 from benchmarks.store import echo, workloads
+from benchmarks.store.extras import messages, require_extras
 from benchmarks.store.http2 import Caller, Duplex, Workload, connect, during
 from benchmarks.store.servers import Server, etcd, etcd_binaries, kube_members, kube_store
-from kube.etcd.protobuf import messages
 
 DESCRIPTION = "Closed loop; the server is empty and has a leader before the clock starts, and is asked afterwards what it holds. The load generator is one process, and its processor time has rows of its own."
 PLACES = {"memory": None, "tmpfs": "/dev/shm", "disk": "/var/tmp"}
@@ -238,6 +238,7 @@ def add_options(parser: Parser) -> None:
 
 def run(report: Report, options: Namespace) -> None:
     require_linux()
+    require_extras()
     known = [*(f"etcd-{version[:3]}" for version in etcd_binaries()), "kube", "kube-member", "load"]
     if unknown := [target for target in options.targets if target not in known]:
         raise BenchmarkError(

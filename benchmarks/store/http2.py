@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Protocol, TypeVar, cast
 
-import hpack
+from benchmarks.store.extras import hpack
 
 R = TypeVar("R")
 

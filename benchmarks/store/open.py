@@ -11,6 +11,7 @@ import uvloop
 
 from benchmarks.harness import Parser, Report, timed
 from benchmarks.processes import KUBE, directory, free_port, process
+from benchmarks.store.extras import require_extras
 from benchmarks.store.members import local_store
 from benchmarks.store.memory import value
 from benchmarks.store.servers import serving
@@ -58,6 +59,7 @@ def add_options(parser: Parser) -> None:
 
 
 def run(report: Report, options: Namespace) -> None:
+    require_extras()
     with directory(options.directory) as root:
         data = root / "data"
         report.progress(f"writing {options.keys:,} keys")

@@ -18,8 +18,8 @@ from typing import Final
 from benchmarks.apiserver.servers import packaged_etcd
 from benchmarks.harness import BenchmarkError
 from benchmarks.processes import directory, free_port, process, processor_seconds
+from benchmarks.store.extras import messages
 from benchmarks.store.http2 import RpcError, call
-from kube.etcd.protobuf import messages
 
 TIMEOUT: Final = 60.0
 """Seconds that a store has to serve."""

@@ -3,8 +3,8 @@
 import asyncio
 import random
 
+from benchmarks.store.extras import messages
 from benchmarks.store.http2 import call
-from kube.etcd.protobuf import messages
 
 PUT = "/etcdserverpb.KV/Put"
 RANGE = "/etcdserverpb.KV/Range"

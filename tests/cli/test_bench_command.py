@@ -132,6 +132,7 @@ def test_compare_says_what_else_differs(capsys):
     ("content", "message"),
     [
         ('{\n"benchmark": b}', "line 2 is not JSON"),
+        ('{"benchmark": "b", "rows": [{"name": "x", "unit": "ms", "samples": [NaN]}]}', r"rows\[0\].samples"),
         ('{"benchmark": "b"}', "missing required field `rows`"),
         ('{"benchmark": "other", "rows": []}', "different benchmarks: b and other"),
         ('{"benchmark": "b", "rows": []}', "no row in common"),

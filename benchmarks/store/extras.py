@@ -1,0 +1,19 @@
+"""The packages of etcd's gRPC API. They are imported when they are used, so that `--help` works without them."""
+
+from importlib import import_module
+
+from benchmarks.harness import BenchmarkError
+from kube.base.on_demand import OnDemand
+
+hpack = OnDemand("hpack")
+messages = OnDemand("kube.etcd.protobuf.messages")
+
+
+def require_extras() -> None:
+    try:
+        for name in ("hpack", "google.protobuf"):
+            import_module(name)
+    except ImportError:
+        raise BenchmarkError(
+            "this benchmark speaks etcd's gRPC API, which needs: pip install hpack protobuf"
+        ) from None
