@@ -65,7 +65,7 @@ RATE_LIMITERS: Final[Mapping[str, Callable[[], RateLimiter]]] = {
 """The rate limiters of controllers whose back-off differs from the default."""
 
 
-CONCURRENT_CALLS: Final = 64
+CONCURRENT_CALLS: Final = 128
 """The most calls of one ``gather`` that run at a time, so that other keys never queue behind thousands."""
 
 

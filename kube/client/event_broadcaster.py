@@ -39,7 +39,7 @@ MAX_QUEUED: Final = 30_000
 """Enough for the events of 10,000 pods that start together on nodes that share a broadcaster."""
 CONCURRENT_WRITES: Final = 16
 """The maximum number of concurrent writers."""
-CALM: Final = 16
+CALM: Final = 64
 """Until so many writes have begun without a new event, there is only one writer, as in client-go. Thousands of pods may be
 starting, and the events that report this must not delay it.
 """

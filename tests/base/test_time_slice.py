@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from kube.base.time_slice import STEPS, TimeSlice
+from kube.base.time_slice import STEPS, WAVE, TimeSlice, next_step
 
 
 @pytest.mark.parametrize(("cost", "most"), [(1, 5), (0, STEPS)], ids=["slow steps", "clock stands still"])
@@ -26,3 +26,19 @@ async def test_a_turn_has_only_the_steps_that_fit_and_they_keep_their_order(cost
             turns.append(len(done) - sum(turns))
     assert max(turns) == most
     assert done == [number for number in range(300) if number != 100]
+
+
+async def test_tasks_that_wait_take_each_step_together_and_finish_before_later_ones_begin():
+    done: list[tuple[int, int]] = []
+    shared = TimeSlice(lambda: 0, 5)
+
+    async def work(number: int) -> None:
+        await shared.wait()
+        for step in range(3):
+            done.append((number, step))
+            await next_step()
+
+    await asyncio.gather(*map(work, range(STEPS + 2 * WAVE)))
+    assert done[:3] == [(0, 0), (0, 1), (0, 2)], "the first task does not wait for others"
+    waves = range(STEPS, STEPS + WAVE), range(STEPS + WAVE, STEPS + 2 * WAVE)
+    assert done[3 * STEPS :] == [(number, step) for wave in waves for step in range(3) for number in wave]

@@ -5,7 +5,6 @@ through ``offload``. Source of the semantics: k8s.io/apiserver/pkg/endpoints/han
 pkg/registry/generic/registry.
 """
 
-from collections.abc import Awaitable
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -30,6 +29,7 @@ from kube.apiserver.registry.subresources import ScaleRest
 from kube.apiserver.storage.errors import StorageError
 from kube.apiserver.storage.interface import Update
 from kube.base.offload import offload
+from kube.base.time_slice import next_step
 from kube.store.errors import RequestTooLargeError
 
 MAX_NAME_ATTEMPTS: Final = 8
@@ -183,17 +183,18 @@ class Writes:
 
     async def _admit(self, ctx: Context, new: Any, old: Any) -> Any:
         """Run mutating admission and return the resulting object. Pass ``old=None`` when the object is created."""
+        await next_step()
         asked = for_admission(ctx, "CREATE" if old is None else "UPDATE", new, old, [])
         admitted = await self._admission.admit(asked)
         if len(admitted.metadata.owner_references) > 1:
             admitted = without_duplicate_owners(admitted, ctx.warnings, after_admission=True)
         return admitted if admitted.metadata is new.metadata else with_valid_managers(admitted, new, ctx)
 
-    def _validate(self, ctx: Context, new: Any, old: Any, undo: Undo) -> Awaitable[None]:
+    async def _validate(self, ctx: Context, new: Any, old: Any, undo: Undo) -> None:
         """Validating admission, which also charges quotas."""
-        return self._admission.validate(
-            for_admission(ctx, "CREATE" if old is None else "UPDATE", new, old, undo)
-        )
+        asked = for_admission(ctx, "CREATE" if old is None else "UPDATE", new, old, undo)
+        await self._admission.validate(asked)
+        await next_step()
 
 
 async def _prepared_new(store: Store, ctx: Context, new: Any, undo: Undo) -> Any:

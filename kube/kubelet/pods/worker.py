@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from kube.api.helpers.pods import is_phase_terminal
 from kube.api.types.core_v1 import Pod, PodStatus
+from kube.base.time_slice import next_step
 from kube.base.timers import Timer
 from kube.kubelet import events
 from kube.kubelet.containers.prober import Prober
@@ -93,6 +94,7 @@ class PodWorker:
         """Do all that can be done now."""
         if self.stage is Stage.ADMISSION:
             await self._admit()
+            await next_step()
         if self.stage is Stage.SYNC:
             await self._sync()
         if self.stage is Stage.TERMINATING:
@@ -156,6 +158,7 @@ class PodWorker:
                 await asyncio.sleep(0)
                 if self._dirty:  # the background work is done already, so the next pass writes the status
                     return
+            await next_step()
         status = self._status(terminal=False)
         if is_phase_terminal(status.phase):  # its resources count as free, so its containers must stop
             self.stage = Stage.TERMINATING
@@ -265,6 +268,7 @@ class PodWorker:
         pod = self.pod
         self._node.helper.count_status(pod, self._written or pod.status, status)
         self._written = status
+        await next_step()
         written = await self._manager.write(pod, status)
         if written is None:
             self.removed = True
