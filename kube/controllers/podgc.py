@@ -113,12 +113,13 @@ class PodGarbageCollector:
             for pod in terminated_beyond(pods, self._config.terminated_threshold)
         }
         await rest()
-        for pod in out_of_service(pods, self._nodes.list()):
+        terminating = [pod for pod in pods if pod.metadata.deletion_timestamp is not None]
+        for pod in out_of_service(terminating, self._nodes.list()) if terminating else ():
             doomed[pod.metadata.uid] = (pod, "out-of-service")
         await rest()
         for pod in await self._orphans():
             doomed[pod.metadata.uid] = (pod, "orphaned")
-        for pod in unscheduled_terminating(pods):
+        for pod in unscheduled_terminating(terminating):
             doomed[pod.metadata.uid] = (pod, "unscheduled")
         calls = [partial(self._collect, pod, reason) for pod, reason in doomed.values()]
         for done in range(0, len(calls), DELETED_AT_ONCE):

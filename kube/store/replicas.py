@@ -63,7 +63,9 @@ class Replicas(Front):
         self._name = "member"
         self._client_urls: tuple[str, ...] = ()
         self._is_in_process = isinstance(self._transport, InProcessTransport)
-        self._lone_writer = LoneWriter(is_enabled=self._is_in_process and directory is None)
+        self._lone_writer = LoneWriter(
+            is_enabled=config.lone_writer and self._is_in_process and directory is None
+        )
         self._quorum = config.replicas // 2 + 1
         self._catching_up = False
         """Whether ticks continue until the followers have applied everything that the leader has."""

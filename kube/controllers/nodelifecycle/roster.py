@@ -12,7 +12,7 @@ from typing import Final, Self, TypeVar
 
 from msgspec import Struct
 
-from kube.api.helpers.nodes import NODE_READY, zone_key
+from kube.api.helpers.nodes import NODE_READY, STEADY_ANNOTATION, zone_key
 from kube.api.types.coordination_v1 import Lease
 from kube.api.types.core_v1 import Node, NodeCondition
 from kube.apimachinery.meta.accessor import find_condition
@@ -55,6 +55,7 @@ class Roster:
         """The nodes that are not ready, or may not have the right taints."""
         self.shares: Counter[tuple[str, bool, bool]] = Counter()
         """How many nodes contribute the same to the state of their zones."""
+        self._monitored: dict[str, Known] = {}
         self._quietest = float("-inf")
         """No node's last heartbeat was before this time."""
         self._listed: tuple[Node, ...] = ()
@@ -66,6 +67,8 @@ class Roster:
         if name in self.nodes:
             self.remove(name)
         self.nodes[name] = known
+        if STEADY_ANNOTATION not in known.node.metadata.annotations:
+            self._monitored[name] = known
         self.shares[known.share] += 1
         self.unsettled[name] = None
         self._quietest = min(self._quietest, known.health.probe)
@@ -73,6 +76,7 @@ class Roster:
     def remove(self, name: str) -> None:
         share = self.nodes.pop(name).share
         self.unsettled.pop(name, None)
+        self._monitored.pop(name, None)
         self.shares[share] -= 1
         if not self.shares[share]:
             del self.shares[share]
@@ -93,7 +97,7 @@ class Roster:
 
     def silent_since(self, moment: float) -> list[Known]:
         """The nodes whose last heartbeat was before this moment."""
-        nodes = self.nodes.values()
+        nodes = self._monitored.values()
         if self._quietest < moment:
             self._quietest = min(map(_PROBE, nodes), default=moment)
         if self._quietest >= moment:

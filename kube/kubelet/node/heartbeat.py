@@ -11,6 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kube.api.helpers.nodes import STEADY_ANNOTATION
 from kube.api.types.coordination_v1 import Lease
 from kube.api.types.core_v1 import Node
 from kube.apimachinery import errors
@@ -35,9 +36,10 @@ from kube.kubelet.objects.watch import ObjectWatch
 
 RETRY: Final = Backoff(0.1, 7.0, factor=2.0, jitter=0.1)
 """The back-off after a failed registration or heartbeat."""
-LEASE_JITTER: Final = 0.04
-TURN: Final = 0.025
-"""Heartbeats are aligned to this fraction of their interval, so that the store batches those of many nodes."""
+TURN: Final = 0.0251327
+"""Heartbeats are aligned to this fraction of their interval, so that the store batches those of many nodes. It is no round
+number, so that in a simulation they don't coincide with other work and change its order.
+"""
 STATUS_TRIES: Final = 5
 
 
@@ -57,6 +59,8 @@ class Heartbeat:
         self._timers = host.timers
         self._interval = state.config.lease_renew_interval
         self._period = TURN * self._interval
+        self._first = 0.0
+        """The time of the first heartbeat, which is random. The others follow at whole intervals."""
         self._pause: asyncio.Future[float] | None = None
         """The present or the last pause between two heartbeats."""
         self._failures = 0
@@ -116,8 +120,8 @@ class Heartbeat:
 
     def start(self) -> None:
         self._watch.start()
-        first = self._state.clock.monotonic() + self._interval * self._chance.random()
-        self._pause = self._timers.turn(first, self._period)
+        self._first = self._state.clock.monotonic() + self._interval * self._chance.random()
+        self._pause = self._timers.turn(self._first, self._period)
         self._host.start(self._run(self._pause), name="heartbeat")
 
     def stop(self) -> None:
@@ -158,8 +162,17 @@ class Heartbeat:
             else:
                 self._complaint = ""
                 self._failures = 0
-                next_ = now + self._interval * (1.0 + LEASE_JITTER * self._chance.random())
+                if STEADY_ANNOTATION in self._state.config.annotations:
+                    now = max(now, await self._rest())
+                next_ = now + self._interval - (now - self._first) % self._interval
             self._pause = pause = self._timers.turn(next_, self._period)
+
+    async def _rest(self) -> float:
+        """Skip heartbeats until the status may have changed. Returns the time of the last turn before that."""
+        state = self._state
+        if not (self._outdated or state.network_error or await state.images.list_images() != self._images):
+            await state.next_change()
+        return state.clock.monotonic() // self._period * self._period
 
     async def _beat(self) -> None:
         """Renew the lease, and write the status if it is due. Raises ApiError, RuntimeServiceError."""

@@ -1,5 +1,6 @@
 """What the pods of one node share: the runtime, the clock, the event recorder and the free resources."""
 
+import asyncio
 from collections.abc import Callable, Mapping
 from typing import Final, Protocol
 
@@ -88,6 +89,7 @@ class NodeState:
         """Why the runtime can't run containers now, or ""."""
         self.network_error = NO_POD_CIDR
         """Why pods can't get an address yet, or ""."""
+        self._change: asyncio.Event | None = None
         self._container_backoffs: dict[str, Backoff] = {}
         self._image_backoffs: dict[str, Backoff] = {}
         self.helper = RuntimeHelper(runtime, images, self.script) if helper is None else helper(self)
@@ -113,7 +115,17 @@ class NodeState:
         if _revision(node) <= _revision(self.node) and node.metadata.uid == self.node.metadata.uid:
             return False
         self.node = node
+        self.changed()
         return True
+
+    def changed(self) -> None:
+        """Report that the Node or the images of the node have changed."""
+        if self._change is not None:
+            self._change.set()
+
+    async def next_change(self) -> None:
+        self._change = asyncio.Event()
+        await self._change.wait()
 
     def admit(self, pod: Pod, *, is_room_made: bool = False) -> Rejection | None:
         """None if the pod may run here; then the caller adds it to the usage."""

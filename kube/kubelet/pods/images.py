@@ -142,6 +142,7 @@ class ImagePulls:
             took = duration_from_seconds(round(self._node.clock.now() - started, 3))
             self._pulled[spec.image] = image.id
             self._errors.pop(spec.image, None)
+            self._node.changed()
             self._node.note(
                 reference,
                 events.PULLED_IMAGE,

@@ -113,7 +113,7 @@ class ScenarioRun:
         listen = None if self._connect is None else ("127.0.0.1", 0)
         async with (
             (VirtualCluster if is_virtual else Cluster)(
-                nodes=tuple(machines(scenario) if is_virtual else scenario.node_configs(node_config)),
+                nodes=tuple(machines(self.loaded) if is_virtual else scenario.node_configs(node_config)),
                 simulation=ClusterScript(pods=scenario.pods, images=scenario.images, seed=self.seed),
                 seed=self.seed,
                 clock=clock,

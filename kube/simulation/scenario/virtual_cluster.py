@@ -7,15 +7,22 @@ from msgspec.structs import replace
 
 from kube.actors.cluster.cluster import Cluster
 from kube.actors.cluster.config import node_config
+from kube.api.helpers.nodes import STEADY_ANNOTATION
 from kube.api.types.authentication_v1 import UserInfo
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
 from kube.kubelet.config import KubeletConfig
-from kube.simulation.scenario.definition import Scenario
+from kube.kubelet.node.status import LEASE_NAMESPACE
+from kube.simulation.scenario.files import LoadedScenario
 
-SLOW_LEASE: Final = 160
-"""The seconds of the Lease of a node that never fails. The controller nodelifecycle waits for 50 s, which is longer than
-the time between two renewals.
-"""
+_WORKLOAD_GROUPS: Final = frozenset(
+    (
+        *("", "apps", "autoscaling", "batch", "policy", "networking.k8s.io", "rbac.authorization.k8s.io"),
+        *("resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io"),
+    )
+)
+"""API groups whose objects can't read or refuse a heartbeat, as an admission policy could."""
+
+_FOREVER: Final = 10**9
 
 CONTROLLERS: Final = ("*", "-endpoint", "-endpointslice", "-endpointslicemirroring")
 """Nothing connects to the Services. Each pod that starts or ends would have their controllers go through all pods of its
@@ -24,17 +31,22 @@ Service.
 
 
 class VirtualCluster(Cluster):
-    """Its components write no Events, because no program can connect and read them."""
+    """Its components write no Events, because no program can connect and read them. Their watches don't time
+    out, so the kubelets need no bookmarks.
+    """
+
+    _lone_writer = False  # that shortcut counts writes, so heartbeats would change the order of later ones
 
     def component_transport(self, component: str, user: UserInfo) -> Transport:
-        return _WithoutEvents(super().component_transport(component, user))
+        return _Quiet(super().component_transport(component, user), has_bookmarks=component != "kubelet")
 
 
-class _WithoutEvents:
+class _Quiet:
     """Implements ``kube.client.interface.Transport`` over another one."""
 
-    def __init__(self, inner: Transport) -> None:
+    def __init__(self, inner: Transport, *, has_bookmarks: bool) -> None:
         self._inner = inner
+        self._has_bookmarks = has_bookmarks
 
     async def call(self, request: Request) -> Any:
         if request.resource.plural == "events":
@@ -42,18 +54,28 @@ class _WithoutEvents:
         return await self._inner.call(request)
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
-        return await self._inner.watch(request, sink)
+        bookmarks = self._has_bookmarks and request.options.allow_watch_bookmarks
+        lasting = replace(request.options, timeout_seconds=_FOREVER, allow_watch_bookmarks=bookmarks)
+        return await self._inner.watch(replace(request, options=lasting), sink)
 
     async def aclose(self) -> None:
         await self._inner.aclose()
 
 
-def machines(scenario: Scenario) -> Iterator[KubeletConfig]:
-    """The nodes of the scenario. Those that never fail have fewer heartbeats."""
+def machines(loaded: LoadedScenario) -> Iterator[KubeletConfig]:
+    """The nodes of the scenario. Those that never fail skip heartbeats, unless an object may notice that."""
+    scenario = loaded.scenario
+    is_observed = any(_may_notice_heartbeats(obj) for objects in loaded.objects.values() for obj in objects)
     for node in scenario.node_configs(node_config):
-        if any(failure.concerns(node.node_name, node.labels) for failure in scenario.failures):
+        if is_observed or any(failure.concerns(node.node_name, node.labels) for failure in scenario.failures):
             yield node
         else:
-            yield replace(
-                node, node_lease_duration_seconds=SLOW_LEASE, node_status_update_frequency=SLOW_LEASE / 4
-            )
+            yield replace(node, annotations={**node.annotations, STEADY_ANNOTATION: "true"})
+
+
+def _may_notice_heartbeats(obj: Any) -> bool:
+    return (
+        obj.api_version.rpartition("/")[0] not in _WORKLOAD_GROUPS
+        or obj.kind == "Node"
+        or LEASE_NAMESPACE in (obj.metadata.namespace, obj.metadata.name)
+    )
