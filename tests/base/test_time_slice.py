@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from kube.base.time_slice import STEPS, WAVE, TimeSlice, next_step
+from kube.base.time_slice import FEW, STEPS, WAVE, TimeSlice, next_step
 
 
 @pytest.mark.parametrize(("cost", "most"), [(1, 5), (0, STEPS)], ids=["slow steps", "clock stands still"])
@@ -20,12 +20,12 @@ async def test_a_turn_has_only_the_steps_that_fit_and_they_keep_their_order(cost
         tasks = [group.create_task(step(number)) for number in range(300)]
         await asyncio.sleep(0)
         turns = [len(done)]
-        tasks[100].cancel()
+        tasks[200].cancel()
         while len(done) < 299:
             await asyncio.sleep(0)
             turns.append(len(done) - sum(turns))
     assert max(turns) == most
-    assert done == [number for number in range(300) if number != 100]
+    assert done == [number for number in range(300) if number != 200]
 
 
 async def test_tasks_that_wait_take_each_step_together_and_finish_before_later_ones_begin():
@@ -38,7 +38,8 @@ async def test_tasks_that_wait_take_each_step_together_and_finish_before_later_o
             done.append((number, step))
             await next_step()
 
-    await asyncio.gather(*map(work, range(STEPS + 2 * WAVE)))
-    assert done[:3] == [(0, 0), (0, 1), (0, 2)], "the first task does not wait for others"
-    waves = range(STEPS, STEPS + WAVE), range(STEPS + WAVE, STEPS + 2 * WAVE)
-    assert done[3 * STEPS :] == [(number, step) for wave in waves for step in range(3) for number in wave]
+    first = FEW + 1
+    await asyncio.gather(*map(work, range(first + 2 * WAVE)))
+    waves = [[number] for number in range(first)]  # the first tasks can't know that others will follow
+    waves += [[*range(begin, begin + WAVE)] for begin in (first, first + WAVE)]
+    assert done == [(number, step) for wave in waves for step in range(3) for number in wave]

@@ -14,7 +14,7 @@ from kube.base.clock import FakeClock
 from kube.base.metrics import Metrics
 from kube.client.client import Client
 from kube.client.errors import ConnectionFailedError
-from kube.client.event_broadcaster import CONCURRENT_WRITES, EventBroadcaster
+from kube.client.event_broadcaster import CALM, CONCURRENT_WRITES, EventBroadcaster
 from kube.client.events import (
     EventCorrelator,
     EventNames,
@@ -279,7 +279,8 @@ async def test_events_are_written_one_at_a_time_until_no_more_are_recorded(world
     await settle()
     assert len(world.api.requests) == 1
     gate.set()
-    await settle()
+    for _ in range(CALM):
+        await asyncio.sleep(0)
     gate = world.api.hold()
     await settle()
     assert len(world.api.requests) - world.broadcaster.written == CONCURRENT_WRITES
