@@ -108,7 +108,6 @@ class Cluster:
     """
 
     __signature__ = inspect.signature(ClusterConfig)
-    _lone_writer = True
 
     @_with_arguments_of(ClusterConfig)
     def __init__(self, **settings: Any) -> None:
@@ -124,7 +123,7 @@ class Cluster:
         self._components: ClusterComponents | None = None
         self._host_access: HostAccess | None = None
         self._system: ActorSystem | None = None
-        self._cluster_store = ClusterStore(self.config, lone_writer=self._lone_writer)
+        self._cluster_store = ClusterStore(self.config)
         self._store: Store | None = None
         self._session: Session | None = None
         self._clock = config.clock or (SystemClock() if config.test_bench is False else JumpingClock())

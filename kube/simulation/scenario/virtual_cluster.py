@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from kube.actors.cluster.cluster import Cluster
 from kube.actors.cluster.config import node_config
+from kube.actors.cluster.store import ClusterStore
 from kube.api.helpers.nodes import STEADY_ANNOTATION
 from kube.api.types.authentication_v1 import UserInfo
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
@@ -35,7 +36,10 @@ class VirtualCluster(Cluster):
     out, so the kubelets need no bookmarks.
     """
 
-    _lone_writer = False  # that shortcut counts writes, so heartbeats would change the order of later ones
+    def __init__(self, **settings: Any) -> None:
+        super().__init__(**settings)
+        # The lone writer's shortcut counts writes, so a skipped heartbeat would change the order of later ones.
+        self._cluster_store = ClusterStore(self.config, lone_writer=False)
 
     def component_transport(self, component: str, user: UserInfo) -> Transport:
         return _Quiet(super().component_transport(component, user), has_bookmarks=component != "kubelet")

@@ -52,7 +52,7 @@ NO_RENEWALS = """\
         resourceRules:
         - {apiGroups: [coordination.k8s.io], apiVersions: [v1], operations: [UPDATE], resources: [leases]}
         - {apiGroups: [''], apiVersions: [v1], operations: [UPDATE], resources: [nodes/status]}
-      validations: [{expression: "object.metadata.name != 'node-3'"}]
+      validations: [{expression: "request.userInfo.username != 'system:node:node-3'"}]
   - apiVersion: admissionregistration.k8s.io/v1
     kind: ValidatingAdmissionPolicyBinding
     spec: {policyName: policy, validationActions: [Deny]}
