@@ -92,5 +92,5 @@ def test_the_result_is_that_with_every_heartbeat(
     expected, every = simulated(path, seed, monkeypatch)
     assert result == expected
     assert few["nodes"] > 0
-    assert any(workload["unready"] for workload in result["workloads"]) == bool(more)
+    assert any(0 in node["readiness"] for node in result["nodes"]) == bool(more)
     assert every["leases"] - few["leases"] == pytest.approx(steady * 60, abs=steady * 12)
