@@ -137,6 +137,8 @@ class Watchers:
         requests = [endpoint.request("PATCH", self._path, body, MERGE_PATCH) for body in bodies]
         writer = Caller(generator, endpoint, lambda caller: caller.connection.check())
         sent, last = [], b'"turn-%d"' % (patches - 1)
+        for watcher in self._all:
+            watcher.arrivals.clear()
         generator.start_clock()
         for request in requests:
             recording.unserved = len(self._all)

@@ -14,7 +14,7 @@ from typing import Any
 
 from benchmarks.apiserver.connection import Endpoint
 from benchmarks.apiserver.load import Sample, closed_loop
-from benchmarks.apiserver.servers import kube_up, programs
+from benchmarks.apiserver.servers import Programs, kube_up, programs
 from benchmarks.harness import BenchmarkError, Parser, count
 
 NAMESPACES = "/api/v1/namespaces"
@@ -115,20 +115,25 @@ def _new_target(endpoint: Endpoint, options: Namespace, pids: tuple[int, ...] = 
     return Target(endpoint, f"kube-bench-{secrets.token_hex(4)}", pids, pod_size=getattr(options, "size", 0))
 
 
+def permit_user(cluster: Programs) -> None:
+    """Allow everything to the ordinary user."""
+    rbac = "rbac.authorization.k8s.io"
+    binding = {
+        "metadata": {"name": "kube-bench"},
+        "roleRef": {"apiGroup": rbac, "kind": "ClusterRole", "name": "cluster-admin"},
+        "subjects": [{"apiGroup": rbac, "kind": "User", "name": "bench"}],
+    }
+    cluster.admin.call("POST", f"/apis/{rbac}/v1/clusterrolebindings", binding, allowed=409)
+    cluster.wait(NAMESPACES, cluster.user)
+
+
 @contextmanager
 def _own(options: Namespace) -> Iterator[Target]:
     """The load comes from an ordinary user, so that RBAC and priority and fairness have their work."""
     store = f"--store={options.store}" if options.store else f"--replicas={options.replicas or 3}"
     with programs() as cluster:
         kube_up(cluster, "--nodes=0", store, loop=options.loop or "uvloop", profile=options.profile)
-        rbac = "rbac.authorization.k8s.io"
-        binding = {
-            "metadata": {"name": "kube-bench"},
-            "roleRef": {"apiGroup": rbac, "kind": "ClusterRole", "name": "cluster-admin"},
-            "subjects": [{"apiGroup": rbac, "kind": "User", "name": "bench"}],
-        }
-        cluster.admin.call("POST", f"/apis/{rbac}/v1/clusterrolebindings", binding, allowed=409)
-        cluster.wait(NAMESPACES, cluster.user)
+        permit_user(cluster)
         target = _new_target(cluster.user, options, cluster.pids)
         target.create_namespace()
         yield target

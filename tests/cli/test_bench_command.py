@@ -233,6 +233,11 @@ def test_another_cluster_is_left_as_it_was_even_after_ctrl_c(tmp_path):
             "--alone --rounds 1 --watchers 2 --patches 2 --burst 2 --pods 7 --gets 5",
             "kube-actors: LIST 10 pods",
         ),
+        (
+            "apiserver/overload",
+            "--rows patch watcher --seconds 0.2 --connections 4 --pods 2 --watchers 2 --patches 1",
+            "patch: backlog",
+        ),
         ("cluster/limit", "--nodes 2 --pods 30 --fractions 1", "2 nodes, 30 pods: p99 of pod start"),
     ],
 )

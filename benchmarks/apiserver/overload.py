@@ -1,0 +1,188 @@
+"""The API server under ten times the load that it can serve, and with a watcher that has stopped reading."""
+
+import time
+from argparse import Namespace
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import replace
+from itertools import count, islice, pairwise
+
+from benchmarks.apiserver.connection import MERGE_PATCH, Connection, Endpoint
+from benchmarks.apiserver.load import Caller, Generator
+from benchmarks.apiserver.recording import Watcher, Watchers
+from benchmarks.apiserver.servers import kube_up_with_nodes, programs
+from benchmarks.apiserver.target import Target, permit_user
+from benchmarks.cluster.limit import readiness
+from benchmarks.harness import BenchmarkError, Parser, Report, amount
+from benchmarks.processes import megabytes, require_linux
+from benchmarks.results import percentile
+
+DESCRIPTION = (
+    "The load comes from an ordinary user, who ignores Retry-After. 32 connections find the rate that the server can serve. "
+    "Then requests are due at a multiple of it. One that finds no free connection is dropped, so 'sent' is lower if the server "
+    "cannot even refuse so many. The backlog lasts from the last request to the last answer. A node is NotReady after 50 s "
+    "without a heartbeat. The watchers get single writes, by turns with and without one more that has 8 MB of unread events. "
+    "Checked: every answer is a success or 429, no node was ever NotReady, and a second after the load a request succeeds."
+)
+LOADS = ("list", "patch", "get")
+NODES = 10
+WRITES_IN_TURN = 20
+UNREAD, LARGE = 40, 200_000
+"""The number and size of the events that fill the socket of the stalled watcher."""
+
+
+def add_options(parser: Parser) -> None:
+    rows = (*LOADS, "watcher")
+    parser.option("--rows", list(rows), "what to measure", choices=rows, metavar="ROW")
+    parser.option("--times", 10, "the load, as a multiple of what the server can serve")
+    parser.option("--seconds", 60, "how long each load lasts", type=amount)
+    parser.option("--connections", 2000, "the connections of the load")
+    parser.option("--pods", 500, "the pods that are listed, patched and read")
+    parser.option("--watchers", 1000, "the watchers that read")
+    parser.option("--patches", 500, "the writes that they get with the stalled one, and without it")
+
+
+def requests_of(load: str, target: Target, pods: int) -> Iterator[bytes]:
+    request = target.endpoint.request
+    for number in count():
+        pod = f"{target.pods}/pod-{number % pods}"
+        if load == "patch":
+            yield request("PATCH", pod, {"metadata": {"annotations": {"turn": str(number)}}}, MERGE_PATCH)
+        else:
+            yield request("GET", pod if load == "get" else target.pods)
+
+
+class Heartbeats(Connection):
+    """A watch of the nodes' Leases."""
+
+    def __init__(self, endpoint: Endpoint) -> None:
+        super().__init__(endpoint)
+        self._times: defaultdict[bytes, list[float]] = defaultdict(list)
+        self._rest = b""
+        path = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases?watch=1"
+        self.send(endpoint.request("GET", path))
+
+    def on_body(self, data: bytes) -> None:
+        *events, self._rest = (self._rest + data).split(b"\n")
+        for event in events:
+            self._times[event.partition(b'"name":')[2].partition(b",")[0]].append(time.perf_counter())
+
+    def longest_gap(self) -> float:
+        now = time.perf_counter()
+        return max(end - begin for times in self._times.values() for begin, end in pairwise((*times, now)))
+
+
+class Flood:
+    """Sends requests on free connections, and counts the answers by their status."""
+
+    def __init__(self, generator: Generator, endpoint: Endpoint, connections: int) -> None:
+        self._generator, self._connections = generator, connections
+        self._free = [Caller(generator, endpoint, self._answered) for _ in range(connections)]
+        self.statuses: Counter[int] = Counter()
+
+    def _answered(self, caller: Caller) -> None:
+        if caller.connection.status != 429:
+            caller.connection.check()
+        caller.connection.body.clear()
+        self.statuses[caller.connection.status] += 1
+        self._free.append(caller)
+
+    def send(self, requests: Iterator[bytes], rate: float, seconds: float) -> None:
+        began, due = time.perf_counter(), 0
+        while (passed := time.perf_counter() - began) < seconds:
+            new = int(passed * rate) - due
+            due += new
+            for request in islice(requests, min(new, len(self._free))):
+                self._free.pop().send(request, 0.0)
+            self._generator.poll(0.001)
+
+    def drain(self) -> None:
+        while len(self._free) < self._connections:
+            self._generator.wait()
+
+
+def overload(report: Report, load: str, target: Target, admin: Endpoint, options: Namespace) -> None:
+    [pid], requests, ready = target.pids, requests_of(load, target, options.pods), readiness(admin)
+    first = target.send(list(islice(requests, 64)), 32)
+    capacity = target.send(list(islice(requests, max(64, int(first.rate)))), 32).rate
+    with Generator() as generator:
+        flood = Flood(generator, target.endpoint, options.connections)
+        heartbeats = Heartbeats(admin)
+        generator.add(heartbeats, heartbeats.receive)
+        memory = [megabytes(pid)]
+        for tenth in range(10):
+            report.progress(f"{load}: {10 * tenth} %, {memory[-1]:.0f} MB")
+            flood.send(requests, options.times * capacity, options.seconds / 10)
+            memory.append(megabytes(pid))
+        end = time.perf_counter()
+        flood.drain()
+        backlog, gap = time.perf_counter() - end, heartbeats.longest_gap()
+        time.sleep(max(0.0, 1 - backlog))
+        afterwards = target.send([next(requests)], 1)
+    if changed := len(readiness(admin).items() - ready.items()):
+        raise BenchmarkError(f"{changed} nodes were NotReady at some time")
+    possible = capacity * options.seconds
+    for what, value, unit, bar, better in (
+        ("capacity", capacity, "1/s", None, "more"),
+        ("sent", flood.statuses.total() / possible, "times the capacity", None, "more"),
+        ("served", flood.statuses[200] / possible, "times the capacity", None, "more"),
+        ("answered with 429", 100 * flood.statuses[429] / flood.statuses.total(), "%", None, "less"),
+        ("memory before", memory[0], "MB", None, "less"),
+        ("most memory in the first half", max(memory[:6]), "MB", None, "less"),
+        ("most memory in the second half", max(memory[6:]), "MB", None, "less"),
+        ("longest time without a node's heartbeat", gap, "s", 50, "less"),
+        ("backlog", backlog, "s", 1, "less"),
+        ("a request a second later", afterwards.milliseconds(50), "ms", None, "less"),
+    ):
+        chart = "Memory" if unit == "MB" else what.capitalize()
+        report.row(f"{load}: {what}", unit, bar=bar, better=better, chart=chart).samples.append(value)
+    report.timeline(f"Memory, {load}", "MB", options.seconds / 10, {"resident set": memory[1:]})
+
+
+@contextmanager
+def one_more_watcher(other: Target, *, is_stalled: bool) -> Iterator[None]:
+    """Make large events in the ``other`` namespace, which only the stalled watcher gets."""
+    endpoint, path = other.endpoint, f"{other.pods}/large-0"
+    bodies = [{"metadata": {"labels": {"turn": str(number)}}} for number in range(UNREAD)]
+    with closing(Watcher(endpoint, "/api/v1/pods?watch=1")) as watcher:
+        if not is_stalled:
+            watcher.close()
+        other.send([endpoint.request("PATCH", path, body, MERGE_PATCH) for body in bodies], 1)
+        yield
+
+
+def stalled_watcher(report: Report, target: Target, options: Namespace) -> None:
+    other = replace(target, namespace="large", pod_size=LARGE)
+    other.create_namespace()
+    other.fill("large", 1)
+    latencies: dict[bool, list[float]] = {False: [], True: []}
+    with Generator(target.pids) as generator:
+        watchers = Watchers(generator, target, "pod-0", options.watchers, WRITES_IN_TURN)
+        watchers.single_writes(WRITES_IN_TURN)
+        for turn in report.runs(-(-options.patches // WRITES_IN_TURN), "a stalled watcher"):
+            for is_stalled in (False, True) if turn % 2 else (True, False):
+                with one_more_watcher(other, is_stalled=is_stalled):
+                    latencies[is_stalled] += watchers.single_writes(WRITES_IN_TURN).latencies
+    for rank in (50, 99):
+        name = f"until the last of {options.watchers:,} watchers has a write, p{rank}"
+        without, beside = (percentile(latencies[side], rank) * 1e3 for side in (False, True))
+        report.row(name, "ms", chart="Watchers").samples.append(without)
+        report.row(f"{name}, beside a stalled one", "ms", chart="Watchers", side=1).samples.append(beside)
+        report.row(f"{name}, ratio", "times", bar=1.1).samples.append(beside / without)
+
+
+def run(report: Report, options: Namespace) -> None:
+    require_linux()
+    for row in options.rows:
+        report.progress(f"{row}: starting")
+        with programs() as cluster:
+            kube_up_with_nodes(cluster, NODES)
+            permit_user(cluster)
+            target = Target(cluster.user, "bench", cluster.pids)
+            target.create_namespace()
+            target.fill("pod", options.pods if row in LOADS else 1)
+            if row in LOADS:
+                overload(report, row, target, cluster.admin, options)
+            else:
+                stalled_watcher(report, target, options)
