@@ -60,9 +60,7 @@ def spend(units: int) -> None:
     """Count work. Raises LengthyError."""
     found = ON_LOOP.get()
     if found is not None:
-        found.left -= units
-        if found.left <= 0:
-            raise LengthyError
+        found.spend(units)
 
 
 def load(module: str) -> None:

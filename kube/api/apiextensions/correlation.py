@@ -38,7 +38,7 @@ def is_unchanged(new: JsonTree, old: JsonTree, schema: Schema | None) -> bool:
     """
     if schema is None:
         return False
-    if schema.is_closed and is_same(new, old):
+    if schema.is_closed and is_same(new, old):  # saves 3 % of the patches of apiserver/custom
         return True
     if type(new) is dict and type(old) is dict:
         spend(PART * len(new))

@@ -6,33 +6,23 @@ Source of the semantics: apiextensions-apiserver's pkg/apiserver/schema/listtype
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from kube.api.apiextensions.schema import Schema
+from kube.api.apiextensions.schema import Schema, containers
 from kube.apimachinery import field
 from kube.apimachinery.field import FieldError, Path
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.serializer import encode
 
 
-def repeated_elements(value: JsonTree, schema: Schema | None, at: Path | None = None) -> Iterator[FieldError]:
-    """Yields an error for each repeated element. ``at`` is None if the value is a whole object."""
-    if schema is None or not schema.has_unique_lists:
-        return
-    if isinstance(value, dict):
-        for name, item in value.items():
-            if isinstance(item, dict | list) and (child := schema.child(name)) and child.has_unique_lists:
-                place = (
-                    Path(name) if at is None else at.child(name) if name in schema.fields else at.key(name)
-                )
-                yield from repeated_elements(item, child, place)
-    elif isinstance(value, list) and at is not None:
-        kind = schema.source.x_kubernetes_list_type
+def repeated_elements(value: JsonTree, schema: Schema | None) -> Iterator[FieldError]:
+    """Yields an error for each repeated element in a whole object."""
+    for part, part_schema, at in containers(value, schema):
+        if at is None or not isinstance(part, list):
+            continue
+        kind = part_schema.source.x_kubernetes_list_type
         if kind == "set":
-            yield from _repeated(value, value, at)
+            yield from _repeated(part, part, at)
         elif kind == "map":
-            yield from _repeated_keys(value, schema.source.x_kubernetes_list_map_keys, at)
-        if schema.items is not None and schema.items.has_unique_lists:
-            for index, item in enumerate(value):
-                yield from repeated_elements(item, schema.items, at.index(index))
+            yield from _repeated_keys(part, part_schema.source.x_kubernetes_list_map_keys, at)
 
 
 def _repeated_keys(value: list[Any], keys: tuple[str, ...], path: Path) -> Iterator[FieldError]:

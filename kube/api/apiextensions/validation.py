@@ -156,7 +156,7 @@ def _check_text(value: str, schema: Schema, path: str, errors: Errors) -> int:
     return 2
 
 
-@memoize(256)  # RE2's module takes as long for one search as the validation of a small spec
+@memoize(256)  # 3 % of the creates of apiserver/custom, because a call of RE2's module is slow
 def _mismatch(value: str, expression: str) -> str:
     """The text about an expression that does not match; empty if it does."""
     try:
@@ -242,7 +242,7 @@ def _check_object(
         if child is None:
             if source.additional_properties is False:
                 errors.add(path, f"{path}.{name} in body is a forbidden property", name)
-        elif type(item) is str and child.takes_any_text:  # most values
+        elif type(item) is str and child.takes_any_text:
             passed += _PASSED_BY_TEXT
         else:
             is_first = not path and name in fields

@@ -154,7 +154,8 @@ class ManagedFields:
     def _of_object(self, new: Any) -> Entries:
         if self._resets_status:  # a Node is created with a large status
             new = replace(new, status=self._objects.zero.status)
-        # The values of labels and annotations often have the object's name, and don't matter for their owner.
+        # The values of labels and annotations often have the object's name, and don't matter for their owner. Leaving them
+        # out saves 10 % of the creates of apiserver/custom.
         bare = _without_system_fields(new)
         for name in ("labels", "annotations"):
             if texts := getattr(bare.metadata, name):

@@ -44,8 +44,8 @@ HEAD_SECONDS: Final = 32.0
 _MAX_HEAD: Final = 1024 * 1024 + 4096
 """The maximum size of a request's head, as in Go's server."""
 _SLICE: Final = 96 * 1024
-"""The most bytes that the transport gets at once. The TLS buffer of a connection keeps the size of its largest write, and
-growing it costs a fifth of the rate of a first burst to 1,000 watchers. Smaller slices cost more in system calls.
+"""The most bytes that the transport gets at once, because the TLS buffer of a connection keeps the size of its largest
+write. Slices of 32 KB slow down a burst to 1,000 watchers.
 """
 _LINGER_SECONDS: Final = 0.5
 """The number of seconds for which a client can continue to send after its last answer. Closing a connection

@@ -419,6 +419,19 @@ async def test_others_have_turns_while_many_streams_write(monkeypatch):
     assert (len(writers[0].frames), len(writers[-1].frames)) == (2, 1)
 
 
+async def test_an_event_after_a_long_round_waits_for_no_pause(monkeypatch):
+    seconds = iter(range(100))
+    monkeypatch.setattr(watch_module, "perf_counter", lambda: next(seconds))
+    monkeypatch.setattr(watch_module, "_MAX_REST_SECONDS", 1000.0)
+    stream, writer = new_stream(), Writer()
+    stream.opened(writer, writer.finish)
+    stream.started(Handle())
+    for name in "ab":
+        stream.deliver([event(name)])
+        await turn()
+    assert len(writer.frames) == 2
+
+
 async def test_a_stream_that_cannot_be_written_stops_no_other():
     flusher, broken, sound = Flusher(), Writer(), Writer()
     broken.write = broken.abort = None
