@@ -65,7 +65,8 @@ def _section(result: Result) -> Iterator[str]:
     cells = _cells("th", headings) + "".join(_cells("td", line) for line in lines)
     yield f"<figure><h2>Figures</h2><table>{cells}</table>{notes}</figure>"
     yield '<section class="columns charts">'
-    yield from map(_timeline, result.timelines)
+    for timeline in sorted(result.timelines, key=lambda each: each.unit):
+        yield _timeline(timeline, [each for each in result.timelines if each.unit == timeline.unit])
     for (title, unit), rows in _grouped(result).items():
         drawn, height = _bars(rows, unit, 0)
         better = {row.better for row in rows}
@@ -95,8 +96,9 @@ def _grouped(result: Result) -> dict[tuple[str, str], list[Row]]:
     return groups
 
 
-def _timeline(timeline: Timeline) -> str:
-    values = timeline.series.values()
+def _timeline(timeline: Timeline, alike: list[Timeline]) -> str:
+    """The timelines that are ``alike`` share their scales."""
+    values = [series for each in alike for series in each.series.values()]
     scale = charts.Scale(
         seconds=timeline.period * max(map(len, values)),
         period=timeline.period,

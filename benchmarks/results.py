@@ -77,6 +77,10 @@ def figure(value: float) -> str:
     return f"{value:,.0f}" if abs(value) >= 99.95 else f"{value:.3g}"
 
 
+def with_unit(value: float, unit: str) -> str:
+    return figure(value) + ("/s" if unit == "1/s" else f" {unit}")
+
+
 def percentile(values: list[float], rank: int) -> float:
     """The smallest value that ``rank`` percent of the values do not exceed."""
     return sorted(values)[(len(values) * rank + 99) // 100 - 1]

@@ -12,7 +12,7 @@ from benchmarks.apiserver.servers import Kubernetes, Programs, add_kubernetes_op
 from benchmarks.apiserver.target import Target
 from benchmarks.harness import BenchmarkError, Parser, Report
 from benchmarks.processes import megabytes, processor_seconds
-from benchmarks.results import Row, figure
+from benchmarks.results import Row, with_unit
 
 DESCRIPTION = (
     "Each round starts both sides afresh: etcd on a tmpfs, kube-apiserver, and the controller manager and scheduler with "
@@ -99,10 +99,6 @@ def watched(target: Target, options: Namespace) -> Iterator[Measured]:
 
 def _on(connections: int) -> str:
     return f"{connections} connection{'s' * (connections > 1)}"
-
-
-def with_unit(value: float, unit: str) -> str:
-    return figure(value) + ("/s" if unit == "1/s" else f" {unit}")
 
 
 def turn(cluster: Programs, kubernetes: Kubernetes | None, options: Namespace) -> Iterator[Measured]:

@@ -12,13 +12,13 @@ from benchmarks.apiserver.servers import kube_up_with_nodes, programs
 from benchmarks.apiserver.target import Target
 from benchmarks.harness import BenchmarkError, Parser, Report, amount
 from benchmarks.processes import megabytes, processor_seconds, require_linux
-from benchmarks.results import percentile
+from benchmarks.results import Row, percentile, with_unit
 
 DESCRIPTION = (
     "The nodes are Ready before the clock starts. Pods are created over HTTPS at a fixed rate, whether or not the server keeps "
     "up, with 3,000 in a namespace. For every tenth pod, an earlier one is read. Times count from when a request was due. A pod "
     "has started when a watch shows it Running. The targets are Kubernetes' objectives. The cost of a pod includes that of the "
-    "idle nodes meanwhile. Checked: every answer, every pod runs, and no node was ever NotReady."
+    "idle nodes meanwhile. Checked: every answer, and that every pod runs."
 )
 PODS_IN_NAMESPACE = 3000
 """Kubernetes' limit."""
@@ -145,8 +145,8 @@ def readiness(endpoint: Endpoint) -> dict[str, str]:
     }
 
 
-def measure(report: Report, nodes: int, pods: int, options: Namespace) -> None:
-    name = f"{nodes:,} nodes, {pods:,} pods"
+def measure(report: Report, name: str, nodes: int, pods: int, options: Namespace) -> list[Row]:
+    """Add the rows of one size to the report. Returns them without the size in their names."""
     report.progress(f"{name}: starting the nodes")
     with programs() as cluster, Generator() as generator:
         kube_up_with_nodes(cluster, nodes, options.profile)
@@ -161,25 +161,34 @@ def measure(report: Report, nodes: int, pods: int, options: Namespace) -> None:
             processor_seconds([pid]) - used,
             megabytes(pid, "VmHWM"),
         )
-        if changed := len(readiness(cluster.admin).items() - ready.items()):
-            raise BenchmarkError(f"{changed} nodes were NotReady at some time")
-    for what, value, unit, bar, chart in (
-        ("memory without pods", empty, "MB", None, "Memory"),
-        ("peak of memory", peak, "MB", 2048, "Memory"),
-        ("p99 of creates", percentile(load.creates, 99), "s", 1, "Latency"),
-        ("p99 of GETs", percentile(load.gets or [0], 99), "s", 1, "Latency"),
-        ("p99 of pod start", percentile(load.starts(), 99), "s", 5, "Latency"),
-        ("processor time for each pod", used / pods * 1e3, "ms", None, "Processor time for each pod"),
-        ("memory for each pod", (peak - empty) * 1024 / pods, "KB", None, "Memory for each pod"),
-    ):
-        report.row(f"{name}: {what}", unit, bar=bar, chart=chart).samples.append(value)
-    report.row(f"{name}: pods started", "1/s", better="more").samples.append(sample.rate)
+        changed = len(readiness(cluster.admin).items() - ready.items())
+    rows = [
+        Row("memory without pods", "MB", [empty], chart="Memory"),
+        Row("peak of memory", "MB", [peak], 2048, chart="Memory"),
+        Row("p99 of creates", "s", [percentile(load.creates, 99)], 1, chart="Latency"),
+        Row("p99 of GETs", "s", [percentile(load.gets or [0], 99)], 1, chart="Latency"),
+        Row("p99 of pod start", "s", [percentile(load.starts(), 99)], 5, chart="Latency"),
+        Row("NotReady at some time", "nodes", [changed], 0, chart="Nodes that were NotReady"),
+        Row("pods started", "1/s", [sample.rate], better="more"),
+        Row("processor time for each pod", "ms", [used / pods * 1e3], chart="Processor time for each pod"),
+        Row("memory for each pod", "KB", [(peak - empty) * 1024 / pods], chart="Memory for each pod"),
+    ]
+    for row in rows:
+        report.row(
+            f"{name}: {row.name}", row.unit, bar=row.bar, better=row.better, chart=row.chart
+        ).samples = row.samples
     sample.add_costs_to(report, name)
+    return [*rows, Row("the load generator", "% of a core", [100 * sample.generator])]
 
 
 def run(report: Report, options: Namespace) -> None:
     require_linux()
+    columns = {}
     for fraction in options.fractions:
-        measure(
-            report, max(1, round(options.nodes * fraction)), max(1, round(options.pods * fraction)), options
-        )
+        nodes, pods = (max(1, round(each * fraction)) for each in (options.nodes, options.pods))
+        name = f"{nodes:,} nodes, {pods:,} pods"
+        columns[name] = measure(report, name, nodes, pods, options)
+    report.result.summary = [["", *columns, "Target"]] + [
+        [rows[-1].name, *(with_unit(row.median, row.unit) for row in rows), rows[-1].target]
+        for rows in zip(*columns.values(), strict=True)
+    ]
