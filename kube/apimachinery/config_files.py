@@ -13,6 +13,7 @@ from typing import Annotated, Any, Final, TypeVar, Union, get_args, get_origin
 import msgspec
 
 from kube.apimachinery import field as validation
+from kube.apimachinery.serializer import prepared
 from kube.apimachinery.yaml import YamlError, yaml_to_json
 from kube.apimachinery.yaml.remedies import remedy
 from kube.base import text as texts
@@ -110,7 +111,7 @@ class ConfigFile:
         """Decode the value at a path, for a part whose type depends on other parts."""
         tree = self._given_fields(tree, at, form)
         try:
-            return msgspec.convert(tree, form, str_keys=True, dec_hook=decode)
+            return msgspec.convert(tree, prepared(form), str_keys=True, dec_hook=decode)
         except msgspec.ValidationError as error:
             steps, why = _explain(error, form, tree, decode)
             raise self.fault((*at, *steps), why) from None

@@ -8,7 +8,7 @@ Sources: k8s.io/apimachinery/pkg/runtime/serializer/json, sigs.k8s.io/json. Fiel
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from functools import cache
+from functools import cache, partial
 from typing import Any, Final, Generic, TypeVar
 
 import msgspec
@@ -23,6 +23,7 @@ from kube.apimachinery.json.text import JsonSyntaxError, JsonTree
 from kube.apimachinery.json.walk import BadValueError, Mismatch, Walk
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import ZERO_TIME, Duration, MicroTime, Time
+from kube.base.cache import OneAtATime
 
 IGNORE: Final = "Ignore"
 WARN: Final = "Warn"
@@ -72,16 +73,14 @@ def enc_hook(value: Any) -> Any:
     raise TypeError(f"{type(value).__name__} has no JSON form")
 
 
-class _Decoders(dict[type[Any], msgspec.json.Decoder[Any]]):
-    """Each type has one decoder, which is made on first use."""
+_DECODERS: Final = OneAtATime[type[Any], msgspec.json.Decoder[Any]](
+    partial(msgspec.json.Decoder, dec_hook=dec_hook)
+)
+"""Each type has one decoder, which is made on first use.
 
-    def __missing__(self, kind: type[Any]) -> msgspec.json.Decoder[Any]:
-        decoder = msgspec.json.Decoder(kind, dec_hook=dec_hook)
-        self[kind] = decoder
-        return decoder
-
-
-_DECODERS: Final = _Decoders()
+Msgspec then stores a table of fields on each Struct, and fills it afterwards. If another thread decoded that Struct
+meanwhile, or one that contains it, the process would die of a segmentation fault.
+"""
 _ENCODER: Final = msgspec.json.Encoder(enc_hook=enc_hook, order="deterministic")
 
 encode: Final = _ENCODER.encode
@@ -89,6 +88,12 @@ encode: Final = _ENCODER.encode
 
 encode_into: Final = _ENCODER.encode_into
 """`encode` into a bytearray at an offset."""
+
+
+def prepared(kind: type[T]) -> type[T]:
+    """The same type, now safe to pass to msgspec directly. Types that contain API types, or that threads use, need this."""
+    _DECODERS[kind]
+    return kind
 
 
 def is_same(new: Any, old: Any) -> bool:
@@ -149,7 +154,8 @@ def _decode_exactly(kind: type, data: bytes, walk: Walk) -> Decoded[Any]:
 @cache
 def _decoder_of_cleaned(kind: type) -> msgspec.json.Decoder[Any]:
     return msgspec.json.Decoder(
-        kind, dec_hook=lambda scalar, value: ZERO_TIME if value == KEPT_ZERO else dec_hook(scalar, value)
+        prepared(kind),
+        dec_hook=lambda scalar, value: ZERO_TIME if value == KEPT_ZERO else dec_hook(scalar, value),
     )
 
 

@@ -135,6 +135,21 @@ def memoize(
     return decorate
 
 
+class OneAtATime(dict[K, V]):
+    """Computes missing values in one thread at a time, and keeps them all. It is for keys that the program chooses."""
+
+    def __init__(self, compute: Callable[[K], V]) -> None:
+        super().__init__()
+        self._compute = compute
+        self._lock = Lock()
+
+    def __missing__(self, key: K) -> V:
+        with self._lock:
+            if key not in self:
+                self[key] = self._compute(key)
+        return self[key]
+
+
 class _Last(list[tuple[Any, Any]]):
     """Arguments with their results, the newest first. A plain list can't be referenced weakly."""
 

@@ -32,7 +32,7 @@ TOLERATED: Final[Conversions] = {
     "dry_run": bool,
     "grace_period_seconds": int,
     "limit": int,
-    "preconditions": lambda given: msgspec.convert(given, Preconditions),
+    "preconditions": lambda given: msgspec.convert(given, serializer.prepared(Preconditions)),
     "resource_version": str,
     "timeout_seconds": lambda given: ceil(float(given)),
     # These have better messages of their own.
@@ -168,7 +168,9 @@ def _in_fields(value: Any, kind: type[msgspec.Struct], path: str) -> Iterator[st
 def _misfit(value: Any, form: Any) -> str:
     """Why the decoder does not take the value, or ""."""
     try:
-        msgspec.json.decode(serializer.encode(value), type=form, dec_hook=serializer.dec_hook)
+        msgspec.json.decode(
+            serializer.encode(value), type=serializer.prepared(form), dec_hook=serializer.dec_hook
+        )
     except (TypeError, msgspec.ValidationError) as error:
         return str(error)
     return ""

@@ -1,7 +1,8 @@
 import importlib
 import pkgutil
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import Any
 
 import msgspec
@@ -387,3 +388,30 @@ def test_a_null_time_in_a_map_stays():
     text = b'{"status":{"disruptedPods":{"p":null}}}'
     for budget in (decode(PodDisruptionBudget, text), decode_strict(PodDisruptionBudget, text).object):
         assert msgspec.json.decode(encode(budget))["status"]["disruptedPods"] == {"p": None}
+
+
+@pytest.mark.parametrize(
+    "use", [lambda kind: decode(kind, b"{}"), serializer.prepared], ids=["decode", "prepared"]
+)
+def test_no_thread_uses_a_type_that_another_is_still_preparing(
+    use: Callable[[type], object], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Msgspec would crash at a field that it has not prepared yet, so the bodies here have none."""
+    inner = msgspec.defstruct("Inner", [("number", "interrupt()", 0)], module=__name__)  # type: ignore[list-item]  # evaluated when it is prepared
+    shared_type = msgspec.defstruct("Shared", [("inner", inner, None)])
+    container = msgspec.defstruct("Container", [("shared", shared_type, None)])
+    second: list[Future[object]] = []
+    too_early: set[Future[object]] = set()
+
+    with ThreadPoolExecutor(1) as threads:
+
+        def interrupt() -> type:
+            second.append(threads.submit(use, container))
+            too_early.update(wait(second, timeout=0.1).done)
+            return int
+
+        monkeypatch.setitem(globals(), "interrupt", interrupt)
+        decode(shared_type, b"{}")
+
+    assert second[0].result() is not None
+    assert not too_early

@@ -70,7 +70,9 @@ def decode(data: bytes, name: str) -> Contents:
             f"{name} has format {int(version)}, and this release reads {FORMAT}: upgrade kube-actors"
         )
     try:
-        return msgspec.json.decode(gzip.decompress(packed), type=Contents, dec_hook=serializer.dec_hook)
+        return msgspec.json.decode(
+            gzip.decompress(packed), type=serializer.prepared(Contents), dec_hook=serializer.dec_hook
+        )
     except EOFError:
         raise ValueError(f"{name} is damaged: its end is missing") from None
     except (gzip.BadGzipFile, zlib.error, msgspec.DecodeError) as error:

@@ -18,6 +18,7 @@ from kube.api.conversion.autoscaling_metrics import (
 from kube.api.defaults.autoscaling_v2 import CPU_UTILIZATION
 from kube.api.types import autoscaling_v1 as v1
 from kube.api.types import autoscaling_v2 as v2
+from kube.apimachinery.serializer import prepared
 
 METRICS: Final = "autoscaling.alpha.kubernetes.io/metrics"
 CURRENT_METRICS: Final = "autoscaling.alpha.kubernetes.io/current-metrics"
@@ -136,7 +137,7 @@ def _read(annotations: Mapping[str, str], name: str, cls: Any, absent: Any) -> A
         return absent
     try:
         found = msgspec.json.decode(text)
-        return msgspec.convert(_renamed(found, str.lower) if name == BEHAVIOR else found, cls)
+        return msgspec.convert(_renamed(found, str.lower) if name == BEHAVIOR else found, prepared(cls))
     except (msgspec.DecodeError, msgspec.ValidationError):
         return absent
 

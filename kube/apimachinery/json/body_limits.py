@@ -94,11 +94,15 @@ class _Metadata(msgspec.Struct, rename="camel"):
     managed_fields: msgspec.Raw = msgspec.Raw()
 
 
+_OBJECT: Final = msgspec.json.Decoder(_Object)
+_METADATA: Final = msgspec.json.Decoder(_Metadata)
+
+
 def _metadata_of(data: bytes) -> tuple[bytes, bytes]:
     """The text of an object's metadata, and that of the managed fields in it. Both are empty for other bodies."""
     try:
-        metadata = msgspec.json.decode(data, type=_Object).metadata
-        return bytes(metadata), bytes(msgspec.json.decode(metadata, type=_Metadata).managed_fields)
+        metadata = _OBJECT.decode(data).metadata
+        return bytes(metadata), bytes(_METADATA.decode(metadata).managed_fields)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return b"", b""
 

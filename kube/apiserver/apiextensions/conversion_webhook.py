@@ -19,7 +19,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.field import aggregate
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.body_limits import MAX_BYTES, check_content
-from kube.apimachinery.serializer import DecodeError, encode
+from kube.apimachinery.serializer import DecodeError, encode, prepared
 from kube.apiserver.webhook.client import Client
 from kube.apiserver.webhook.errors import OutgoingError
 from kube.apiserver.webhook.review import VERSIONS
@@ -142,7 +142,7 @@ def _converted_objects(body: bytes, uid: str, version: str) -> list[msgspec.Raw]
     """Raises _BadAnswerError."""
     spend(len(body))
     try:
-        review = msgspec.json.decode(body, type=_Review)
+        review = msgspec.json.decode(body, type=prepared(_Review))
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise _BadAnswerError(str(error)) from None
     response = review.response

@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 
 from kube.api.types.authentication_v1 import TokenReviewStatus
+from kube.apimachinery.serializer import prepared
 from kube.apiserver.authentication.interface import InvalidCredentialsError, TokenUser
 from kube.apiserver.webhook.errors import OutgoingError
 from kube.apiserver.webhook.review import Reviewer
@@ -42,7 +43,7 @@ class WebhookTokens:
         """Raises InvalidCredentialsError for an error, also if there is no answer."""
         try:
             found = await self._reviewer.ask({"token": token, "audiences": audiences})
-            status = msgspec.convert(found, TokenReviewStatus)
+            status = msgspec.convert(found, prepared(TokenReviewStatus))
         except (OutgoingError, msgspec.ValidationError) as error:
             raise InvalidCredentialsError(str(error)) from None
         if not status.authenticated:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from kube.api.types.authorization_v1 import SubjectAccessReviewStatus
+from kube.apimachinery.serializer import prepared
 from kube.apiserver.authorization.interface import (
     NO_OPINION,
     Attributes,
@@ -65,7 +66,7 @@ class WebhookAuthorizer:
         options = self._options
         try:
             found = await self._reviewer.ask(sent_spec(attributes), options.seconds)
-            verdict = _verdict(msgspec.convert(found, SubjectAccessReviewStatus))
+            verdict = _verdict(msgspec.convert(found, prepared(SubjectAccessReviewStatus)))
             seconds = options.unauthorized_seconds
             if verdict.decision is Decision.ALLOW:
                 seconds = options.authorized_seconds

@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 
 from kube.api.types.core_v1 import Endpoints
-from kube.apimachinery.serializer import encode
+from kube.apimachinery.serializer import encode, prepared
 from kube.apiserver.bootstrap.kubernetes_service import Address, endpoints
 from kube.apiserver.coordination.session import Session
 from kube.store.kv import Store, prefix_end
@@ -65,7 +65,7 @@ def _key(address: Address) -> bytes:
 def _addresses(value: bytes) -> list[Address]:
     """An empty list for a value that another program has written."""
     try:
-        found = msgspec.json.decode(value, type=Endpoints)
+        found = msgspec.json.decode(value, type=prepared(Endpoints))
     except msgspec.DecodeError:
         return []
     return [

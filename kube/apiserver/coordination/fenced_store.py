@@ -12,6 +12,7 @@ import msgspec
 
 from kube.api.types.coordination_v1 import Lease
 from kube.apimachinery.errors import ApiError, service_unavailable
+from kube.apimachinery.serializer import prepared
 from kube.client.leaderelection.elector import LOST, LeaderElector, acting_leader
 from kube.store.kv import (
     Compare,
@@ -79,7 +80,7 @@ def _only(response: Any) -> KeyValue | None:
 
 
 def _holder(kv: KeyValue) -> str | None:
-    return msgspec.json.decode(kv.value, type=Lease).spec.holder_identity
+    return msgspec.json.decode(kv.value, type=prepared(Lease)).spec.holder_identity
 
 
 def _lost() -> ApiError:
