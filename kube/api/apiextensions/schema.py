@@ -99,13 +99,6 @@ class Schema:
         return not (self.is_embedded or self.is_in_metadata or _keeps_undeclared(self.source))
 
     @cached_property
-    def takes_any_text(self) -> bool:
-        """Most values are such texts. Passing them at once saves 4 % of the creates of apiserver/custom."""
-        source = self.source
-        limits = (source.max_length is not None, source.min_length, source.pattern, source.enum, self.format)
-        return "string" in self.types and not self.is_composed and not any(limits)
-
-    @cached_property
     def all_of(self) -> tuple["Schema", ...]:
         return tuple(map(Schema, self.source.all_of))
 

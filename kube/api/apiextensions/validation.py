@@ -34,8 +34,6 @@ _KINDS: Final[Mapping[type, str]] = {
 }
 _FORMATS: Final = {"integer": "int64", "number": "float64"}
 """The formats that upstream gives to numbers, which errors name."""
-_PASSED_BY_TEXT: Final = 7
-"""What `validate` returns for a text without limits."""
 
 
 class Errors(dict[str, field.FieldError]):
@@ -228,7 +226,7 @@ def _check_object(
     value: dict[str, Any], schema: Schema, path: str, errors: Errors, old: Correlation | None
 ) -> int:
     spend(PART * len(value))
-    source, fields, passed = schema.source, schema.fields, 1
+    source, properties, passed = schema.source, schema.source.properties, 1
     if source.min_properties is not None and len(value) < source.min_properties:
         errors.add(
             path, f"{path} in body should have at least {source.min_properties} properties", len(value)
@@ -238,16 +236,13 @@ def _check_object(
             f"{path} properties", field.too_many(errors.place(path), len(value), source.max_properties)
         )
     for name, item in value.items():
-        child = fields.get(name) or schema.additional
-        if child is None:
-            if source.additional_properties is False:
-                errors.add(path, f"{path}.{name} in body is a forbidden property", name)
-        elif type(item) is str and child.takes_any_text:
-            passed += _PASSED_BY_TEXT
-        else:
-            is_first = not path and name in fields
+        child = schema.child(name)
+        if child is not None:
+            is_first = not path and name in properties
             before = None if old is None or (not path and name in NEVER_KEPT) else old.field(name)
             passed += validate(item, child, name if is_first else f"{path}.{name}", errors, before)
+        elif source.additional_properties is False:
+            errors.add(path, f"{path}.{name} in body is a forbidden property", name)
     for name in source.required:
         if name not in value:
             errors.setdefault(f"{path}.{name} required", field.required(errors.place(f"{path}.{name}")))
