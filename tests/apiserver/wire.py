@@ -7,6 +7,7 @@ import json
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from typing import Any
+from unittest.mock import patch
 
 from kube.actors.cluster.cluster import Cluster
 from kube.api.types.authentication_v1 import UserInfo
@@ -89,6 +90,8 @@ async def served() -> AsyncIterator[tuple[Cluster, Callable[[str], Wire]]]:
         tasks = TaskOwner("connections")
         shared = Shared(instance._front().handler, clock, tasks)
         try:
-            yield cluster, lambda token: Wire(shared, token)
+            # Otherwise the speed of the machine would decide how many watches are written in a turn.
+            with patch("kube.apiserver.endpoints.watch.perf_counter", asyncio.get_running_loop().time):
+                yield cluster, lambda token: Wire(shared, token)
         finally:
             await tasks.aclose()
