@@ -51,6 +51,10 @@ MAX_TRIES: Final = 12
 RETRY_SECONDS: Final = 10.0
 
 
+class UnwantedError(Exception):
+    """Raised by a transport to a cluster in which nothing can read events. No more are recorded then."""
+
+
 class _Record(Struct, eq=False, gc=False):
     """A recorded message. It becomes an Event shortly before it is written."""
 
@@ -297,6 +301,8 @@ class EventBroadcaster:
                 raise
             except ApiError as error:
                 self._give_up(written, error)
+            except UnwantedError:
+                self._max_queued = 0
             else:
                 self.written += 1
                 write.is_new = False

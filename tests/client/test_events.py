@@ -14,7 +14,7 @@ from kube.base.clock import FakeClock
 from kube.base.metrics import Metrics
 from kube.client.client import Client
 from kube.client.errors import ConnectionFailedError
-from kube.client.event_broadcaster import CALM, CONCURRENT_WRITES, EventBroadcaster
+from kube.client.event_broadcaster import CALM, CONCURRENT_WRITES, EventBroadcaster, UnwantedError
 from kube.client.events import (
     EventCorrelator,
     EventNames,
@@ -379,3 +379,17 @@ def test_long_messages_are_counted_and_combined_but_not_kept():
     assert sys.getrefcount(long) == references
     written = [correlator.correlate(event(f"{number}{long}"), 0).message for number in range(9)]
     assert (written[0], written[-1]) == (f"0{long}", f"(combined from similar events): 8{long}")
+
+
+async def test_no_more_events_are_recorded_for_a_cluster_in_which_nothing_reads_them(world, monkeypatch):
+    calls = []
+
+    async def refuse(request):
+        calls.append(request)
+        raise UnwantedError
+
+    monkeypatch.setattr(world.api, "call", refuse)
+    for name in "ab":
+        world.recorder.event(pod(name), "Normal", "R", "m")
+        await world.broadcaster.flush()
+    assert len(calls) == 1

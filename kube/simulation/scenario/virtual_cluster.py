@@ -10,6 +10,7 @@ from kube.actors.cluster.config import node_config
 from kube.actors.cluster.store import ClusterStore
 from kube.api.helpers.nodes import STEADY_ANNOTATION
 from kube.api.types.authentication_v1 import UserInfo
+from kube.client.event_broadcaster import UnwantedError
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.node.status import LEASE_NAMESPACE
@@ -54,7 +55,7 @@ class _Quiet:
 
     async def call(self, request: Request) -> Any:
         if request.resource.plural == "events":
-            return request.body
+            raise UnwantedError  # which saves 5 % of a scenario with many pods
         return await self._inner.call(request)
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
