@@ -384,11 +384,11 @@ def test_long_messages_are_counted_and_combined_but_not_kept():
 async def test_no_more_events_are_recorded_for_a_cluster_in_which_nothing_reads_them(world, monkeypatch):
     calls = []
 
-    async def refuse(request):
-        calls.append(request)
+    async def refuse(_, event):
+        calls.append(event)
         raise UnwantedError
 
-    monkeypatch.setattr(world.api, "call", refuse)
+    monkeypatch.setattr(Client, "create", refuse)
     for name in "ab":
         world.recorder.event(pod(name), "Normal", "R", "m")
         await world.broadcaster.flush()

@@ -90,7 +90,7 @@ def _peer_tls(flags: dict[str, Any]) -> TLSFiles | None:
     return TLSFiles(cert, key, authority, client_cert_auth=flags["peer_client_cert_auth"])
 
 
-def _store_config(flags: dict[str, Any], limits: dict[str, int]) -> StoreConfig:
+def _store_config(flags: dict[str, Any], limits: dict[str, Any]) -> StoreConfig:
     """Raises CommandError."""
     heartbeat, election = flags["heartbeat_interval"], flags["election_timeout"]
     if election > MAX_ELECTION_MS:

@@ -59,7 +59,7 @@ class Api:
             "max_request_bytes": flags["max_request_bytes"],
             "max_txn_ops": flags["max_txn_ops"],
         }
-        self.limits: dict[str, int] = {name: value for name, value in wanted.items() if value}
+        self.limits: dict[str, Any] = {name: value for name, value in wanted.items() if value}
         self._config = EtcdServerConfig(
             limits=Limits(
                 max_concurrent_streams=flags["max_concurrent_streams"] or Limits().max_concurrent_streams,
