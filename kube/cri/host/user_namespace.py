@@ -32,11 +32,11 @@ def why_refused(message: str) -> Finding | None:
     """Explain the last line of a program that has failed in such a namespace, or of ``unshare`` itself. Returns None
     if the namespace is not to blame.
     """
+    if "unshare --help" in message:  # it does not know --map-auto
+        return needs_root("users other than root need util-linux 2.38 or later")
     is_of_unshare = message.startswith(("unshare:", "newuidmap:", "newgidmap:"))
     if is_root() or not (is_of_unshare or "not permitted" in message or "ermission denied" in message):
         return None
-    if "--map-auto" in message:
-        return needs_root(f"{message} (users other than root need util-linux 2.38 or later)")
     if missing("newuidmap"):
         return to_install(f"{message} (users other than root need the program newuidmap)", "newuidmap")
     for name, forbidding, allowing in _SWITCHES:
@@ -46,15 +46,15 @@ def why_refused(message: str) -> Finding | None:
             return Finding(text, remedy, f"sudo sysctl {name}={allowing}")
     if not is_of_unshare:
         return None
-    return _without_ranges(message) or needs_root(f"{message} (this host refuses you a user namespace)")
+    return _without_ranges() or needs_root(f"{message} (this host refuses you a user namespace)")
 
 
-def _without_ranges(message: str) -> Finding | None:
+def _without_ranges() -> Finding | None:
     """Returns None if the user has subordinate IDs."""
     try:
         user = getpass.getuser()
     except (KeyError, OSError):
-        return needs_root(f"{message} (your user is not in /etc/passwd)")
+        return needs_root("your user is not in /etc/passwd")
     tables = [[line.split(":") for line in _lines(file) if line.count(":") == 2] for file in _RANGES]
     if all(any(row[0] == user for row in table) for table in tables):
         return None
@@ -62,7 +62,7 @@ def _without_ranges(message: str) -> Finding | None:
     first = max((_FIRST_ID, *ends))
     ids = f"{first}-{first + _IDS - 1}"
     return Finding(
-        f"{message} (the users of containers need a range of yours in /etc/subuid and /etc/subgid)",
+        "you have no range of IDs for the users of containers in /etc/subuid and /etc/subgid",
         "Add one",
         f"sudo usermod --add-subuids {ids} --add-subgids {ids} {user}",
     )

@@ -24,10 +24,11 @@ _END = "the command has ended with "
 _QEMU = """
 qemu-system-x86_64 -nodefaults -nic none -display none -no-reboot -cpu Nehalem -icount shift=0 -m 2G -device virtio-rng-pci
 -initrd initrd -drive file=disk,format=raw,if=virtio,cache=unsafe -serial file:console -serial stdio
--append "console=ttyS0 quiet panic=-1 mitigations=off cryptomgr.notests init_on_alloc=0"
+-append "console=ttyS0 quiet panic=-1 mitigations=off cryptomgr.notests init_on_alloc=0 norandmaps"
 """
 """NumPy needs more than qemu's default processor has. With ``-icount``, a busy guest's clock counts instructions, so
-the tests' time limits hold however slow the emulation is. The options of the kernel save time.
+the tests' time limits hold however slow the emulation is. The options of the kernel save time: for example, qemu
+translates a program again whenever it is loaded at another address.
 """
 _BOOT = """#!/busybox sh
 for module in /*.ko; do /busybox insmod "$module"; done
@@ -45,6 +46,9 @@ exec /busybox switch_root /new {init}
 _INIT = """#!/bin/sh
 mkdir /dev/pts /dev/shm
 ln -s /proc/self/fd /dev/fd
+ln -s fd/0 /dev/stdin
+ln -s fd/1 /dev/stdout
+ln -s fd/2 /dev/stderr
 mount -t proc proc /proc
 mount -t sysfs sys /sys
 mount -t cgroup2 cgroup /sys/fs/cgroup
@@ -57,6 +61,7 @@ _SERVE = f"""#!/bin/sh
 exec </dev/ttyS1 >/dev/ttyS1 2>&1
 stty raw -echo
 echo /modprobe >/proc/sys/kernel/modprobe
+/modprobe loop  # a device for the tests
 export PATH=/usr/sbin:/usr/bin HOME=/tmp LANG=C.UTF-8
 cd "{REPOSITORY}"
 echo "{_END}0"

@@ -15,9 +15,13 @@ OF_ALL = (
     "tests/cri/oci/test_runtime.py::test_a_container_sees_its_pod_and_its_image",
     "tests/cri/oci/test_runtime.py::test_a_runtime_class_chooses_the_engine",
     "tests/cri/oci/test_runtime.py::test_containers_share_what_the_pod_says",
+)
+OF_USERS = (
+    *OF_ALL,
     "tests/actors/node/container_node/test_names.py::test_a_pod_resolves_the_name_of_a_service",
 )
 OF_ROOT = (
+    *OF_ALL,
     "tests/cri/oci/test_runtime.py::test_limits_hold_and_their_breach_is_reported",
     "tests/cri/oci/test_security.py::test_a_container_uses_its_devices_and_no_others",
     "tests/actors/node/container_node/test_changes.py::test_a_pod_may_get_less_than_its_earlier_containers_had",
@@ -54,7 +58,7 @@ sh -c "$({PYTHON} -S -c 'import json; print(json.loads(input())["runtimes"][1]["
 def guest(request, tmp_path_factory):
     # The guest can't store bytecode, and would take minutes to compile the modules. A run on the host stores it.
     subprocess.run([sys.executable, "-m", "kube", "doctor"], check=True)
-    subprocess.run([sys.executable, "-m", "pytest", "-q", *OF_ALL, *OF_ROOT], cwd=REPOSITORY, check=True)
+    subprocess.run([sys.executable, "-m", "pytest", "-q", *OF_USERS, *OF_ROOT], cwd=REPOSITORY, check=True)
     with booted(tmp_path_factory.mktemp("guest"), systemd=request.param == "with-systemd") as made:
         yield made
 
@@ -76,11 +80,11 @@ def test_the_trials_leave_the_cgroups_as_they_were(guest):
 
 
 def test_root(guest):
-    passed(guest, f"REQUIRE_NODE=root {PYTEST} {' '.join((*OF_ALL, *OF_ROOT))}")
+    passed(guest, f"REQUIRE_NODE=root {PYTEST} {' '.join(OF_ROOT)}")
 
 
 def test_an_ordinary_user(guest):
-    passed(guest, f"{AS_USER} env REQUIRE_NODE=rootless {PYTEST} {' '.join(OF_ALL)}")
+    passed(guest, f"{AS_USER} env REQUIRE_NODE=rootless {PYTEST} {' '.join(OF_USERS)}")
 
 
 @pytest.mark.parametrize("guest", ["without-systemd"], indirect=True)

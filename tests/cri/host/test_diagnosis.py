@@ -146,7 +146,7 @@ def test_ubuntus_limit_on_user_namespaces(user, message):
 
 
 def test_an_ordinary_user_needs_a_newer_util_linux(user):
-    finding = why_refused("unshare: unrecognized option '--map-auto'")
+    finding = why_refused("Try 'unshare --help' for more information.")
     assert "util-linux 2.38" in finding.text
     assert finding.command.startswith("sudo ")
 
