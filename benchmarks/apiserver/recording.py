@@ -10,6 +10,8 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
+import msgspec
+
 from benchmarks.apiserver.connection import MERGE_PATCH, Connection, Endpoint
 from benchmarks.apiserver.load import Caller, ClosedLoop, Generator, Sample
 from benchmarks.apiserver.target import Target
@@ -180,6 +182,10 @@ class Watchers:
         return sample, pods / (loop.ended - begin)
 
 
+class _List(msgspec.Struct):
+    items: list[msgspec.Raw]
+
+
 def whole_list(target: Target, items: int) -> Sample:
     """One list of all pods, from the request to the last byte. It must have ``items`` of them."""
     endpoint, collection = target.endpoint, target.pods
@@ -191,6 +197,6 @@ def whole_list(target: Target, items: int) -> Sample:
         recording.finish(lambda: connection.status)
         sample = generator.sample(1, [connection.arrival - generator.began], recording.until)
     connection.check()
-    if (found := len(json.loads(b"".join(connection.body))["items"])) != items:
+    if (found := len(msgspec.json.decode(b"".join(connection.body), type=_List).items)) != items:
         raise BenchmarkError(f"a list had {found} pods instead of {items}")
     return sample
