@@ -44,7 +44,9 @@ USES = {
 @pytest.mark.parametrize("name", USES)
 async def test_the_controller_looks_again_by_itself(name):
     beta = {"scheduling.k8s.io/v1beta1": True}
-    async with Cluster(nodes=0, controllers=("serviceaccount",), runtime_config=beta) as cluster:
+    async with Cluster(
+        nodes=0, scheduler=False, controllers=("serviceaccount",), runtime_config=beta
+    ) as cluster:
         client, caches = cluster.client, defaultdict(Indexer)
         used, using = [await client.create(each) for each in USES[name]]
         await client.delete(type(used), used.metadata.name)
