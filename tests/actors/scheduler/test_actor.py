@@ -491,6 +491,20 @@ async def test_a_plugin_that_raises_while_binding_fails_one_pod(world, point):
     assert len(world.actors) == 1
 
 
+async def test_a_pod_that_changes_before_its_first_condition_is_written_gets_both(world):
+    class Racing(Refusing):
+        async def call(self, request):
+            if request.subresource == "status":
+                labels = {"metadata": {"labels": {"changed": "yes"}}}
+                await world.client.patch(Pod, "web", labels, namespace="default")
+            return await self._inner.call(request)
+
+    world.start(transport=Racing(world.transport(), {}))
+    await world.client.create(pod("web"))
+    assert (await world.condition("web", "False")).reason == "Unschedulable"
+    assert (await world.client.get(Pod, "web", namespace="default")).metadata.labels["changed"] == "yes"
+
+
 async def test_a_binding_whose_answer_is_lost_is_looked_up(world):
     await world.create_node("only", cpu="1")
 
