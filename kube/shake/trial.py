@@ -9,7 +9,6 @@ import secrets
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
-from http import HTTPStatus
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Final
@@ -18,7 +17,7 @@ import msgspec
 
 from kube.actors.cluster.cluster import Cluster
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apimachinery.errors import ApiError, NotFoundError
+from kube.apimachinery.errors import NotFoundError
 from kube.apiserver.request_log import LIMIT
 from kube.base.clock import LoopClock, SystemClock
 from kube.client.kubeconfig.kubeconfig import for_cluster
@@ -74,16 +73,6 @@ def new_cluster(settings: Settings, **more: Any) -> Cluster:
     return Cluster(**{**defaults, **settings.cluster, **more})
 
 
-async def _start(parts: AsyncExitStack, new: Callable[[], Cluster]) -> Cluster:
-    """If this process gets no processor for seconds during a start, a cache of the server answers 429. Then it starts anew."""
-    try:
-        return await parts.enter_async_context(new())
-    except ApiError as error:
-        if error.code != HTTPStatus.TOO_MANY_REQUESTS:
-            raise
-    return await parts.enter_async_context(new())
-
-
 @asynccontextmanager
 async def prepared_trial(
     settings: Settings, snapshot: object, learned: Sequence[Run], masks: Masks, fault: Fault | None
@@ -93,7 +82,7 @@ async def prepared_trial(
     users = {tokens[user.username]: user for user in (OPERATOR, TEST)}
     access = {"tokens": users} if settings.has_commands else {}
     async with AsyncExitStack() as parts:
-        cluster = await _start(parts, lambda: new_cluster(settings, snapshot=snapshot, **access))
+        cluster = await parts.enter_async_context(new_cluster(settings, snapshot=snapshot, **access))
 
         def program(code: Code, user: UserInfo) -> Program:
             made: Program

@@ -12,6 +12,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.api.helpers.pods import is_mirror_pod
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Pod
+from kube.apimachinery.errors import ApiError, is_too_many_requests
 from kube.apiserver.authentication.interface import NODE_REGISTRAR, PROXY, component_user, node_user
 from kube.apiserver.endpoints.pods import kubelets
 from kube.apiserver.registry.services.allocation import ServiceRange
@@ -133,9 +134,18 @@ class ClusterNodes:
     async def resume(self, killed: Iterable[KubeletConfig]) -> None:
         """Prepare the nodes of a copy before they start: the containers of the stored pods are there already."""
         self._killed |= {config.node_name: self.shared.node(config) for config in killed}
-        for pod in await TypedClient(self._loopback.admin(KUBELET)).list(Pod):
+        for pod in await self._stored_pods():
             if pod.spec.node_name not in ("", *self._killed) and not is_mirror_pod(pod):
                 self.shared.resumed.setdefault(pod.spec.node_name, []).append(pod)
+
+    async def _stored_pods(self) -> Iterable[Pod]:
+        """On a busy machine, the watch cache may need longer to fill than a request waits for it."""
+        while True:
+            try:
+                return await TypedClient(self._loopback.admin(KUBELET)).list(Pod)
+            except ApiError as error:
+                if not is_too_many_requests(error):
+                    raise
 
     def find_kubelet(self, name: str) -> kubelets.Kubelet | None:
         found = self._nodes.get(name) or self._killed.get(name)

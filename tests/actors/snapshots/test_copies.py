@@ -7,6 +7,7 @@ import pytest
 from kube import Cluster, NotFoundError, Snapshot, SnapshotError
 from kube.base.clock import FakeClock
 from kube.simulation import LoopClock, run
+from kube.store.local import LocalStore
 
 EPOCH = 1_800_000_000
 SHOP = """
@@ -89,6 +90,23 @@ def test_objects_keep_their_uids_versions_owners_and_status(shop):
             assert await objects(copy) == shop[1]
             assert await copy.client.logs("done") == "hello\n"
 
+    run(main())
+
+
+def test_a_copy_starts_although_its_pods_take_long_to_read(shop, monkeypatch):
+    read, delays = LocalStore.range, [10]
+
+    async def slow_range(self, key, *arguments, **options):
+        if key == b"/registry/pods/" and delays:
+            await asyncio.sleep(delays.pop())
+        return await read(self, key, *arguments, **options)
+
+    async def main():
+        async with copy_of(shop[0]) as copy:
+            assert not delays
+            assert await copy.client.logs("done") == "hello\n"
+
+    monkeypatch.setattr(LocalStore, "range", slow_range)
     run(main())
 
 
