@@ -328,7 +328,8 @@ class EventBroadcaster:
 
     def _give_up(self, event: Event, error: ApiError) -> None:
         self.dropped += 1
-        expected = errors.is_already_exists(error) or error.has_cause(errors.CAUSE_NAMESPACE_TERMINATING)
+        lost_namespace = errors.is_not_found(error) or error.has_cause(errors.CAUSE_NAMESPACE_TERMINATING)
+        expected = lost_namespace or errors.is_already_exists(error)
         log = self._log.debug if expected else self._log.error
         log("event not written", name=event.metadata.name, reason=event.reason, error=str(error))
 
