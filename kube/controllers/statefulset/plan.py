@@ -12,6 +12,7 @@ from kube.api.types.apps_v1 import StatefulSet, StatefulSetStatus
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.time import elapsed, to_seconds
 from kube.controllers.framework.history import HASH_LABEL
+from kube.controllers.framework.pod_control import BURST
 from kube.controllers.framework.scaled import scaled_value
 from kube.controllers.statefulset.identity import ordinals
 
@@ -82,6 +83,8 @@ def _fill(view: View, found: Plan, *, in_order: bool) -> bool:
         else:
             found.keep.append(pod)
         if in_order and not view.is_available(pod):
+            return False
+        if len(found.create) == BURST:  # billions may be wanted; the new pods requeue the set
             return False
     return True
 

@@ -81,6 +81,7 @@ STEPS = {
     "the next one": ({}, "N", [1], []),
     "from another start": ({"start": 5}, "N", [6], []),
     "all at once": (PARALLEL, "n", [1, 2], []),
+    "no more than a burst": ({"replicas": 2**31 - 1, **PARALLEL}, "N", list(range(1, 501)), []),
     "a gap": ({}, "N-N", [1], []),
     "an ended pod is replaced": ({}, "NfN", [], [1]),
     "the highest surplus pod": ({"replicas": 1}, "NNN", [], [2]),
