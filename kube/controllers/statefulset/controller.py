@@ -6,9 +6,11 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kube.api.helpers.pods import DISRUPTION_TARGET
 from kube.api.types.apps_v1 import ControllerRevision, StatefulSet
 from kube.api.types.core_v1 import PersistentVolumeClaim, Pod, PodTemplateSpec
 from kube.apimachinery.errors import ApiError, is_already_exists, is_not_found
+from kube.apimachinery.meta.accessor import has_condition
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
 from kube.client.workqueue import NotYetError
@@ -62,6 +64,8 @@ class StatefulSetController:
         self._history = RevisionHistory(environment.client, self._refs, revisions, REVISION_HASH)
         self._pacing = Pacing(environment.monotonic, pace=PACE)
         self._replacements = Replacements(environment.monotonic)
+        self._evicted: dict[str, set[str]] = {}
+        """By set: the pods that were evicted before they ran. They may be gone before a reconcile sees them."""
 
     def watches(self) -> Sequence[Watch[Any]]:
         observe = partial(DependentObserver, "StatefulSet", "apps", self._sets, selector_of)
@@ -76,8 +80,13 @@ class StatefulSetController:
         self, observe: DependentObserver[StatefulSet], old: Pod | None, new: Pod | None
     ) -> Iterable[str]:
         """The set of a pod. If it has none, its deletion may free the name that a set needs."""
-        found = observe(old, new)
-        if found or old is None or new is not None:
+        found = tuple(observe(old, new))
+        if old is None or new is not None:
+            return found
+        if is_rejected(old) and has_condition(old.status.conditions, DISRUPTION_TARGET):
+            for key in found:
+                self._evicted.setdefault(key, set()).add(old.metadata.name)
+        if found:
             return found
         namespace, name = old.metadata.namespace, old.metadata.name.rpartition("-")[0]
         waiting = self._sets.get(namespace, name)
@@ -98,13 +107,14 @@ class StatefulSetController:
         ]
 
     def differences(self) -> Iterable[str]:
-        return left_behind((*self._pacing, *self._replacements), self._sets)
+        return left_behind((*self._pacing, *self._replacements, *self._evicted), self._sets)
 
     async def reconcile(self, key: str) -> Result:
         stateful_set = self._sets.get_by_key(key)
         if stateful_set is None:
             self._pacing.forget(key)
             self._replacements.forget(key)
+            self._evicted.pop(key, None)
             return Result()
         if (early := self._pacing.pause(key, stateful_set.metadata.generation)) is not None:
             return early
@@ -142,13 +152,15 @@ class StatefulSetController:
         return soonest(wait, next_availability(view))
 
     def _postpone(self, key: str, step: Plan) -> float | None:
-        """Keep rejected pods that must not be replaced yet. Returns the seconds until the first may be."""
-        waits = {
-            pod.metadata.name: self._replacements.wait(key, pod.metadata.name)
-            for pod in step.ended
-            if is_rejected(pod)
-        }
+        """Leave out the replacements of rejected pods that are not due yet. Returns the seconds until the first is."""
+        created = {f"{key.rpartition('/')[2]}-{ordinal}": ordinal for ordinal in step.create}
+        evicted = self._evicted.get(key, set())
+        names = [pod.metadata.name for pod in step.ended if is_rejected(pod)]
+        names += [name for name in created if name in evicted]
+        waits = {name: self._replacements.wait(key, name) for name in names}
+        evicted.difference_update(name for name, wait in waits.items() if not wait)
         step.ended = [pod for pod in step.ended if not waits.get(pod.metadata.name)]
+        step.create = [ordinal for name, ordinal in created.items() if not waits.get(name)]
         return soonest(*(wait or None for wait in waits.values()))
 
     async def _truncate(
@@ -170,7 +182,7 @@ class StatefulSetController:
         """Returns the number of pods that were deleted because of their revision, and the first error."""
         stateful_set = view.stateful_set
         calls: list[Callable[[], Awaitable[object]]] = []
-        for ordinal in step.create[:BURST]:
+        for ordinal in step.create:
             revision = view.revision_for(ordinal)
             pod = new_pod(stateful_set, templates[revision], revision, ordinal)
             calls.append(partial(self._create, stateful_set, pod, ordinal))

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from objects import meta, selector, template
 
 from kube.api.types.apps_v1 import ReplicaSet, ReplicaSetSpec, StatefulSet, StatefulSetSpec
-from kube.api.types.core_v1 import Pod
+from kube.api.types.core_v1 import Pod, PodCondition
 from kube.base.clock import FakeClock
 from kube.controllers.framework.replacement import REJECTED_BACKOFF, Replacements
 
@@ -53,6 +53,24 @@ async def test_an_owner_whose_pods_are_rejected_pauses(cluster, name):
     rejected = cluster.clock.monotonic()
     await cluster.until(new_pod, "a replacement after a pause")
     assert cluster.clock.monotonic() - rejected > REJECTED_BACKOFF.initial / 2
+
+
+async def test_a_stateful_set_whose_pods_are_evicted_and_gone_at_once_pauses(cluster):
+    cluster.run("statefulset")
+    await cluster.client.create(OWNERS["statefulset"])
+    seen = set()
+
+    async def new_pod():
+        return next((pod for pod in await cluster.pods() if pod.metadata.uid not in seen), None)
+
+    for _ in range(2):
+        pod = await cluster.until(new_pod, "a replacement")
+        seen.add(pod.metadata.uid)
+        await cluster.set_pod(pod, conditions=(PodCondition(type="DisruptionTarget", status="True"),))
+        await cluster.client.delete(Pod, pod.metadata.name)
+    evicted = cluster.clock.monotonic()
+    await cluster.until(new_pod, "a replacement after a pause")
+    assert cluster.clock.monotonic() - evicted > REJECTED_BACKOFF.initial / 2
 
 
 async def test_an_owner_whose_pods_are_evicted_before_they_run_pauses(cluster):
