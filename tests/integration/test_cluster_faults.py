@@ -8,6 +8,7 @@ import operator
 import os
 import threading
 from collections.abc import Awaitable, Callable
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -70,6 +71,8 @@ async def cancelled_after(count: int, **settings: object) -> bool:
     ids=["listening", "replicated"],
 )
 async def test_a_start_that_is_cancelled_at_any_turn_leaves_nothing(settings) -> None:
+    # The loop's own pool would add a thread whenever a cancelled start's address lookup is still running.
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
     await cancelled_after(1_000_000, **settings)
     await turns(3)
     before = left()
