@@ -102,7 +102,7 @@ def _on(connections: int) -> str:
 
 
 def turn(cluster: Programs, kubernetes: Kubernetes | None, options: Namespace) -> Iterator[Measured]:
-    """Start and load Kubernetes, or `kube up` if that is None."""
+    """Start one side and put it under load. With ``kubernetes=None``, that side is `kube up`."""
     began = time.perf_counter()
     if kubernetes is None:
         kube_up(cluster, "--nodes=0", profile=options.profile)

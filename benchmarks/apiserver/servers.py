@@ -43,7 +43,7 @@ class Programs:
             f"https://127.0.0.1:{self.port}", unverified, (("Authorization", f"Bearer {admin}"),)
         )
         self.user = replace(self.admin, headers=(("Authorization", f"Bearer {user}"),))
-        """The user `bench`, who has no permissions yet."""
+        """The endpoint with the token of the user `bench`. That user needs a role before it can do anything."""
         now = time.time()
         CertificateAuthority.create(now, Chance.system()).server(now).write(self.folder, "server")
         config = {

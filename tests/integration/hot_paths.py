@@ -88,7 +88,7 @@ def started(**settings: Any) -> Cluster:
 
 
 async def of_the_api_server() -> AsyncIterator[tuple[str, Operation]]:
-    """The requests of a user whom RBAC allows everything."""
+    """The requests pass RBAC, which grants their user all permissions."""
     async with served() as (cluster, connect):
         await cluster.client.create(widget_definition())
         await asyncio.sleep(1)
