@@ -39,6 +39,8 @@ def test_every_kind_can_be_listed_and_described(kubectl: Kubectl) -> None:
     """kubectl 1.20 asks for EndpointSlices in a version that is no longer served, and kubectl 1.32 for ServiceCIDRs and
     IPAddresses. So they fail as they do with Kubernetes.
     """
+    # describe lists and then reads each object, so it fails if the namespace of an earlier test goes meanwhile.
+    kubectl.gone("get", "namespaces", "--field-selector=status.phase=Terminating", "-o", "name")
     kinds = set(kubectl("api-resources", "--verbs=list", "-o", "name").split())
     assert {"pods", "nodes", "deployments.apps", "leases.coordination.k8s.io"} <= kinds
     listed = kubectl("get", ",".join(sorted(kinds)), "--all-namespaces", "-o", "wide")
