@@ -30,8 +30,8 @@ THRIFTY = 64
 
 Both are safe because the members share a process, and so end together. The messages that this avoids are 28 % of
 the time of ``kube bench store/puts --clients 1``."""
-CATCH_UP_SWEEPS = 4
-"""After this many sweeps, followers of an idle leader get the entries that they lack."""
+CATCH_UP_SWEEPS = 20
+"""After this many sweeps, followers of an idle leader get the entries that they lack. With 4, `cluster/idle` costs 6 % more."""
 
 
 class Replicas(Front):

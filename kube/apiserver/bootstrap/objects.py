@@ -155,10 +155,10 @@ class Bootstrap:
         await _all(self._ensure_one(obj, existing.get(_identity(obj)), merge, add) for obj in wanted)
 
     async def _ensure(self, wanted: Sequence[Any], merge: Merge) -> None:
-        async def one(obj: Any) -> None:
-            await self._ensure_one(obj, await self._get(obj), merge)
-
-        await _all(one(obj) for obj in wanted)
+        """This runs every few seconds and rarely finds work, so only writes get tasks."""
+        found = [(obj, await self._get(obj)) for obj in wanted]
+        due = [(obj, old) for obj, old in found if old is None or merge(old, obj) is not None]
+        await _all(self._ensure_one(obj, old, merge) for obj, old in due)
 
     async def _existing(self, wanted: Iterable[Any]) -> dict[tuple[str, str, str], Any]:
         """The existing objects of the same kinds, by kind, namespace and name."""
