@@ -21,6 +21,7 @@ POSITIONAL = ("--runs",)
 ENTER = """
 import asyncio, time, sys
 from kube import Cluster
+import kube.actors.scheduler.actor  # or else the first cluster would import it
 loop = sys.argv[1]
 async def main():
     start = time.perf_counter()

@@ -1,19 +1,19 @@
 """Public modules that import each of their names when it is first used, so that ``import kube`` stays cheap."""
 
-import ast
 import sys
 from collections.abc import Callable
 from functools import cache
 from importlib import import_module
-from pathlib import Path
 from typing import Any
 
 
 @cache
 def origins(package: str) -> dict[str, tuple[str, str]]:
     """The module and the name there of everything that ``package`` imports under ``if TYPE_CHECKING``."""
-    source = Path(sys.modules[package].__file__ or "").read_bytes()
-    (block,) = [node for node in ast.parse(source).body if isinstance(node, ast.If)]
+    import ast  # noqa: PLC0415  # a third of the time of `import kube`
+
+    with open(sys.modules[package].__file__ or "", "rb") as source:  # noqa: PTH123  # pathlib takes as long
+        (block,) = [node for node in ast.parse(source.read()).body if isinstance(node, ast.If)]
     return {
         alias.asname or alias.name: (node.module or "", alias.name)
         for node in block.body
