@@ -155,7 +155,7 @@ class Bootstrap:
         await _all(self._ensure_one(obj, existing.get(_identity(obj)), merge, add) for obj in wanted)
 
     async def _ensure(self, wanted: Sequence[Any], merge: Merge) -> None:
-        """This runs every few seconds and rarely finds work, so only writes get tasks."""
+        """Only writes get tasks, because the check runs every few seconds and rarely finds work."""
         found = [(obj, await self._get(obj)) for obj in wanted]
         due = [(obj, old) for obj, old in found if old is None or merge(old, obj) is not None]
         await _all(self._ensure_one(obj, old, merge) for obj, old in due)
