@@ -15,7 +15,7 @@ STEPS: Final = 128
 WAVE: Final = 256
 """The most tasks in a wave."""
 FEW: Final = 8
-"""The first tasks of a turn don't wait for each other, because there may be no others."""
+"""A wave needs more waiting tasks than this. A smaller one would only split the store's batches."""
 
 _Queue = dict[object, asyncio.Future[None]]
 _JOINED: Final[ContextVar["TimeSlice | None"]] = ContextVar("time slice", default=None)
@@ -48,7 +48,7 @@ class TimeSlice:
 
     @property
     def is_crowded(self) -> bool:
-        return bool(self._wave) or self._steps > FEW
+        return len(self._wave) + len(self._later) > FEW
 
     async def wait(self) -> None:
         """Return when the work may begin, which is at once if there is time left and no other task waits."""

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from kube.base.time_slice import FEW, STEPS, WAVE, TimeSlice, next_step
+from kube.base.time_slice import STEPS, WAVE, TimeSlice, next_step
 
 
 @pytest.mark.parametrize(("cost", "most"), [(1, 5), (0, STEPS)], ids=["slow steps", "clock stands still"])
@@ -38,8 +38,7 @@ async def test_tasks_that_wait_take_each_step_together_and_finish_before_later_o
             done.append((number, step))
             await next_step()
 
-    first = FEW + 1
-    await asyncio.gather(*map(work, range(first + 2 * WAVE)))
-    waves = [[number] for number in range(first)]  # the first tasks can't know that others will follow
-    waves += [[*range(begin, begin + WAVE)] for begin in (first, first + WAVE)]
+    await asyncio.gather(*map(work, range(STEPS + 2 * WAVE)))
+    waves = [[number] for number in range(STEPS)]  # the tasks of the first turn don't wait
+    waves += [[*range(begin, begin + WAVE)] for begin in (STEPS, STEPS + WAVE)]
     assert done == [(number, step) for wave in waves for step in range(3) for number in wave]
