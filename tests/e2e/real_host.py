@@ -18,11 +18,14 @@ cp /proc/self/mountinfo "$TMPDIR/mounts"
 status=$?
 echo "processes:"
 cat /proc/[0-9]*/comm
-diff "$TMPDIR/mounts" /proc/self/mountinfo
+diff "$TMPDIR/mounts" /proc/self/mountinfo | grep '^[<>]' | grep -v '^< .*/pytest-of-'
 rm "$TMPDIR/mounts"
 exit $status
 """
-"""Runs a command, and prints the processes and mounts that outlive it."""
+"""Runs a command, and prints the processes that outlive it and the mounts that have changed.
+
+The namespace begins with copies of other tests' mounts, and loses each when that test removes its mount point.
+"""
 ORDINARY = "65534"
 """The number of the user and the group ``nobody``, whom every Linux has."""
 BECOME_USER = f"""
