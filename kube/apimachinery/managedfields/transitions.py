@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from kube.apimachinery.managedfields.manager import MAX_UPDATERS, Entries, in_order
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry
 from kube.apimachinery.time import Time, from_seconds
-from kube.base.cache import LruCache, memoize
+from kube.base.cache import LruCache
 
 _OWN_TEXT: Final = (
     rb"([0-9](?:[0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9:.]+Z|[0-9]*\.[0-9]+\.[0-9]+\.[0-9]+)"
@@ -75,7 +75,8 @@ class Transitions:
             return find(now)
         if _KEY_VALUE in change:  # a name with JSON in it would be taken for the key of a list item
             return find(now)
-        pieces: list[Any] = [*_OWN_VALUE.split(change), b"", *_pieces(identities)]
+        # Every second piece is an own text.
+        pieces: list[Any] = [*_OWN_VALUE.split(change), b"", *_OWN_KEY.split(identities)]
         texts = sorted(set(pieces[1::2]))
         if len(texts) > _MOST_TEXTS:
             return find(now)
@@ -86,12 +87,6 @@ class Transitions:
             known = tuple(_outcome_of(entry, held, texts) for entry in find(_NEVER))
             self._known[key] = known
         return in_order([_entry_of(outcome, held, texts, now) for outcome in known])
-
-
-@memoize(256)
-def _pieces(identities: bytes) -> list[bytes]:
-    """Entries without their times, cut at their own texts, which are every second piece. Many objects have equal ones."""
-    return _OWN_KEY.split(identities)
 
 
 def _name(entry: ManagedFieldsEntry) -> str:
