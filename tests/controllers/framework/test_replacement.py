@@ -37,40 +37,39 @@ OWNERS = {
 }
 
 
+async def third_pod_is_delayed(cluster, end):
+    """Whether the owner pauses after ``end`` was applied to each of its first two pods."""
+    seen = set()
+
+    async def new_pod():
+        return next((pod for pod in await cluster.pods() if pod.metadata.uid not in seen), None)
+
+    for _ in range(2):
+        pod = await cluster.until(new_pod, "a replacement")
+        seen.add(pod.metadata.uid)
+        await end(pod)
+    ended = cluster.clock.monotonic()
+    await cluster.until(new_pod, "a replacement after a pause")
+    return cluster.clock.monotonic() - ended > REJECTED_BACKOFF.initial / 2
+
+
 @pytest.mark.parametrize("name", OWNERS)
 async def test_an_owner_whose_pods_are_rejected_pauses(cluster, name):
     cluster.run(name)
     await cluster.client.create(OWNERS[name])
-    seen = set()
-
-    async def new_pod():
-        return next((pod for pod in await cluster.pods() if pod.metadata.uid not in seen), None)
-
-    for _ in range(2):
-        pod = await cluster.until(new_pod, "a replacement")
-        seen.add(pod.metadata.uid)
-        await cluster.set_pod(pod, phase="Failed", reason="OutOfcpu")
-    rejected = cluster.clock.monotonic()
-    await cluster.until(new_pod, "a replacement after a pause")
-    assert cluster.clock.monotonic() - rejected > REJECTED_BACKOFF.initial / 2
+    assert await third_pod_is_delayed(
+        cluster, lambda pod: cluster.set_pod(pod, phase="Failed", reason="OutOfcpu")
+    )
 
 
 async def test_a_stateful_set_whose_pods_are_evicted_and_gone_at_once_pauses(cluster):
-    cluster.run("statefulset")
-    await cluster.client.create(OWNERS["statefulset"])
-    seen = set()
-
-    async def new_pod():
-        return next((pod for pod in await cluster.pods() if pod.metadata.uid not in seen), None)
-
-    for _ in range(2):
-        pod = await cluster.until(new_pod, "a replacement")
-        seen.add(pod.metadata.uid)
+    async def evict(pod):
         await cluster.set_pod(pod, conditions=(PodCondition(type="DisruptionTarget", status="True"),))
         await cluster.client.delete(Pod, pod.metadata.name)
-    evicted = cluster.clock.monotonic()
-    await cluster.until(new_pod, "a replacement after a pause")
-    assert cluster.clock.monotonic() - evicted > REJECTED_BACKOFF.initial / 2
+
+    cluster.run("statefulset")
+    await cluster.client.create(OWNERS["statefulset"])
+    assert await third_pod_is_delayed(cluster, evict)
 
 
 async def test_an_owner_whose_pods_are_evicted_before_they_run_pauses(cluster):
@@ -79,15 +78,4 @@ async def test_an_owner_whose_pods_are_evicted_before_they_run_pauses(cluster):
     pods = owner.spec.template
     on_a_node = replace(pods, spec=replace(pods.spec, node_name="node-1"))
     await cluster.client.create(replace(owner, spec=replace(owner.spec, template=on_a_node)))
-    seen = set()
-
-    async def new_pod():
-        return next((pod for pod in await cluster.pods() if pod.metadata.uid not in seen), None)
-
-    for _ in range(2):
-        pod = await cluster.until(new_pod, "a replacement")
-        seen.add(pod.metadata.uid)
-        await cluster.client.delete(Pod, pod.metadata.name)
-    evicted = cluster.clock.monotonic()
-    await cluster.until(new_pod, "a replacement after a pause")
-    assert cluster.clock.monotonic() - evicted > REJECTED_BACKOFF.initial / 2
+    assert await third_pod_is_delayed(cluster, lambda pod: cluster.client.delete(Pod, pod.metadata.name))
