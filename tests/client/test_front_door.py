@@ -105,6 +105,14 @@ async def test_a_client_discovers_kinds_that_are_newer_than_itself(client, clust
         assert (await anext(events)).object.metadata.name == "home"
 
 
+@pytest.mark.parametrize("option", [{"propagation_policy": "Background"}, {"grace_period_seconds": 0}])
+async def test_a_dry_run_with_delete_options_deletes_nothing(client, option):
+    (kept,) = await client.apply(settings("kept"))
+    await client.delete(kept, dry_run=True, **option)
+    await client.delete_collection(ConfigMap, field_selector="metadata.name=kept", dry_run=True, **option)
+    assert await client.get(ConfigMap, "kept") == kept
+
+
 async def test_files_and_folders_are_applied(client, tmp_path):
     (tmp_path / "b.json").write_text(json.dumps(settings("b")))
     (tmp_path / "a.yaml").write_text(kube.to_yaml([kube.from_dict(settings(name, on="y")) for name in "ac"]))

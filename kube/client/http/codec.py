@@ -105,7 +105,9 @@ def _body(request: Request) -> tuple[bytes, str]:
     if body is None and request.verb in ("delete", "deletecollection"):
         body = request.options.delete
         if body is not None:
-            body = msgspec.structs.replace(body, kind="DeleteOptions", api_version="v1")
+            # A server ignores the query's options when a DELETE has a body.
+            dry_run = ("All",) if request.options.dry_run else body.dry_run
+            body = msgspec.structs.replace(body, kind="DeleteOptions", api_version="v1", dry_run=dry_run)
     return (b"", "") if body is None else (serializer.encode(body), JSON)
 
 
