@@ -62,4 +62,6 @@ def advice(reasons: Iterable[str]) -> list[str]:
         lines.append(f"To install on Debian: apt install {' '.join(packages)}")
     if "helm" in words:
         lines.append("Debian has no Helm 4. conda-forge has it as kubernetes-helm.")
+    if "kube-apiserver" in words:
+        lines.append("conda-forge has kube-apiserver in kubernetes-server.")
     return lines
