@@ -12,6 +12,7 @@ from functools import partial
 from http import HTTPStatus
 from itertools import chain
 from typing import Any, Final, cast
+from urllib.parse import quote_from_bytes
 
 from httptools import HttpParserError, HttpParserUpgrade, HttpRequestParser
 from multidict import CIMultiDict
@@ -47,6 +48,7 @@ _SLICE: Final = 96 * 1024
 """The most bytes that the transport gets at once, because the TLS buffer of a connection keeps the size of its largest
 write. Slices of 32 KB slow down a burst to 1,000 watchers.
 """
+_ASCII: Final = bytes(range(128))
 _LINGER_SECONDS: Final = 0.5
 """The number of seconds for which a client can continue to send after its last answer. Closing a connection
 with unread data would discard that answer.
@@ -82,6 +84,7 @@ class Connection(asyncio.Protocol):
         """Closes the connection if the rest of such a head doesn't arrive."""
         self._target = b""
         self._headers: list[tuple[str, str]] = []
+        self._originals: dict[tuple[str, str], bytes] = {}
         self._repeat = b""
         """The head of a request for an upgrade that is not supported. It is parsed again without the field
         Upgrade, as an ordinary request.
@@ -211,7 +214,14 @@ class Connection(asyncio.Protocol):
         self._target += part
 
     def on_header(self, name: bytes, value: bytes) -> None:
-        self._headers.append((name.decode(), value.decode("utf-8", "surrogateescape")))
+        if self._arriving is not None:  # a trailer of a chunked body, which is no header of the next request
+            return
+        try:
+            self._headers.append((name.decode(), value.decode()))
+        except UnicodeDecodeError:
+            field = name.decode(), value.decode(errors="replace")
+            self._headers.append(field)
+            self._originals[field] = value
 
     def on_headers_complete(self) -> None:
         parser = self._parser
@@ -222,7 +232,10 @@ class Connection(asyncio.Protocol):
             self._head_timer.cancel()
             self._head_timer = None
         headers = CIMultiDict(self._headers)
-        target = self._target.decode("utf-8", "surrogateescape")
+        try:
+            target = self._target.decode()
+        except UnicodeDecodeError:
+            target = quote_from_bytes(self._target, safe=_ASCII)
         if not target.startswith("/"):
             target = "/" + target.partition("://")[2].partition("/")[2]
         self._headers, self._target, self._head_size = [], b"", 0
@@ -235,6 +248,8 @@ class Connection(asyncio.Protocol):
             upgrade=headers.get("Upgrade", "").lower() if parser.should_upgrade() else "",
             invite=partial(self.write, CONTINUE) if "Expect" in headers else None,
         )
+        if self._originals:
+            request.originals, self._originals = self._originals, {}
         if request.upgrade not in ("", "websocket", "spdy/3.1"):
             self._repeat = request_head(request, without="upgrade")
             return

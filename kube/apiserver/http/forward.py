@@ -14,6 +14,7 @@ from httptools import HttpParserError, HttpParserUpgrade, HttpResponseParser
 
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.http.compression import THRESHOLD
+from kube.apiserver.http.framing import forwarded_head
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, HttpUpgrade, Upgradable
 from kube.apiserver.http.upgrade import accept_raw, receiving
 
@@ -92,8 +93,10 @@ def _head(request: HttpRequest, path: str, length: int, own: list[tuple[str, str
         fields.append(("Connection", "close"))
     if length or request.method not in ("GET", "HEAD", "OPTIONS"):
         fields.append(("Content-Length", str(length)))
-    text = "".join(f"{name}: {value}\r\n" for name, value in fields)
-    return f"{request.method} {path} HTTP/1.1\r\n{text}\r\n".encode("utf-8", "surrogateescape")
+    for name, value in own:
+        if "\n" in value or "\r" in value:  # the rest of a user's name would become a header of its own
+            raise ConnectionError(f'net/http: invalid header field value for "{name}"')
+    return forwarded_head(request, path, fields)
 
 
 class _Received:
@@ -182,7 +185,7 @@ async def _tunnel(
 ) -> None:
     """Copy in both directions until one side disconnects."""
     fields = "".join(f"{name}: {value}\r\n" for name, value in (*received.headers, *answer.headers))
-    head = f"HTTP/1.1 101 Switching Protocols\r\n{fields}\r\n".encode()
+    head = f"HTTP/1.1 101 Switching Protocols\r\n{fields}\r\n".encode("utf-8", "surrogateescape")
 
     async def serve(client: "Pipe") -> None:
         async def receive() -> None:

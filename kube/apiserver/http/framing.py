@@ -1,6 +1,6 @@
 """Encodes HTTP/1.1 (RFC 9112): heads of answers, chunks of bodies, and heads of requests for another parser."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from email.utils import formatdate
 from http import HTTPStatus
 from typing import Final
@@ -29,13 +29,14 @@ def response_head(
 ) -> bytes:
     """`length`: the size of the body, or None for a chunked body. `now`: wall time, for the field Date.
 
-    Raises ValueError for a field with a line break, which would let users' text add fields.
+    Raises ValueError for a field with a line break, which would let users' text add fields. The headers of
+    a proxied response may have bytes that are not UTF-8, as surrogates.
     """
     fields = "".join([f"{name}: {value}\r\n" for name, value in headers])
     if not fields.count("\n") == fields.count("\r") == len(headers):
         broken = next(name for name, value in headers if "\n" in value or "\r" in value)
         raise ValueError(f"the value of the header field {broken} has a line break")
-    parts = [_beginning(status, content_type), _date(int(now)), fields.encode()]
+    parts = [_beginning(status, content_type), _date(int(now)), fields.encode("utf-8", "surrogateescape")]
     if "\nCache-Control: " not in f"\n{fields}":
         parts.append(b"Cache-Control: no-cache, private\r\n")
     if length is None:
@@ -49,7 +50,8 @@ def response_head(
 @memoize(256)
 def _beginning(status: int, content_type: str) -> bytes:
     kind = f"Content-Type: {content_type}\r\n" if content_type else ""
-    return f"HTTP/1.1 {status} {_PHRASES.get(status, '')}\r\nServer: kube-actors\r\n{kind}".encode()
+    head = f"HTTP/1.1 {status} {_PHRASES.get(status, '')}\r\nServer: kube-actors\r\n{kind}"
+    return head.encode("utf-8", "surrogateescape")
 
 
 @memoize(1)
@@ -59,6 +61,14 @@ def _date(second: int) -> bytes:
 
 def request_head(request: HttpRequest, *, without: str = "") -> bytes:
     """The head of a request, except the field `without` (in lower case)."""
-    fields = [f"{name}: {value}\r\n" for name, value in request.headers.items() if name.lower() != without]
-    head = f"{request.method} {request.target} HTTP/1.1\r\n{''.join(fields)}\r\n"
-    return head.encode("utf-8", "surrogateescape")
+    fields = [field for field in request.headers.items() if field[0].lower() != without]
+    return forwarded_head(request, request.target, fields)
+
+
+def forwarded_head(request: HttpRequest, target: str, fields: Iterable[tuple[str, str]]) -> bytes:
+    """The head of a request with another target and other headers. The client's own headers keep their bytes."""
+    lines = [
+        b"%b: %b\r\n" % (name.encode(), request.originals.get((name, value)) or value.encode())
+        for name, value in fields
+    ]
+    return b"%b %b HTTP/1.1\r\n%b\r\n" % (request.method.encode(), target.encode(), b"".join(lines))

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial
+from types import MappingProxyType
 from typing import Any, ClassVar, Final, Protocol
 from urllib.parse import parse_qsl, unquote
 
@@ -71,7 +72,14 @@ class ConnectionDroppedError(ConnectionFailedError):
 
 
 class HttpRequest:
-    """A request. Its handler starts when the head is complete; the body may still be arriving."""
+    """A request. Its handler starts when the head is complete; the body may still be arriving.
+
+    Its strings have no surrogates, so they can be logged, stored and encoded. Bytes that are not UTF-8 are
+    percent-encoded in the target, and are U+FFFD in the path, the query and the headers, as in Go's JSON.
+    """
+
+    originals: Mapping[tuple[str, str], bytes] = MappingProxyType({})
+    """The values as they were sent, by name and value of the headers that are not UTF-8."""
 
     def __init__(
         self,

@@ -46,7 +46,7 @@ class Proxy:
         _, mark, query = request.target.partition("?")
         came_from = request.header("X-Forwarded-For")
         headers = {
-            "X-Forwarded-Uri": f"{prefix}{path}",
+            "X-Forwarded-Uri": quote(f"{prefix}{path}", safe=_SAFE),
             "X-Forwarded-For": f"{came_from}, {request.remote}" if came_from else request.remote,
         }
         own = f"{target.host}:{target.port}"
