@@ -8,6 +8,8 @@ from __future__ import annotations
 import operator
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import islice
+from math import isinf
 from typing import Any, Final
 
 from kube.apimachinery.json.text import JsonTree
@@ -18,9 +20,15 @@ class JSONPathError(ValueError):
     """The path can't be parsed, or does not fit the value."""
 
 
-Step = Callable[[list[JsonTree]], list[JsonTree]]
+Step = Callable[[list[JsonTree]], Iterable[JsonTree]]
 """From the values that were found so far to those of the next part of the path."""
 
+MAX_VALUES: Final = 100_000
+"""The most values that a step may find. Each union or recursive descent of a path can multiply them."""
+
+_INT64: Final = range(-(2**63), 2**63)
+_ESCAPE: Final = re.compile(r"\\(x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8}|[0-3][0-7]{2}|.)", re.DOTALL)
+_ESCAPED: Final = dict(zip("abfnrtv\\", "\a\b\f\n\r\t\v\\", strict=True))
 _FIELD: Final = re.compile(r"(?:\\.|[^ \t\r\n.,\[\]$@{}\\])*")
 _NUMBER: Final = re.compile(r"[+-]?[0-9.]+")
 _WORD: Final = re.compile(r"[^ \t\r\n.,\[\]$@{}]+")
@@ -50,7 +58,9 @@ class JSONPath:
     def find_in(self, found: list[JsonTree]) -> list[JsonTree]:
         """The same for several values."""
         for step in self._steps:
-            found = step(found)
+            found = list(islice(step(found), MAX_VALUES + 1))
+            if len(found) > MAX_VALUES:
+                raise JSONPathError(f"the path finds more than {MAX_VALUES} values")
         return found
 
 
@@ -62,12 +72,13 @@ def parse(text: str) -> JSONPath:
 
 def _steps(text: str) -> Iterator[Step]:
     at = 0
-    while at < len(text):
-        char = text[at]
+    while at < len(text) and (char := text[at]) != "}":  # upstream puts the path between braces
         if text.startswith("[?(", at):
             end = _end_of_filter(text, at + 3)
             yield _filter(text[at + 3 : end])
             at = end + 2
+        elif text.startswith("....", at):
+            raise JSONPathError("invalid multiple recursive descent")
         elif text.startswith("..", at):
             yield _descend
             at += 1 if text[at + 2 : at + 3].isalnum() else 2
@@ -81,7 +92,7 @@ def _steps(text: str) -> Iterator[Step]:
             at = end + 1
         elif char in "\"'":
             end = _end_of_quote(text, at + 1, char)
-            yield _constant(text[at + 1 : end].replace(f"\\{char}", char))
+            yield _constant(_unquoted(text[at + 1 : end], char))
             at = end + 1
         elif char == ".":
             found = _FIELD.match(text, at + 1)
@@ -92,19 +103,47 @@ def _steps(text: str) -> Iterator[Step]:
             yield _constant(_number(found[0]))
             at = found.end()
         elif (found := _WORD.match(text, at)) is not None and (char.isalnum() or char == "_"):
-            if found[0] not in ("true", "false"):
-                raise JSONPathError(f"unrecognized identifier {found[0]}")
-            yield _constant(found[0] == "true")
+            word = found[0]
+            yield _constant(word == "true") if word in ("true", "false") else _unknown(f"identifier {word}")
             at = found.end()
         else:
             raise JSONPathError(f"unrecognized character in action: U+{ord(char):04X} '{char}'")
 
 
 def _number(text: str) -> float:
+    """An int if it fits into 64 bits."""
     try:
-        return float(text) if "." in text else int(text)
+        number = int(text) if "." not in text and int(text) in _INT64 else float(text)
     except ValueError:
-        raise JSONPathError(f"cannot parse number {text}") from None
+        number = None
+    if number is None or isinf(number):
+        raise JSONPathError(f"cannot parse number {text}")
+    return number
+
+
+def _index(text: str | None) -> int | None:
+    """None for a part of a slice that is left out."""
+    digits = (text or "").removeprefix(":")
+    number = _number(digits) if digits else None
+    if isinstance(number, float):
+        raise JSONPathError(f"array index {digits} is not a number")
+    return number
+
+
+def _unquoted(text: str, quote: str) -> str:
+    """Replace the escapes of a Go string."""
+
+    def character(escape: re.Match[str]) -> str:
+        name = escape[1]
+        if name == quote or name in _ESCAPED:
+            return _ESCAPED.get(name, quote)
+        if len(name) > 1:
+            code = int(name, 8) if name[0].isdigit() else int(name[1:], 16)
+            if code < 0xD800 or 0xE000 <= code <= 0x10FFFF:
+                return chr(code)
+        raise JSONPathError(f"unquote string {quote}{text}{quote} error invalid syntax")
+
+    return _ESCAPE.sub(character, text)
 
 
 def _end_of_quote(text: str, start: int, quote: str) -> int:
@@ -131,6 +170,15 @@ def _constant(value: JsonTree) -> Step:
     return lambda found: [value] * len(found)
 
 
+def _unknown(what: str) -> Step:
+    """Upstream finds these mistakes only when it evaluates the path, so the column stays and is empty."""
+
+    def fail(_: list[JsonTree]) -> list[JsonTree]:
+        raise JSONPathError(f"unrecognized {what}")
+
+    return fail
+
+
 def _field(name: str) -> Step:
     return lambda found: [value[name] for value in found if isinstance(value, dict) and name in value]
 
@@ -141,58 +189,59 @@ def _children(value: JsonTree) -> Sequence[JsonTree]:
     return value if isinstance(value, list) else ()
 
 
-def _wildcard(found: list[JsonTree]) -> list[JsonTree]:
-    return [child for value in found for child in _children(value)]
+def _wildcard(found: list[JsonTree]) -> Iterator[JsonTree]:
+    return (child for value in found for child in _children(value))
 
 
-def _descend(found: list[JsonTree]) -> list[JsonTree]:
+def _descend(found: list[JsonTree]) -> Iterator[JsonTree]:
     """All objects and lists that are not empty, from the outside in."""
-    every: list[JsonTree] = []
-    for value in found:
+    stack = found[::-1]
+    while stack:
+        value = stack.pop()
         if children := _children(value):
-            every += (value, *_descend(list(children)))
-    return every
+            yield value
+            stack += reversed(children)
 
 
 def _elements(text: str) -> Step:
     """What stands in brackets: an index, a slice, a quoted key, or several of them."""
     if "," in text:
         parts = [parse(f"[{part.strip(' ')}]") for part in text.split(",")]
-        return lambda found: [value for part in parts for value in part.find_in(found)]
+        return lambda found: (value for part in parts for value in part.find_in(found))
     if key := _KEY.fullmatch(text):
         return parse(f".{key[1]}").find_in
     bounds = _SLICE.fullmatch(":" if text == "*" else text)
     if bounds is None:
         raise JSONPathError(f"invalid array index {text}")
-    first, last, step = (
-        None if not part or part == ":" else int(part.removeprefix(":")) for part in bounds.groups()
-    )
+    first, last, step = map(_index, bounds.groups())
     if bounds[2] is None:
-        index = first or 0
-        last = index + 1 or None
+        last = (first or 0) + 1 or None
 
     def slice_of(value: JsonTree) -> list[JsonTree]:
         if value is None:
             return []
         if not isinstance(value, list):
             raise JSONPathError(f"{type(value).__name__} is not array or slice")
-        start = (first or 0) + (len(value) if (first or 0) < 0 else 0)
-        if bounds[2] is None and not 0 <= start < len(value):
-            raise JSONPathError(f"array index out of bounds: index {start}, length {len(value)}")
-        return value[slice(first, last, step)]
+        size = len(value)
+        start, end = (at + size if at < 0 else at for at in (first or 0, size if last is None else last))
+        if start != end and not 0 <= start < end <= size:
+            raise JSONPathError(f"array index out of bounds: {text}, length {size}")
+        if step is not None and step <= 0:
+            raise JSONPathError("step must be > 0")
+        return value[start:end:step]
 
-    return lambda found: [element for value in found for element in slice_of(value)]
+    return lambda found: (element for value in found for element in slice_of(value))
 
 
 def _filter(text: str) -> Step:
     comparison = _COMPARISON.fullmatch(text)
     if comparison is None:
         exists = parse(text)
-        return lambda found: [each for each in _listed(found) if exists.find(each)]
+        return lambda found: filter(exists.find, _listed(found))
     left, right = parse(comparison[1]), parse(comparison[3])
     compare = _COMPARISONS.get(comparison[2])
     if compare is None:
-        raise JSONPathError(f"unrecognized filter operator {comparison[2]}")
+        return _unknown(f"filter operator {comparison[2]}")
 
     def holds(element: JsonTree) -> bool:
         sides = left.find(element), right.find(element)
@@ -203,13 +252,15 @@ def _filter(text: str) -> Step:
         (one,), (other,) = sides
         if type(one) is not type(other) or isinstance(one, dict | list | None):
             raise JSONPathError("incompatible types for comparison")
+        if isinstance(one, bool) and compare not in (operator.eq, operator.ne):
+            raise JSONPathError("invalid type for comparison")
         return compare(one, other)
 
-    return lambda found: [each for each in _listed(found) if holds(each)]
+    return lambda found: filter(holds, _listed(found))
 
 
 def _listed(found: list[JsonTree]) -> Iterator[JsonTree]:
     for value in found:
         if not isinstance(value, list):
-            raise JSONPathError(f"{value} is not array or slice and cannot be filtered")
+            raise JSONPathError(f"{type(value).__name__} is not array or slice and cannot be filtered")
         yield from value
