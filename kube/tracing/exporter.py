@@ -2,11 +2,13 @@
 
 import asyncio
 from collections import deque
+from collections.abc import Mapping
 from contextlib import suppress
 from contextvars import Context
 from itertools import islice
 from typing import Final
 
+from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.backoff import Backoff, BackoffState
 from kube.base.cache import size_of
 from kube.base.logging import get_logger
@@ -23,11 +25,16 @@ MAX_BYTES: Final = 16 << 20
 BATCH: Final = 512
 DELAY: Final = 1.0
 """Seconds from the first span until it is sent, so that a batch can fill."""
+MAX_RETRY_AFTER: Final = 600.0
+"""The longest pause in seconds that a receiver can ask for."""
 _CLOSE_SECONDS: Final = 1.0
 
 
 class Exporter:
-    def __init__(self, receiver: Receiver, metrics: Metrics) -> None:
+    def __init__(
+        self, receiver: Receiver, metrics: Metrics, resource_attributes: Mapping[str, str] = EMPTY_MAP
+    ) -> None:
+        self._resource_attributes = resource_attributes
         self._receiver = receiver
         self._waiting: deque[Span] = deque()
         self._bytes = 0
@@ -68,11 +75,12 @@ class Exporter:
             self._full.clear()
             batch = tuple(islice(self._waiting, BATCH))
             try:
-                self._log_once(await self._receiver.send(export_request(batch)))
+                self._log_once(await self._receiver.send(export_request(batch, self._resource_attributes)))
             except ExportError as error:
                 self._log_once(str(error))
                 if error.is_retryable and not self._closing.is_set():
-                    await _pause(self._backoff.next(), self._closing)
+                    asked = min(error.retry_after, MAX_RETRY_AFTER)
+                    await _pause(max(self._backoff.next(), asked), self._closing)
                     continue
                 self._dropped.inc(len(batch))
             else:

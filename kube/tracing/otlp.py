@@ -16,14 +16,15 @@ _SERVER: Final = 2
 _ERROR: Final = 2
 
 
-def export_request(spans: Iterable[Span]) -> bytes:
+def export_request(spans: Iterable[Span], resource_attributes: Mapping[str, str]) -> bytes:
     """The spans of each service are a resource of their own, because viewers show services apart."""
     services: dict[str, list[bytes]] = {}
     for span in spans:
         services.setdefault(span.service, []).append(bytes_field(2, _span(span)))
     scope = bytes_field(1, string_field(1, "kube-actors") + string_field(2, VERSION))
     resources = (
-        bytes_field(1, _attributes(1, {"service.name": service})) + bytes_field(2, scope + b"".join(encoded))
+        bytes_field(1, _attributes(1, {**resource_attributes, "service.name": service}))
+        + bytes_field(2, scope + b"".join(encoded))
         for service, encoded in services.items()
     )
     return b"".join(bytes_field(1, resource) for resource in resources)
@@ -33,15 +34,20 @@ def _span(span: Span) -> bytes:
     parts = [
         _ids(span.context),
         bytes_field(4, span.parent_id.to_bytes(8, "big")) if span.parent_id else b"",
-        string_field(5, span.name),
+        _string(5, span.name),
         number_field(6, _SERVER if span.service in _SERVERS else _INTERNAL),
         field_tag(7, FIXED64) + pack("<Q", span.start),
         field_tag(8, FIXED64) + pack("<Q", span.end),
         _attributes(9, span.attributes),
         bytes_field(13, _ids(span.link)) if span.link is not None else b"",
-        bytes_field(15, string_field(2, span.error) + number_field(3, _ERROR)) if span.error else b"",
+        bytes_field(15, _string(2, span.error) + number_field(3, _ERROR)) if span.error else b"",
     ]
     return b"".join(parts)
+
+
+def _string(field: int, text: str) -> bytes:
+    """Errors and names may have surrogates, for example from a file name, which would make the whole batch fail."""
+    return bytes_field(field, text.encode(errors="backslashreplace"))
 
 
 def _ids(context: SpanContext) -> bytes:
@@ -53,6 +59,6 @@ def _ids(context: SpanContext) -> bytes:
 def _attributes(field: int, attributes: Mapping[str, str | int]) -> bytes:
     encoded = b""
     for key, value in attributes.items():
-        any_value = string_field(1, value) if isinstance(value, str) else number_field(3, value)
-        encoded += bytes_field(field, string_field(1, key) + bytes_field(2, any_value))
+        any_value = _string(1, value) if isinstance(value, str) else number_field(3, value)
+        encoded += bytes_field(field, _string(1, key) + bytes_field(2, any_value))
     return encoded

@@ -3,15 +3,19 @@
 Semantics: the OpenTelemetry Protocol Specification.
 """
 
+import gzip
 import os
+from collections.abc import Mapping
+from contextlib import suppress
+from email.utils import parsedate_to_datetime
 from typing import Any, Final, Protocol
 
 from kube.base.outgoing.bodies import read_at_most
-from kube.base.wire.protowire import WireError, fields
+from kube.base.wire.protowire import Value, WireError, fields
 from kube.tracing.configuration import is_http
+from kube.tracing.environment import DEFAULTS, ExportSettings
 
-TIMEOUT: Final = 10.0
-"""Seconds for one export request."""
+_RETRY_INFO: Final = b"type.googleapis.com/google.rpc.RetryInfo"
 _PATH: Final = "/v1/traces"
 _METHOD: Final = "/opentelemetry.proto.collector.trace.v1.TraceService/Export"
 _RETRYABLE_STATUS: Final = (429, 502, 503, 504)
@@ -27,10 +31,14 @@ _RETRYABLE_CODES: Final = (
 
 
 class ExportError(Exception):
-    """The receiver did not accept the spans. With ``is_retryable``, it may accept them later."""
+    """The receiver did not accept the spans. With ``is_retryable``, it may accept them later.
 
-    def __init__(self, message: str, *, is_retryable: bool) -> None:
+    ``retry_after`` is the number of seconds for which the receiver asks to be left alone.
+    """
+
+    def __init__(self, message: str, *, is_retryable: bool, retry_after: float = 0.0) -> None:
         super().__init__(message)
+        self.retry_after = retry_after
         self.is_retryable = is_retryable
 
 
@@ -41,24 +49,27 @@ class Receiver(Protocol):
     async def aclose(self) -> None: ...
 
 
-def receiver(endpoint: str) -> Receiver:
-    return HTTPReceiver(endpoint) if is_http(endpoint) else GRPCReceiver(endpoint)
+def receiver(endpoint: str, settings: ExportSettings = DEFAULTS) -> Receiver:
+    return (HTTPReceiver if is_http(endpoint) else GRPCReceiver)(endpoint, settings)
 
 
 class HTTPReceiver:
-    def __init__(self, endpoint: str) -> None:
+    def __init__(self, endpoint: str, settings: ExportSettings) -> None:
         import aiohttp  # noqa: PLC0415  # few clusters are traced, and fewer by HTTP
 
         self._aiohttp = aiohttp
+        self._settings = settings
         base = endpoint.rstrip("/")
         self._url = base if base.endswith(_PATH) else f"{base}{_PATH}"
         self._session: aiohttp.ClientSession | None = None
 
     async def send(self, request: bytes) -> str:
-        aiohttp = self._aiohttp
+        aiohttp, settings = self._aiohttp, self._settings
         if self._session is None:
-            self._session = aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=TIMEOUT))
-        headers = {"Content-Type": "application/x-protobuf"}
+            self._session = aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=settings.timeout))
+        headers = {**settings.headers, "content-type": "application/x-protobuf"}
+        if settings.gzip:
+            request, headers["content-encoding"] = gzip.compress(request, 1, mtime=0), "gzip"
         try:
             async with self._session.post(
                 self._url, data=request, headers=headers, allow_redirects=False
@@ -69,14 +80,18 @@ class HTTPReceiver:
                 raise ExportError(
                     f"{self._url} answers {answer.status} {answer.reason}",
                     is_retryable=answer.status in _RETRYABLE_STATUS,
+                    retry_after=_retry_after(answer.headers),
                 )
         except TimeoutError:
             raise ExportError(
-                f"{self._url} does not answer within {TIMEOUT:g} s", is_retryable=True
+                f"{self._url} does not answer within {settings.timeout:g} s", is_retryable=True
             ) from None
+        except ValueError as error:  # such as credentials both in the URL and in a header
+            raise ExportError(str(error), is_retryable=False) from None
         except (aiohttp.ClientError, OSError) as error:
             number = getattr(error, "errno", None)
-            why = os.strerror(number).lower() if number else str(error)
+            is_errno = (number or 0) > 0 and not isinstance(error, aiohttp.ClientSSLError)
+            why = os.strerror(number).lower() if number and is_errno else str(error)
             raise ExportError(f"{self._url}: {why}", is_retryable=True) from None
 
     async def aclose(self) -> None:
@@ -85,28 +100,62 @@ class HTTPReceiver:
 
 
 class GRPCReceiver:
-    def __init__(self, endpoint: str) -> None:
+    def __init__(self, endpoint: str, settings: ExportSettings) -> None:
         import grpc.aio  # noqa: PLC0415  # an optional extra
 
         self._endpoint = endpoint
+        self._settings = settings
+        self._metadata = tuple(
+            (name, value.encode() if name.endswith("-bin") else value)
+            for name, value in settings.headers.items()
+        )
         self._grpc = grpc
         self._channel: Any = None
 
     async def send(self, request: bytes) -> str:
         if self._channel is None:
-            self._channel = self._grpc.aio.insecure_channel(self._endpoint)
+            compression = self._grpc.Compression.Gzip if self._settings.gzip else None
+            self._channel = self._grpc.aio.insecure_channel(self._endpoint, compression=compression)
         try:
-            answer: bytes = await self._channel.unary_unary(_METHOD)(request, timeout=TIMEOUT)
+            answer: bytes = await self._channel.unary_unary(_METHOD)(
+                request, timeout=self._settings.timeout, metadata=self._metadata
+            )
         except self._grpc.aio.AioRpcError as error:
             why, code = error.details() or "", error.code().name
             raise ExportError(
-                f"{self._endpoint}: {code}: {why}", is_retryable=code in _RETRYABLE_CODES
+                f"{self._endpoint}: {code}: {why}",
+                is_retryable=code in _RETRYABLE_CODES,
+                retry_after=_retry_delay(error.trailing_metadata().get("grpc-status-details-bin", b"")),
             ) from None
         return _refusal(answer)
 
     async def aclose(self) -> None:
         if self._channel is not None:
             await self._channel.close()
+
+
+def _retry_after(headers: Mapping[str, str]) -> float:
+    """The seconds of Retry-After, or 0. A date is compared with the response's own, because clocks differ."""
+    value = headers.get("Retry-After", "").strip()
+    with suppress(ValueError, TypeError, OverflowError):
+        if value.isdecimal():
+            return float(value)
+        return (parsedate_to_datetime(value) - parsedate_to_datetime(headers.get("Date", ""))).total_seconds()
+    return 0.0
+
+
+def _retry_delay(status: bytes) -> float:
+    """The seconds of the RetryInfo among the details of a google.rpc.Status, or 0."""
+
+    def message(data: Value | None) -> dict[int, Any]:
+        return dict(fields(data)) if isinstance(data, bytes) else {}
+
+    with suppress(WireError, TypeError):
+        for detail in (message(value) for number, value in fields(status) if number == 3):
+            if detail.get(1) == _RETRY_INFO:
+                duration = message(message(detail.get(2)).get(1))
+                return float(duration.get(1, 0) + duration.get(2, 0) / 1e9)
+    return 0.0
 
 
 def _refusal(answer: bytes) -> str:

@@ -1,0 +1,77 @@
+"""The environment variables that configure the export of traces.
+
+Semantics: the OpenTelemetry specification, "Environment Variable Specification" and "OTLP Exporter".
+"""
+
+import re
+from collections.abc import Mapping
+from typing import Final
+from urllib.parse import unquote
+
+from msgspec import Struct
+
+from kube.base.logging import get_logger
+
+_PREFIXES: Final = ("OTEL_EXPORTER_OTLP_TRACES_", "OTEL_EXPORTER_OTLP_")
+"""The first takes precedence."""
+_ATTRIBUTES: Final = "OTEL_RESOURCE_ATTRIBUTES"
+_USED: Final = frozenset(
+    (_ATTRIBUTES, *(prefix + name for prefix in _PREFIXES for name in ("HEADERS", "TIMEOUT", "COMPRESSION")))
+)
+_HEADER: Final = re.compile(r"[0-9A-Za-z_.-]+=[ -~]*")
+"""What both HTTP and gRPC can send."""
+_ATTRIBUTE: Final = re.compile(r"[^=]+=.*", re.DOTALL)
+_MILLISECONDS: Final = re.compile(r"[1-9][0-9]{0,8}")
+_COMPRESSION: Final = re.compile(r"gzip|none")
+
+log = get_logger(__name__)
+
+
+class ExportSettings(Struct, frozen=True, kw_only=True):
+    headers: Mapping[str, str] = {}
+    """The names are in lower case."""
+    resource_attributes: Mapping[str, str] = {}
+    timeout: float = 10.0
+    """Seconds for one export request."""
+    gzip: bool = False
+
+
+DEFAULTS: Final = ExportSettings()
+
+
+def export_settings(environ: Mapping[str, str]) -> ExportSettings:
+    """Variables that have no effect, and invalid values, are ignored with a warning."""
+    given = {name: value.strip() for name, value in environ.items() if name.startswith("OTEL_") and value}
+    if unused := sorted(given.keys() - _USED):
+        log.warning("these variables have no effect on the cluster's traces", variables=", ".join(unused))
+
+    def variable(suffix: str) -> str:
+        return next((prefix + suffix for prefix in _PREFIXES if prefix + suffix in given), "")
+
+    def value(suffix: str, valid: re.Pattern[str], expected: str) -> str:
+        name = variable(suffix)
+        if name and not valid.fullmatch(given[name]):
+            log.warning("an invalid variable is ignored", variable=name, expected=expected)
+            return ""
+        return given.get(name, "")
+
+    headers = _pairs(given, variable("HEADERS"), _HEADER)
+    timeout = value("TIMEOUT", _MILLISECONDS, "a positive number of milliseconds")
+    return ExportSettings(
+        headers={name.lower(): text for name, text in headers.items()},
+        resource_attributes=_pairs(given, _ATTRIBUTES, _ATTRIBUTE),
+        timeout=int(timeout) / 1000 if timeout else DEFAULTS.timeout,
+        gzip=value("COMPRESSION", _COMPRESSION, "gzip or none") == "gzip",
+    )
+
+
+def _pairs(given: Mapping[str, str], name: str, valid: re.Pattern[str]) -> dict[str, str]:
+    """Parse ``a=1,b=2``, whose values are percent-encoded. The log gets none of it, because headers have secrets."""
+    found = {}
+    for number, entry in enumerate(given.get(name, "").split(","), 1):
+        key, equals, encoded = (part.strip() for part in entry.partition("="))
+        if valid.fullmatch(f"{key}{equals}{unquote(encoded)}"):
+            found[key] = unquote(encoded)
+        elif entry.strip():
+            log.warning("an invalid entry is ignored", variable=name, entry=number, expected="name=value")
+    return found
