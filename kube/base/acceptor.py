@@ -138,7 +138,10 @@ class Acceptor:
     async def _accept(self, listener: _Listener) -> None:
         loop = asyncio.get_running_loop()
         while True:
-            connected, client = await loop.sock_accept(listener)
+            try:
+                connected, client = await loop.sock_accept(listener)
+            except ConnectionAbortedError:  # macOS reports a connection that was reset while it waited
+                continue
             if descriptors.are_scarce():
                 listener.accepted.pop(connected, None)
                 connected.close()

@@ -44,8 +44,10 @@ class TcpListener:
             task.add_done_callback(lambda _: writer.close())
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        client: str = writer.get_extra_info("peername")[0]
-        for endpoint in self._choose(client):
+        client = writer.get_extra_info("peername")
+        if client is None:  # it has reset the connection already, as health checks and port scanners do
+            return
+        for endpoint in self._choose(client[0]):
             try:
                 streams = await self._connect(endpoint)
             except (OSError, TimeoutError):
