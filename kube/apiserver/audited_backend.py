@@ -1,5 +1,6 @@
 """Puts the requests of this process's components into the audit log. Other requests come there by the filter chain."""
 
+import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -10,15 +11,13 @@ from multidict import CIMultiDict
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError
-from kube.apimachinery.serializer import encode
 from kube.apiserver.backend.interface import DirectBackend
 from kube.apiserver.backend.watch import ConvertingWatch
-from kube.apiserver.endpoints.encoding import encode_result
+from kube.apiserver.endpoints.encoding import audited_document
 from kube.apiserver.endpoints.filters import attributes_of
-from kube.apiserver.endpoints.negotiation import PLAIN
 from kube.apiserver.endpoints.requestinfo import request_info
 from kube.apiserver.endpoints.resources import status_of
-from kube.apiserver.http.messages import HttpRequest, HttpResponse
+from kube.apiserver.http.messages import HttpRequest
 from kube.apiserver.local import field_manager
 from kube.apiserver.registry.context import Observation
 from kube.apiserver.registry.rest import Result
@@ -31,7 +30,7 @@ from kube.client.interface import Patch, Request, WatchHandle
 if TYPE_CHECKING:
     from kube.apiserver.audit.events import Auditor, Record
 
-_ADDRESS: Final = "127.0.0.1:0"
+_ADDRESS: Final = "127.0.0.1"
 
 
 class AuditedBackend:
@@ -49,8 +48,8 @@ class AuditedBackend:
         _note_body(record, request)
         with self._logged(record) as observation:
             result = await self._backend.call(request, user, warnings, manager, observation=observation)
-        body = encode_result(result, request.resource, PLAIN, "", 0.0) if record.shows_answer else b""
-        self._auditor.answered(record, HttpResponse(status_of(result), body))
+            document = await audited_document(record, result, request.resource)
+        self._auditor.answered(record, status_of(result), document)
         return result
 
     async def watch(self, request: Request, user: UserInfo, sink: EventSink) -> WatchHandle:
@@ -60,7 +59,7 @@ class AuditedBackend:
         watch = ConvertingWatch(sink, None)
         with self._logged(record) as observation:
             handle = await self._backend.watch(request, user, watch, observation=observation)
-        self._auditor.started(record)
+        self._auditor.started(record, 200)
         watch.begin(handle, partial(self._auditor.ended, record))
         return watch
 
@@ -70,7 +69,7 @@ class AuditedBackend:
             return await self._backend.connect(request, user, path)
         with self._logged(record) as observation:
             stream = await self._backend.connect(request, user, path, observation=observation)
-        self._auditor.answered(record, HttpResponse(200, b""))
+        self._auditor.answered(record, 200)
         return stream
 
     def _begin(self, request: Request, user: UserInfo, manager: str = "") -> "Record | None":
@@ -85,7 +84,10 @@ class AuditedBackend:
             remote=_ADDRESS,
         )
         info = request_info(sent.method, sent.path, sent.query)
-        return self._auditor.begin(sent, attributes_of(user, info), self._chance.uid())
+        record = self._auditor.begin(sent, attributes_of(user, info), self._chance.uid())
+        if record is not None:
+            record.is_decided, record.is_deprecated = True, bool(request.resource.deprecation)
+        return record
 
     @contextmanager
     def _logged(self, record: "Record") -> Iterator[Observation]:
@@ -93,7 +95,13 @@ class AuditedBackend:
         try:
             yield Observation(record.annotations)
         except ApiError as error:
-            self._auditor.answered(record, HttpResponse(error.code, encode(error.to_status())))
+            self._auditor.answered(record, error.code, error.to_status())
+            raise
+        except asyncio.CancelledError:
+            self._auditor.interrupted(record)
+            raise
+        except Exception:
+            self._auditor.answered(record, 500)
             raise
 
 

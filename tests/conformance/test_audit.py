@@ -37,7 +37,7 @@ def served(tmp_path_factory):
 
         def events(*, components=False):
             found = [json.loads(line) for line in log.read_text().splitlines()]
-            return [each for each in found if (each["userAgent"].startswith(PROGRAMS)) is components]
+            return [each for each in found if each.get("userAgent", "").startswith(PROGRAMS) is components]
 
         yield rest, events
         rest.close()
@@ -125,6 +125,7 @@ def test_a_watch_has_an_event_at_its_start_and_its_end(served):
     rest, events = served
     for _ in rest.watch(f"{SPACE}/configmaps", seconds=1):
         pass
+    rest.get("/version")  # the same connection serves it when the watch has ended
     stages = [event["stage"] for event in events() if event["verb"] == "watch"]
     assert stages == ["ResponseStarted", "ResponseComplete"]
 

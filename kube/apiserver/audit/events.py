@@ -8,15 +8,21 @@ from functools import partial
 from typing import Any, Final, Protocol
 
 import msgspec
-from msgspec import Struct
+from msgspec import Raw, Struct
 
 from kube.api.resources import Objects
 from kube.api.types.authentication_v1 import UserInfo
+from kube.api.validation.checks import parse_ip
 from kube.apimachinery.json.text import parse
-from kube.apimachinery.meta.v1 import DeleteOptions
+from kube.apimachinery.meta.v1 import DeleteOptions, Status
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.time import micro_from_seconds
-from kube.apimachinery.yaml import yaml_to_json
+from kube.apiserver.audit.documents import (
+    metadata_of,
+    patch_as_json,
+    without_managed_fields,
+    without_own_managed_fields,
+)
 from kube.apiserver.audit.policy import (
     COMPLETE,
     LEVELS,
@@ -29,13 +35,17 @@ from kube.apiserver.audit.policy import (
     PolicyRule,
 )
 from kube.apiserver.authorization.interface import Attributes, Authorizer, Decision, UndecidedError
-from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, HttpStream, HttpUpgrade
+from kube.apiserver.http.messages import HttpRequest, HttpResponse
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
+from kube.base.offload import offload
 
 _DECISION: Final = "authorization.k8s.io/decision"
 _USER_AGENT_LENGTH: Final = 1024
+_MOST_PROXIES: Final = 100
+"""Further addresses of X-Forwarded-For are left out, because a header can have hundreds of thousands."""
+_CLOSED_EARLY: Final = {"metadata": {}, "status": "Success", "message": "Connection closed early"}
 _CONNECTIONS: Final = frozenset({"attach", "exec", "log", "portforward", "proxy"})
 
 
@@ -46,8 +56,12 @@ class Record(Struct):
     event: dict[str, Any]
     attributes: Attributes
     annotations: dict[str, tuple[str, str]]
-    sent: Callable[[], Any] | None = None
-    """Returns the object in the request's body as a JSON tree, or None if the body has no readable object."""
+    sent: Callable[[], bytes] | None = None
+    """Returns the JSON of the object in the request's body."""
+    is_patch: bool = False
+    is_deprecated: bool = False
+    is_decided: bool = False
+    """Whether the request has come as far as its authorization."""
 
     @property
     def shows_answer(self) -> bool:
@@ -55,15 +69,20 @@ class Record(Struct):
 
     def sends(self, objects: Objects, obj: Any) -> None:
         """Note the object of a create or update, which the log shows with its kind and defaults."""
-        self.sent = lambda: objects.tree(objects.default(obj))
+        self.sent = lambda: encode(objects.tree(objects.default(obj)))
 
     def sends_patch(self, data: bytes) -> None:
-        self.sent = lambda: _document(data)
+        self.sent, self.is_patch = partial(patch_as_json, data), True
 
     def sends_options(self, options: DeleteOptions) -> None:
         # The internal version is what upstream's log shows.
         type_meta = {"kind": "DeleteOptions", "apiVersion": "meta.k8s.io/__internal"}
-        self.sent = lambda: {**parse(encode(options)), **type_meta}
+        self.sent = lambda: encode({**parse(encode(options)), **type_meta})
+
+    async def shown(self, response: bytes) -> Raw:
+        """The JSON of a response as the event has it."""
+        line = response.rstrip()
+        return Raw(await offload(without_managed_fields, line) if self.rule.omit_managed_fields else line)
 
     def impersonate(self, user: UserInfo, constraint: str) -> None:
         """``constraint`` is the verb that allowed it, unless that is the old verb."""
@@ -119,12 +138,13 @@ class Auditor:
         return record
 
     def unauthenticated(
-        self, request: HttpRequest, attributes: Attributes, audit_id: str, answer: Answer
+        self, request: HttpRequest, attributes: Attributes, audit_id: str, answer: HttpResponse
     ) -> None:
         """Log a request whose user is unknown. It has only this event."""
         record = self._record(request, attributes, audit_id)
-        if record is not None and isinstance(answer, HttpResponse):
-            self._finish(record, STARTED, answer.status, _body(answer), is_authorized=False)
+        if record is not None:
+            _add_response(record, answer.status, answer.document)
+            self._write(record, STARTED)
 
     def _record(self, request: HttpRequest, attributes: Attributes, audit_id: str) -> Record | None:
         rule = self._policy.rule_for(attributes)
@@ -140,10 +160,13 @@ class Auditor:
             "requestURI": request.target,
             "verb": attributes.verb,
             "user": _user(attributes.user),
-            "sourceIPs": [request.remote.rpartition(":")[0].strip("[]") or request.remote],
-            "userAgent": request.header("User-Agent")[:_USER_AGENT_LENGTH],
+            "sourceIPs": _source_ips(request),
             "requestReceivedTimestamp": micro_from_seconds(self._clock.now()),
         }
+        if agent := request.header("User-Agent"):
+            event["userAgent"] = agent[:_USER_AGENT_LENGTH] + "...TRUNCATED" * (
+                len(agent) > _USER_AGENT_LENGTH
+            )
         if attributes.resource_request:
             event["objectRef"] = _without_empty(
                 {
@@ -157,67 +180,39 @@ class Auditor:
             )
         return Record(rule, event, attributes, {})
 
-    def answered(self, record: Record, answer: Answer) -> None:
-        """Log the answer. If the answer is a stream or switches to another protocol, its end is logged as a second event."""
-        if isinstance(answer, HttpResponse):
-            if _is_long_running(record.attributes):
-                self._finish(record, STARTED, answer.status, _body(answer))
-                self._write(record, COMPLETE)
-            else:
-                self._finish(record, COMPLETE, answer.status, _body(answer))
-            return
-        self._finish(record, STARTED, answer.status, b"")
-        ended = partial(self.ended, record)
-        if isinstance(answer, HttpStream):
-            answer.stream = AuditedStream(answer.stream, ended)
-            return
-        run = answer.run
+    def answered(self, record: Record, status: int, document: Struct | Raw | None = None) -> None:
+        """Log a response that is complete. ``document`` is the API object in its body."""
+        self.started(record, status, document)
+        self.ended(record)
 
-        async def audited(connection: Any, request: HttpRequest, upgrade: HttpUpgrade) -> None:
-            try:
-                await run(connection, request, upgrade)
-            finally:
-                ended()
-
-        answer.run = audited
-
-    def started(self, record: Record) -> None:
-        """Log that a stream has begun."""
-        self._finish(record, STARTED, 200, b"")
+    def started(self, record: Record, status: int, document: Struct | Raw | None = None) -> None:
+        """Note that the response has begun. Only long-running requests have an event for that."""
+        if annotations := self._annotations(record):
+            record.event["annotations"] = annotations
+        _add_request(record)
+        _add_response(record, status, document)
+        if _is_long_running(record.attributes):
+            self._write(record, STARTED)
 
     def ended(self, record: Record) -> None:
-        """Log the end of a stream."""
+        """Log the end of a response."""
+        annotations = record.event.get("annotations", {})
+        if record.is_deprecated and annotations.get(_DECISION) != "forbid":
+            record.event["annotations"] = {**annotations, "k8s.io/deprecated": "true"}
         self._write(record, COMPLETE)
 
-    def _finish(
-        self,
-        record: Record,
-        stage: str,
-        status: int,
-        answer: bytes,
-        *,
-        is_authorized: bool = True,
-    ) -> None:
-        """``answer`` is the body. ``is_authorized``: an authorizer has been asked."""
-        event, level = record.event, record.rule.level
-        found = _document(answer)
-        event["responseStatus"] = {"metadata": {}, "code": status}
-        if isinstance(found, dict) and found.get("kind") == "Status":
-            details = ("status", "message", "reason", "details")
-            event["responseStatus"] |= {name: found[name] for name in details if name in found}
-        if is_authorized:
-            event["annotations"] = self._annotations(record)
-            if record.sent is not None:
-                _add_request(record, record.sent())
-        if level == RESPONSE and found is not None:
-            event["responseObject"] = _shown(record.rule, found)
-        self._write(record, stage)
+    def interrupted(self, record: Record) -> None:
+        """Log a request that was cancelled before it had a response. It may have been carried out."""
+        record.event["responseStatus"] = _CLOSED_EARLY
+        self.answered(record, 200)
 
     def _annotations(self, record: Record) -> dict[str, str]:
         known = LEVELS.index(record.rule.level)
         found = {
             key: text for key, (text, level) in record.annotations.items() if LEVELS.index(level) <= known
         }
+        if not record.is_decided:
+            return found
         try:
             verdict = self._authorizer.authorize(record.attributes)
         except UndecidedError:  # the answer of a webhook is no longer known
@@ -243,28 +238,6 @@ class Auditor:
                 self._log.error("audit event lost", auditID=event["auditID"], error=str(error))
 
 
-class AuditedStream:
-    """Passes a stream on, and reports its end."""
-
-    def __init__(self, inner: Any, ended: Callable[[], None]) -> None:
-        self._inner = inner
-        self._ended = ended
-
-    def opened(self, writer: Any, finish: Callable[[], None]) -> None:
-        def finished() -> None:
-            self._ended()
-            finish()
-
-        self._inner.opened(writer, finished)
-
-    def resumed(self) -> None:
-        self._inner.resumed()
-
-    def lost(self) -> None:
-        self._ended()
-        self._inner.lost()
-
-
 def _is_long_running(attributes: Attributes) -> bool:
     """Whether the request may last as long as its client wants. Its start is logged even if it is refused."""
     return attributes.resource_request and (
@@ -272,20 +245,45 @@ def _is_long_running(attributes: Attributes) -> bool:
     )
 
 
-def _add_request(record: Record, asked: Any) -> None:
-    """Add the object that the client has sent. Its metadata may have the name and namespace that the URL lacks."""
-    event = record.event
-    if isinstance(asked, dict) and "objectRef" in event and isinstance(asked.get("metadata"), dict):
-        meta = asked["metadata"]
+def _source_ips(request: HttpRequest) -> list[str]:
+    """The addresses that proxies have named, which anyone can forge, and last the address of the connection."""
+    found = _addresses(request.header("X-Forwarded-For").split(",", _MOST_PROXIES)[:_MOST_PROXIES])
+    found += [each for each in _addresses([request.header("X-Real-Ip")]) if each not in found]
+    return found + [each for each in _addresses([request.remote.partition("%")[0]]) if [each] != found[-1:]]
+
+
+def _addresses(texts: list[str]) -> list[str]:
+    """The valid addresses in Go's notation."""
+    parsed = (parse_ip(text.strip()) for text in texts if text)
+    return [str(getattr(each, "ipv4_mapped", None) or each) for each in parsed if each is not None]
+
+
+def _add_request(record: Record) -> None:
+    """Add what the client has sent. The metadata of an object may have the name and namespace that the URL lacks."""
+    event, is_shown = record.event, record.rule.level in (REQUEST, RESPONSE)
+    if record.sent is None or (record.is_patch and not is_shown):
+        return
+    sent = record.sent()
+    if not record.is_patch:
+        meta = metadata_of(sent)
         known = {key: meta[key] for key in ("namespace", "name", "uid", "resourceVersion") if meta.get(key)}
         event["objectRef"] = {**known, **event["objectRef"]}
-    if record.rule.level in (REQUEST, RESPONSE) and asked is not None:
-        event["requestObject"] = _shown(record.rule, asked)
+        if is_shown and record.rule.omit_managed_fields:
+            sent = without_own_managed_fields(sent)
+    if is_shown and sent:
+        event["requestObject"] = Raw(sent)
 
 
-def _body(answer: HttpResponse) -> bytes:
-    """Bodies that are sent in pieces, such as long lists, are left out."""
-    return answer.body if isinstance(answer.body, bytes) else b""
+def _add_response(record: Record, status: int, document: Struct | Raw | None) -> None:
+    event = record.event
+    found = {"metadata": {}, **event.get("responseStatus", {}), "code": status}
+    if isinstance(document, Status):
+        found |= _without_empty({name: getattr(document, name) for name in ("status", "message", "reason")})
+        if document.details is not None:
+            found["details"] = Raw(encode(document.details))
+    event["responseStatus"] = found
+    if record.rule.level == RESPONSE and document is not None:
+        event["responseObject"] = document if isinstance(document, Raw) else Raw(encode(document))
 
 
 def _user(user: UserInfo) -> dict[str, Any]:
@@ -294,22 +292,3 @@ def _user(user: UserInfo) -> dict[str, Any]:
 
 def _without_empty(fields: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in fields.items() if value}
-
-
-def _document(body: bytes) -> Any:
-    """The tree of a JSON or YAML document, or None."""
-    if not body:
-        return None
-    try:
-        return msgspec.json.decode(body if body[:1] in b"{[" else yaml_to_json(body))
-    except (ValueError, msgspec.DecodeError):
-        return None
-
-
-def _shown(rule: PolicyRule, found: Any) -> Any:
-    """The document, without managed fields if the policy omits them."""
-    if rule.omit_managed_fields and isinstance(found, dict):
-        for each in (found, *(found.get("items") or ())):
-            if isinstance(each, dict) and isinstance(each.get("metadata"), dict):
-                each["metadata"].pop("managedFields", None)
-    return found

@@ -77,9 +77,8 @@ async def parsed_patch(target: Target, ctx: Context, body: Any) -> Change:
     check_options(body, ctx.options)
     if body.type == APPLY_PATCH:
         return _Apply(await offload(Configuration, body, ctx.options.field_validation), target=target)
-    return _Patch(
-        await offload(patch.Patcher, body, target.objects, ctx.options.field_validation), target=target
-    )
+    mode, is_custom = ctx.options.field_validation, ctx.resource.is_custom
+    return _Patch(await offload(patch.Patcher, body, target.objects, mode, is_custom), target=target)
 
 
 def _at_url(obj: Any, ctx: Context) -> Any:

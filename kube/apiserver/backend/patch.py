@@ -44,10 +44,16 @@ class Patcher:
     Both steps are for ``offload``.
     """
 
-    def __init__(self, patch: Patch, objects: Objects, field_validation: str) -> None:
-        """``objects`` is the kind that the patch is for. Raises ApiError (400, 415)."""
-        schema = objects.patch_schema
-        accepted = _UNTYPED if schema is None else (*_UNTYPED, STRATEGIC_MERGE_PATCH)
+    def __init__(
+        self, patch: Patch, objects: Objects, field_validation: str, is_custom: bool = False
+    ) -> None:
+        """``objects`` is the kind that the patch is for. Raises ApiError (400, 415).
+
+        A custom resource takes no strategic merge patch, not even for its Scale, which is a built-in kind.
+        """
+        accepted = (
+            _UNTYPED if is_custom or objects.patch_schema is None else (*_UNTYPED, STRATEGIC_MERGE_PATCH)
+        )
         if patch.type not in accepted:
             raise errors.unsupported_media_type((*accepted, APPLY_PATCH))
         self._objects = objects

@@ -83,12 +83,12 @@ class BodyReader:
         data, _ = await self._to_json(data, content_type, "DeleteOptions")
         return await offload(partial(_delete_options, data))
 
-    async def read_patch(self, data: bytes, content_type: str) -> Patch:
+    async def read_patch(self, data: bytes, content_type: str, *, is_custom: bool = False) -> Patch:
         """The patch. Only long YAML is parsed here, because it would hold up the event loop.
 
         Raises ApiError 400, 413 or 415.
         """
-        kind: Any = patch_type(content_type)
+        kind: Any = patch_type(content_type, is_custom=is_custom)
         if kind != APPLY_PATCH:
             await offload(partial(check_content, data))
             return Patch(type=kind, data=data)

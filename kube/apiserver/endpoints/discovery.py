@@ -8,7 +8,7 @@ k8s.io/apiserver/pkg/endpoints/discovery for ETags and content types.
 from collections.abc import Callable
 from typing import Any, Final
 
-from msgspec import UNSET
+from msgspec import UNSET, Raw
 from msgspec.structs import replace
 
 from kube.api.discovery import AGGREGATED_GROUP, AGGREGATED_VERSIONS, Discovery
@@ -82,7 +82,9 @@ class DiscoveryHandler:
         if parts[0] == "api" and form.media != "protobuf":
             # Upstream's documents of the core group have no apiVersion.
             document = replace(document, api_version=UNSET)
-        return HttpResponse(200, encode_document(encode(document), form), form.content_type)
+        return HttpResponse(
+            200, encode_document(encode(document), form), form.content_type, document=document
+        )
 
     def _aggregated(self, request: HttpRequest, core: bool, version: str) -> HttpResponse:
         found = self._discovery.aggregated(core=core, version=version)
@@ -90,7 +92,7 @@ class DiscoveryHandler:
         if request.header("If-None-Match") == found.etag:
             return HttpResponse(304, content_type="", headers=headers)
         content_type = f"application/json;g={AGGREGATED_GROUP};v={version};as={_LIST}"
-        return HttpResponse(200, found.body, content_type, headers)
+        return HttpResponse(200, found.body, content_type, headers, document=Raw(found.body))
 
     def paths(self) -> list[str]:
         """The paths of discovery that `/` lists."""

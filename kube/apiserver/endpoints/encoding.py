@@ -4,6 +4,7 @@ All readers share an object's JSON. A list is assembled from the bytes of its ob
 again. Long lists are made in pieces, so that other work can continue in between.
 """
 
+import asyncio
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import chain
@@ -17,16 +18,18 @@ from kube.api.resources import FOLDERS, Resource
 from kube.apimachinery.json.text import parse
 from kube.apimachinery.meta.v1 import ListMeta, Status
 from kube.apimachinery.serializer import encode
-from kube.apiserver.endpoints.negotiation import Representation, no_list_is_metadata
+from kube.apiserver.endpoints.negotiation import PLAIN, Representation, no_list_is_metadata
 from kube.apiserver.endpoints.tables import META_GROUP, TableMaker, partial_metadata, printer_of_list
 from kube.apiserver.http.messages import Piece
 from kube.apiserver.registry.rest import ObjectResult, Result, StatusResult
 from kube.apiserver.storage.interface import Entry, ListResult
+from kube.base.offload import offload
 from kube.base.on_demand import OnDemand
 from kube.base.work_budget import load, spend
 
 if TYPE_CHECKING:
     from kube.apimachinery.yaml import writer as yaml_writer
+    from kube.apiserver.audit.events import Record
 else:
     yaml_writer = OnDemand("kube.apimachinery.yaml.writer")
 
@@ -68,6 +71,31 @@ def encode_result(result: Result, resource: Resource, form: Representation, incl
             return _encode_list(result, resource, form, include, now)
         case StatusResult():
             return encode_document(result.encoded, form)
+
+
+async def audited_document(
+    record: "Record",
+    result: Result,
+    resource: Resource,
+    form: Representation = PLAIN,
+    *,
+    include: str = "",
+    now: float = 0.0,
+) -> Status | msgspec.Raw | None:
+    """What an audit event needs of a result. It has objects in JSON, whichever format the client gets."""
+    if isinstance(result, StatusResult):
+        return result.status
+    if not record.shows_answer:
+        return None
+    as_json = msgspec.structs.replace(form, media="json", pretty=False)
+    body = await offload(encode_result, result, resource, as_json, include, now)
+    if isinstance(body, bytes):
+        return await record.shown(body)
+    pieces = []
+    for piece in body:
+        pieces.append(piece if isinstance(piece, bytes) else await offload(piece))
+        await asyncio.sleep(0)
+    return await record.shown(b"".join(pieces))
 
 
 def encode_status(status: Status, form: Representation) -> bytes:

@@ -6,7 +6,7 @@ k8s.io/apiserver/pkg/server's DefaultBuildHandlerChain. Components of this proce
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final, Protocol
 
@@ -250,6 +250,7 @@ class FilterChain:
         except ApiError:
             self._access.unauthenticated(credentials, began)
             raise
+        request.is_authenticated = True
         self._access.authenticated(user.username, began)
         if authorization:
             credentials.warn_of_ignored_token()
@@ -297,6 +298,8 @@ class FilterChain:
     async def _authorize_and_serve(self, exchange: Exchange) -> Answer:
         """The end of the chain. The route decides whether the permission is checked here or by the backend."""
         request, info, user = exchange.request, exchange.info, exchange.user
+        if request.audit is not None:
+            request.audit.is_decided = True
         if not info.is_resource_request:
             await self._permit(exchange)
             match info.path.strip("/").split("/"):
@@ -337,10 +340,20 @@ class FilterChain:
 
 async def _audit_answer(auditor: "Auditor", inner: Inner, exchange: Exchange) -> Answer:
     """Write the answer to the audit log, even if the request has failed to authenticate."""
-    request, answer = exchange.request, await inner(exchange)
+    request = exchange.request
+    try:
+        answer = await inner(exchange)
+    except asyncio.CancelledError:
+        if request.audit is not None:
+            auditor.interrupted(request.audit)
+        raise
     if request.audit is not None:
-        auditor.answered(request.audit, answer)
-    elif answer.status == 401:
+        if isinstance(answer, HttpResponse) and not isinstance(answer.body, AsyncGenerator):
+            auditor.answered(request.audit, answer.status, answer.document)
+        else:
+            auditor.started(request.audit, answer.status)
+            request.ended.append(partial(auditor.ended, request.audit))
+    elif not request.is_authenticated and isinstance(answer, HttpResponse):
         auditor.unauthenticated(
             request, attributes_of(exchange.user, exchange.info), exchange.audit_id, answer
         )
@@ -397,8 +410,9 @@ def _time_allowed(request: HttpRequest) -> float:
 
 async def _failure(request: HttpRequest, error: ApiError) -> HttpResponse:
     form = with_pretty(negotiate_error(request.header("Accept")), request.query, request.header("User-Agent"))
-    body = await offload(lambda: encode_status(error.to_status(), form))
-    answer = HttpResponse(error.code, body, form.content_type)
+    status = error.to_status()
+    body = await offload(encode_status, status, form)
+    answer = HttpResponse(error.code, body, form.content_type, document=status)
     if error.retry_after_seconds:
         answer.headers.append(("Retry-After", str(error.retry_after_seconds)))
     return answer

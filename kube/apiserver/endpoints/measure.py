@@ -137,7 +137,7 @@ class RequestMetrics:
             found.own_duration.recent.append(seconds - waited)
         if found.open is not None:
             found.open.inc()
-            request.ended = found.open.dec
+            request.ended.append(found.open.dec)
         elif found.sizes is not None and isinstance(answer, HttpResponse) and isinstance(answer.body, bytes):
             found.sizes.recent.append(len(answer.body))
 

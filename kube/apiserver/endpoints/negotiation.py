@@ -195,10 +195,12 @@ def body_media(content_type: str) -> Media:
     return media
 
 
-def patch_type(content_type: str) -> str:
+def patch_type(content_type: str, *, is_custom: bool = False) -> str:
     """The media type of a patch. Raises ApiError 415."""
     media_type = media_type_of(content_type)
     if media_type not in PATCH_TYPES:
+        if is_custom:
+            raise unsupported_media_type(each for each in PATCH_TYPES if "strategic" not in each)
         raise ApiError(415, "UnsupportedMediaType", "415: Unsupported Media Type", StatusDetails())
     return media_type
 

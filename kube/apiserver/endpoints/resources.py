@@ -14,7 +14,7 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.backend.interface import DirectBackend
 from kube.apiserver.endpoints.body import BodyReader
-from kube.apiserver.endpoints.encoding import encode_result
+from kube.apiserver.endpoints.encoding import audited_document, encode_result
 from kube.apiserver.endpoints.negotiation import Representation, negotiate, with_pretty
 from kube.apiserver.endpoints.options import parse_options, user_agent_manager
 from kube.apiserver.endpoints.pods.connections import ConnectionHandler
@@ -84,6 +84,8 @@ class ResourceHandler:
         """Raises ApiError. `warnings` is filled for the client."""
         if route.resource.deprecation:  # the client gets the warning even if its body can't be read
             warnings.append(route.resource.deprecation)
+            if request.audit is not None:
+                request.audit.is_deprecated = True
         if info.verb == "watch":
             return await self._watch(request, info, route, user)
         if route.subresource is not None and (route.subresource.is_connection or route.subresource.options):
@@ -107,7 +109,8 @@ class ResourceHandler:
             if request.audit is not None:
                 request.audit.sends(row.objects, body)
         elif info.verb == "patch":
-            body = await self._bodies.read_patch(await request.body(), request.header("Content-Type"))
+            data, content_type = await request.body(), request.header("Content-Type")
+            body = await self._bodies.read_patch(data, content_type, is_custom=route.resource.is_custom)
             if request.audit is not None:
                 request.audit.sends_patch(body.data)
         elif info.verb in ("delete", "deletecollection"):
@@ -123,10 +126,14 @@ class ResourceHandler:
             await self._flusher.flush()
         if form.transform == "Table" and isinstance(result, ListResult):
             result = await in_order_of_rows(route.resource.printer, result)
-        answer = await offload(
-            partial(encode_result, result, route.resource, form, include, self._clock.now())
-        )
-        return HttpResponse(status_of(result), answer, form.content_type)
+        now = self._clock.now()
+        answer = await offload(partial(encode_result, result, route.resource, form, include, now))
+        document = None
+        if request.audit is not None:
+            document = await audited_document(
+                request.audit, result, route.resource, form, include=include, now=now
+            )
+        return HttpResponse(status_of(result), answer, form.content_type, document=document)
 
     async def _stored(self, info: RequestInfo, route: Route, user: UserInfo) -> bytes:
         """The JSON of the object that an update replaces, if there is one. It may be beyond the limits for bodies.

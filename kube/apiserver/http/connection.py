@@ -326,7 +326,8 @@ class Connection(asyncio.Protocol):
                 try:
                     await self._answer(request, answer)
                 finally:
-                    request.ended()
+                    for ended in request.ended:
+                        ended()
             if self._is_sending:
                 await self._linger()
         finally:

@@ -8,6 +8,7 @@ from types import MappingProxyType
 from typing import Any, ClassVar, Final, Protocol
 from urllib.parse import parse_qsl, unquote
 
+from msgspec import Raw, Struct
 from multidict import CIMultiDict
 
 from kube.apimachinery.errors import bad_request, request_entity_too_large
@@ -63,10 +64,6 @@ def first(query: Query, key: str) -> str:
     return values[0] if values else ""
 
 
-def _nothing() -> None:
-    pass
-
-
 class ConnectionDroppedError(ConnectionFailedError):
     """The server closes the connection without an answer. Callers in this process get the error itself."""
 
@@ -109,6 +106,7 @@ class HttpRequest:
             self.path, self.query = split_target(target)
         self.complete = False
         self.broken = False
+        self.is_authenticated = False
         self.audit: Any = None
         """The request's record in the audit log, if it has one."""
         self.observation: Any = None
@@ -119,7 +117,7 @@ class HttpRequest:
         self._pieces: list[bytes] = []
         self._size = 0
         self._waiter: asyncio.Future[None] | None = None
-        self.ended: Callable[[], None] = _nothing
+        self.ended: list[Callable[[], None]] = []
         """Called when the answer is sent, or its stream has ended."""
         self.ends_with_client = False
         """Whether the handler is cancelled when the client disconnects."""
@@ -183,9 +181,11 @@ class HttpResponse:
 
     The content type is empty if there is no body: a client that receives 304 would otherwise take it for the
     type of the document that it has.
+
+    ``document`` is the API object in the body, for the audit log, which has it in JSON whatever the body's format is.
     """
 
-    __slots__ = ("body", "content_type", "headers", "status")
+    __slots__ = ("body", "content_type", "document", "headers", "status")
 
     def __init__(
         self,
@@ -193,8 +193,11 @@ class HttpResponse:
         body: bytes | Iterator[Piece] | AsyncGenerator[bytes, None] = b"",
         content_type: str = JSON,
         headers: Iterable[tuple[str, str]] = (),
+        *,
+        document: Struct | Raw | None = None,
     ) -> None:
         self.status = status
+        self.document = document
         self.body = body
         self.content_type = content_type
         self.headers: list[tuple[str, str]] = list(headers)

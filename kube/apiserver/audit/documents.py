@@ -1,0 +1,57 @@
+"""The objects of requests and responses in audit events. They stay JSON, so that numbers keep their digits."""
+
+from contextlib import suppress
+from typing import Any, Final
+
+import msgspec
+from msgspec import Raw
+
+from kube.apimachinery.yaml import yaml_to_json
+from kube.base.work_budget import spend
+
+_MEMBERS: Final = msgspec.json.Decoder(dict[str, Raw])
+_ELEMENTS: Final = msgspec.json.Decoder(list[Raw] | None)
+
+
+def metadata_of(document: bytes) -> dict[str, Any]:
+    return msgspec.json.decode(_MEMBERS.decode(document).get("metadata", b"{}"), type=dict[str, Any])
+
+
+def patch_as_json(data: bytes) -> bytes:
+    """A patch as one line of JSON, or nothing if it is neither JSON nor YAML."""
+    text = data.decode(errors="replace").encode()
+    for convert in (bytes, yaml_to_json):
+        with suppress(ValueError, msgspec.DecodeError, RecursionError):
+            return msgspec.json.format(convert(text), indent=-1)
+    return b""
+
+
+def without_managed_fields(document: bytes) -> bytes:
+    """An object, a list or a table without the managed fields of its objects. Each object is decoded alone, so that
+    a thread which does this lets the event loop run in between.
+    """
+    spend(len(document))
+    if "name" in metadata_of(document):  # a custom object may have items too
+        return without_own_managed_fields(document)
+    members = _MEMBERS.decode(document)
+    for key in ("items", "rows"):
+        if key in members and (elements := _ELEMENTS.decode(members[key])):
+            strip = without_own_managed_fields if key == "items" else _row_without_managed_fields
+            members[key] = Raw(b"[%b]" % b",".join([strip(each) for each in elements]))
+    return without_own_managed_fields(msgspec.json.encode(members))
+
+
+def _row_without_managed_fields(row: Raw) -> bytes:
+    members = _MEMBERS.decode(row)
+    if bytes(members.get("object", b"null")) != b"null":
+        members["object"] = Raw(without_own_managed_fields(members["object"]))
+    return msgspec.json.encode(members)
+
+
+def without_own_managed_fields(document: bytes | Raw) -> bytes:
+    members = _MEMBERS.decode(document)
+    if "metadata" in members:
+        metadata = _MEMBERS.decode(members["metadata"])
+        metadata.pop("managedFields", None)
+        members["metadata"] = Raw(msgspec.json.encode(metadata))
+    return msgspec.json.encode(members)
