@@ -10,6 +10,7 @@ from functools import partial
 from socket import socket
 from typing import Final, NamedTuple
 
+from kube.base.streams import write_and_drain, write_eof
 from kube.base.tasks import TaskOwner
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.own_connections import CAN_TELL, is_own_connection
@@ -150,7 +151,6 @@ async def _close(writer: asyncio.StreamWriter) -> None:
 
 async def _copy(source: asyncio.StreamReader, target: asyncio.StreamWriter) -> None:
     while data := await source.read(_PIECE):
-        target.write(data)
-        await target.drain()
+        await write_and_drain(target, data)
     with suppress(OSError):
-        target.write_eof()
+        write_eof(target)

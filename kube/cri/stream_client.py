@@ -15,6 +15,7 @@ from urllib.parse import urlsplit
 
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.outgoing.bodies import read_at_most
+from kube.base.streams import write_and_drain
 from kube.base.tasks import TaskOwner, ended
 from kube.base.wire.channels import Channel, SpdyChannels, TcpPipe
 from kube.cri.interface import RuntimeServiceError
@@ -179,7 +180,6 @@ async def forward(
     async with TaskOwner("port-forward") as tasks:
         tasks.start(_copy(lambda: reader.read(32 * 1024), data), name="send")
         while piece := await data.read():
-            writer.write(piece)
-            await writer.drain()
+            await write_and_drain(writer, piece)
         if text := await read_all(error):
             raise RuntimeServiceError(text.decode("utf-8", "replace"))

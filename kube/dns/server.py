@@ -8,6 +8,7 @@ from typing import Any, Final, Protocol
 
 from kube.base.acceptor import Acceptor
 from kube.base.logging import get_logger
+from kube.base.streams import write_and_drain
 from kube.base.tasks import TaskOwner
 
 Address = tuple[str, int]
@@ -93,8 +94,7 @@ class DnsServer:
                     if not answer:
                         return
                     async with asyncio.timeout(IDLE_SECONDS):
-                        writer.write(len(answer).to_bytes(2, "big") + answer)
-                        await writer.drain()
+                        await write_and_drain(writer, len(answer).to_bytes(2, "big") + answer)
         finally:
             writer.close()
 

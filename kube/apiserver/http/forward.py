@@ -17,6 +17,7 @@ from kube.apiserver.http.compression import THRESHOLD
 from kube.apiserver.http.framing import forwarded_head
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, HttpUpgrade, Upgradable
 from kube.apiserver.http.upgrade import accept_raw, receiving
+from kube.base.streams import write_and_drain
 
 if TYPE_CHECKING:
     from kube.base.wire.channels import Pipe
@@ -190,8 +191,7 @@ async def _tunnel(
     async def serve(client: "Pipe") -> None:
         async def receive() -> None:
             while data := await client.read():
-                writer.write(data)
-                await writer.drain()
+                await write_and_drain(writer, data)
 
         with suppress(ConnectionError), receiving(connection, receive()):
             if received.rest:

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Final, Protocol
 
+from kube.base.streams import write_and_drain
 from kube.base.wire.spdy import Accepted, Data, GoAway, Opened, Parser, Ping, Reset, Writer
 
 if TYPE_CHECKING:
@@ -101,8 +102,7 @@ class TcpPipe:
         return await self._reader.read(BUFFER)
 
     async def write(self, data: bytes) -> None:
-        self._writer.write(data)
-        await self._writer.drain()
+        await write_and_drain(self._writer, data)
 
 
 class SpdyChannels:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final
 
+from kube.base.streams import write_and_drain, write_eof
 from kube.base.tasks import TaskOwner
 from kube.proxy.endpoints import Address
 from kube.proxy.network import Sockets
@@ -86,9 +87,8 @@ async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
     """Copy until EOF, which is forwarded too. If one side breaks, so does the other."""
     try:
         while data := await reader.read(_PIECE):
-            writer.write(data)
-            await writer.drain()
-        writer.write_eof()
+            await write_and_drain(writer, data)
+        write_eof(writer)
     except OSError:
         with suppress(OSError):
             writer.transport.abort()

@@ -13,6 +13,7 @@ from kube.apiserver.backend.interface import Backend
 from kube.apiserver.endpoints.pods.kubelets import FindKubelet
 from kube.apiserver.http.messages import HttpRequest
 from kube.apiserver.registry.pods.streams import PodStream
+from kube.base.streams import write_and_drain, write_eof
 from kube.base.tasks import TaskOwner
 from kube.client.interface import Request
 from kube.cri.interface import RuntimeServiceError
@@ -89,10 +90,9 @@ class LocalPodStreams:
 async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     with suppress(OSError):  # one side has disconnected
         while piece := await reader.read(_PIECE):
-            writer.write(piece)
-            await writer.drain()
-    with suppress(OSError, RuntimeError):
-        writer.write_eof()
+            await write_and_drain(writer, piece)
+    with suppress(OSError):
+        write_eof(writer)
 
 
 class _Buffers:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kube.apiserver.endpoints.pods.kubelets import Connect
 from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, Upgradable
 from kube.apiserver.http.upgrade import WebSocketPipe, accept_channels, receiving
+from kube.base.streams import write_and_drain, write_eof
 from kube.base.tasks import ended
 from kube.base.wire.channels import Channel, Pipe, SpdyChannels, WebSocketChannels
 
@@ -120,11 +121,10 @@ class PortForward:
 
 async def _send(data: Channel, writer: asyncio.StreamWriter) -> None:
     """Copy from the client to the program. The client may end its side first."""
-    with suppress(OSError, RuntimeError):  # the program has closed the connection
+    with suppress(OSError):  # the program has closed the connection
         while piece := await data.read():
-            writer.write(piece)
-            await writer.drain()
-        writer.write_eof()
+            await write_and_drain(writer, piece)
+        write_eof(writer)
 
 
 class _Work:
