@@ -1,6 +1,8 @@
 """An OTLP receiver on loopback, which keeps the spans that it gets."""
 
 import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from typing import Any
 
 from aiohttp import web
@@ -11,9 +13,9 @@ from kube.base.wire.protowire import fields
 class Span:
     """A decoded span. Ids are in hexadecimal, as in viewers."""
 
-    def __init__(self, service: str, data: bytes) -> None:
+    def __init__(self, resource: dict[str, str], data: bytes) -> None:
         values = {number: value for number, value in fields(data) if number not in (9, 13)}
-        self.service = service
+        self.resource, self.service = resource, resource["service.name"]
         self.trace, self.id = values[1].hex(), values[2].hex()
         self.parent = values.get(4, b"").hex()
         self.name = values[5].decode()
@@ -38,14 +40,19 @@ class Collector:
     def __init__(self) -> None:
         self.spans: list[Span] = []
         self.status = 200
+        self.retry_after = 0
+        """Seconds, which a response with another status than 200 names."""
+        self.headers: dict[str, str] = {}
+        """Those of the last request."""
         self.requests = 0
         self.url = ""
         self.changed = asyncio.Event()
 
     async def receive(self, request: web.Request) -> web.Response:
         assert (request.path, request.content_type) == ("/v1/traces", "application/x-protobuf")
+        self.headers = {name.lower(): value for name, value in request.headers.items()}
         self.take(await request.read())
-        return web.Response(status=self.status)
+        return web.Response(status=self.status, headers={"Retry-After": str(self.retry_after)})
 
     def take(self, request: bytes) -> None:
         self.requests += 1
@@ -69,6 +76,22 @@ def decode(request: bytes) -> list[Span]:
     spans = []
     for _, resource_spans in fields(request):
         (_, resource), (_, scope_spans) = fields(resource_spans)
-        service = attributes(value for _, value in fields(resource))["service.name"]
-        spans += [Span(service, value) for number, value in fields(scope_spans) if number == 2]
+        named = attributes(value for _, value in fields(resource))
+        spans += [Span(named, value) for number, value in fields(scope_spans) if number == 2]
     return spans
+
+
+@asynccontextmanager
+async def collecting() -> AsyncIterator[Collector]:
+    made = Collector()
+    application = web.Application()
+    application.router.add_post("/v1/traces", made.receive)
+    runner = web.AppRunner(application)
+    await runner.setup()
+    site = web.TCPSite(runner, "127.0.0.1", 0)
+    await site.start()
+    made.url = f"http://127.0.0.1:{runner.addresses[0][1]}"
+    try:
+        yield made
+    finally:
+        await runner.cleanup()

@@ -5,23 +5,15 @@ from collections.abc import AsyncIterator
 import grpc
 import grpc.aio
 import pytest
-from aiohttp import web
 
-from tests.tracing.collector import Collector
+from kube.base.wire.protowire import bytes_field, number_field, string_field
+from tests.tracing.collector import Collector, collecting
 
 
 @pytest.fixture
 async def collector() -> AsyncIterator[Collector]:
-    made = Collector()
-    application = web.Application()
-    application.router.add_post("/v1/traces", made.receive)
-    runner = web.AppRunner(application)
-    await runner.setup()
-    site = web.TCPSite(runner, "127.0.0.1", 0)
-    await site.start()
-    made.url = f"http://127.0.0.1:{runner.addresses[0][1]}"
-    yield made
-    await runner.cleanup()
+    async with collecting() as made:
+        yield made
 
 
 @pytest.fixture
@@ -29,8 +21,15 @@ async def grpc_collector() -> AsyncIterator[Collector]:
     """The same for gRPC."""
     made = Collector()
 
-    async def export(request: bytes, _: object) -> bytes:
+    async def export(request: bytes, call: grpc.aio.ServicerContext) -> bytes:
+        made.headers = dict(call.invocation_metadata())
         made.take(request)
+        if made.status != 200:
+            delay = bytes_field(1, number_field(1, made.retry_after))
+            detail = string_field(1, "type.googleapis.com/google.rpc.RetryInfo") + bytes_field(2, delay)
+            await call.abort(
+                grpc.StatusCode.UNAVAILABLE, "", (("grpc-status-details-bin", bytes_field(3, detail)),)
+            )
         return b""
 
     method = grpc.unary_unary_rpc_method_handler(export)

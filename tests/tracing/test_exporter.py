@@ -6,13 +6,17 @@ from socket import socket
 import pytest
 
 from kube.apimachinery.config_files import ConfigurationError
+from kube.base.chance import Chance
+from kube.base.clock import SystemClock
 from kube.base.metrics import Metrics
 from kube.tracing import exporter
 from kube.tracing.configuration import read
 from kube.tracing.context import SpanContext
+from kube.tracing.environment import ExportSettings, export_settings
 from kube.tracing.exporter import MAX_SPANS, Exporter
-from kube.tracing.receivers import receiver
+from kube.tracing.receivers import _retry_after, receiver
 from kube.tracing.tracer import Span
+from kube.tracing.tracing import Tracing
 from tests.tracing.collector import Collector
 
 
@@ -53,6 +57,77 @@ async def test_a_receiver_that_fails(collector: Collector, exporting, status: in
     exporting[0].add(span("second"))
     await collector.until(lambda: any(each.name == "second" for each in collector.spans))
     assert [each.name for each in collector.spans] == (["first", "second"] if kept else ["second"])
+
+
+async def test_a_surrogate_costs_no_span(collector: Collector, exporting):
+    exporting[0].add(Span("kubelet", "\udce9", SpanContext(1, 2), 3, 4, 5, {"file": "\udce9"}, "\ud800"))
+    (found,) = await collector.until(lambda: collector.spans)
+    assert (found.name, found.attributes, found.error) == (r"\udce9", {"file": r"\udce9"}, r"\ud800")
+
+
+@pytest.fixture(params=["http", "grpc"])
+def either(request: pytest.FixtureRequest, collector: Collector, grpc_collector: Collector) -> Collector:
+    return collector if request.param == "http" else grpc_collector
+
+
+async def test_environment_variables(either: Collector, monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setenv("OTEL_EXPORTER_OTLP_HEADERS", "X-Scope-OrgID=team-a, authorization = Basic%20YQ==")
+    monkeypatch.setenv("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip")
+    monkeypatch.setenv("OTEL_RESOURCE_ATTRIBUTES", "k8s.cluster.name=caf%C3%A9,service.name=other")
+    tracing = Tracing(either.url, SystemClock(), Chance(1), Metrics())
+    with tracing.causes.tracer.trace("apiserver", "GET"):
+        pass
+    (found,) = await either.until(lambda: either.spans)
+    await tracing.aclose()
+    assert found.resource == {"k8s.cluster.name": "café", "service.name": "apiserver"}
+    assert (either.headers["x-scope-orgid"], either.headers["authorization"]) == ("team-a", "Basic YQ==")
+    assert either.headers.get("content-encoding") == ("gzip" if either.url.startswith("http") else None)
+
+
+def test_variables_without_effect_are_named_but_not_shown(caplog: pytest.LogCaptureFixture):
+    environ = {
+        "OTEL_EXPORTER_OTLP_HEADERS": "overridden=1",
+        "OTEL_EXPORTER_OTLP_TRACES_HEADERS": "Bearer secret,a=secret%0A,b=1,",
+        "OTEL_EXPORTER_OTLP_TIMEOUT": "2500",
+        "OTEL_EXPORTER_OTLP_COMPRESSION": "zstd",
+        "OTEL_TRACES_SAMPLER": "always_on",
+    }
+    assert export_settings(environ) == ExportSettings(headers={"b": "1"}, timeout=2.5)
+    for named in (
+        "TRACES_HEADERS entry=1",
+        "TRACES_HEADERS entry=2",
+        "OTLP_COMPRESSION",
+        "OTEL_TRACES_SAMPLER",
+    ):
+        assert named in caplog.text
+    assert len(caplog.records) == 4
+    assert "secret" not in caplog.text
+
+
+@pytest.mark.parametrize(("asked", "waited"), [(77, 77), (10**9, exporter.MAX_RETRY_AFTER)])
+async def test_a_retry_waits_as_long_as_the_receiver_asks(
+    either: Collector, monkeypatch: pytest.MonkeyPatch, asked: int, waited: float
+):
+    pauses = []
+
+    async def pause(seconds: float, _: asyncio.Event) -> None:
+        pauses.append(seconds)
+        either.status = 200 if either.requests else 429
+
+    monkeypatch.setattr(exporter, "_pause", pause)
+    either.retry_after = asked
+    made = Exporter(receiver(either.url), Metrics())
+    made.add(span())
+    await either.until(lambda: either.spans)
+    await made.aclose()
+    assert pauses == [exporter.DELAY, waited]
+
+
+@pytest.mark.parametrize(
+    ("value", "seconds"), [("Fri, 01 Jan 2027 00:01:00 GMT", 60), ("soon", 0), ("²", 0), ("", 0)]
+)
+def test_retry_after_that_is_no_number(value: str, seconds: float):
+    assert _retry_after({"Retry-After": value, "Date": "Fri, 01 Jan 2027 00:00:00 GMT"}) == seconds
 
 
 async def test_a_receiver_that_is_gone_costs_no_more_than_the_queue():
