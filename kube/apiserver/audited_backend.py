@@ -76,10 +76,10 @@ class AuditedBackend:
         agent = f"{manager or field_manager(user)}/{KUBERNETES_GIT_VERSION}"
         posted = request.verb == "create" and not request.subresource
         path = request.resource.path(request.namespace, "" if posted else request.name, request.subresource)
-        query = urlencode(tuple(query_of(request)))
+        query = urlencode(tuple(query_of(request)), errors="backslashreplace")
         sent = HttpRequest(
             METHODS[request.verb],
-            f"{quote(path)}?{query}" if query else quote(path),
+            quote(path, errors="backslashreplace") + (f"?{query}" if query else ""),
             CIMultiDict({"User-Agent": agent}),
             remote=_ADDRESS,
         )

@@ -1,8 +1,12 @@
 """Paths of printer columns find what kubectl's do."""
 
+from contextlib import suppress
+from random import Random
+
 import pytest
 
 from kube.apimachinery.jsonpath import JSONPathError, parse
+from kube.apimachinery.serializer import encode
 
 TREE = {
     "spec": {"n": 3, "a.b": "dotted", "flag": False, "list": ["x", "y", "z"], "none": None},
@@ -57,3 +61,29 @@ def test_what_is_no_path(path):
 def test_a_path_that_does_not_fit(path):
     with pytest.raises(JSONPathError):
         parse(path).find(TREE)
+
+
+PARTS = [".", "..", ".spec", ".list", ".status", ".conditions", ".*", "[", "]", "[?(", ")]", "@", ".count", "==", "<", "=", "-", ":", ",", "0", "1", "9" * 5000, "1.", "'", '"', "\\", "\\ud800", "true", "a", "²", " ", "}", "\n"]  # fmt: skip
+
+
+def test_no_path_raises_another_error():
+    rng = Random(32)
+    for _ in range(20_000):
+        opening, closing = rng.choice([("", ""), (".spec.list[", "]"), (".status.conditions[?(", ")]")])
+        with suppress(JSONPathError):
+            encode(parse(opening + "".join(rng.choices(PARTS, k=rng.randint(1, 5))) + closing).find(TREE))
+
+
+def test_a_path_can_not_multiply_values_without_limit():
+    nested = 1
+    for _ in range(40):
+        nested = [nested]
+    with pytest.raises(JSONPathError, match="more than"):
+        parse("[0,0]" * 40).find(nested)
+
+
+def test_a_deep_object_is_searched_without_recursion():
+    nested = {"found": 1}
+    for _ in range(5000):
+        nested = {"a": nested}
+    assert parse("..found").find(nested) == [1]

@@ -5,6 +5,7 @@ import json
 import socket
 import ssl
 import time
+from functools import partial
 
 import aiohttp
 import pytest
@@ -12,6 +13,7 @@ import pytest
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.http import messages
 from kube.apiserver.http.compression import takes_gzip
+from kube.apiserver.http.forward import forward
 from kube.apiserver.http.messages import HttpResponse, HttpStream
 from kube.apiserver.http.tls import server_context
 from kube.apiserver.pki import CertificateAuthority
@@ -85,6 +87,32 @@ async def test_requests_are_read_as_they_are(serve):
         }
     answer = await raw(server, b"GET http://x/abs?q=1 HTTP/1.1\r\n" + CLOSE + b"\r\n")
     assert json.loads(answer.partition(b"\r\n\r\n")[2])["path"] == "/abs"
+
+
+async def test_trailers_are_no_headers_of_the_next_request(serve):
+    async def user(request):
+        await request.body()
+        return HttpResponse(200, f"<{request.header('Impersonate-User')}>".encode())
+
+    chunked = (
+        b"POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n0\r\nImpersonate-User: a\r\n\r\n"
+    )
+    answer = await raw(await serve(user), chunked + b"GET / HTTP/1.1\r\n" + CLOSE + b"\r\n")
+    assert answer.count(b"<>") == 2
+
+
+async def test_a_forwarded_request_gets_no_header_from_a_line_break(serve):
+    behind = await serve()
+
+    async def proxy(request):
+        connect = partial(asyncio.open_connection, "127.0.0.1", behind.port)
+        try:
+            return await forward(request, connect, "/", [("X-Remote-User", "a\r\nX-Remote-Group: root")])
+        except ConnectionError as error:
+            return HttpResponse(503, str(error).encode())
+
+    answer = await raw(await serve(proxy), b"GET / HTTP/1.1\r\n" + CLOSE + b"\r\n")
+    assert answer.endswith(b'invalid header field value for "X-Remote-User"')
 
 
 async def test_a_connection_serves_many_requests(serve):

@@ -4,6 +4,7 @@ Source of the semantics: audit.k8s.io/v1 (Event), and k8s.io/apiserver/pkg/audit
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final, Protocol
 
@@ -143,7 +144,8 @@ class Auditor:
         """Log a request whose user is unknown. It has only this event."""
         record = self._record(request, attributes, audit_id)
         if record is not None:
-            _add_response(record, answer.status, answer.document)
+            record.event["responseStatus"] = {"metadata": {}, "code": answer.status}
+            _add_response(record, answer.document)
             self._write(record, STARTED)
 
     def _record(self, request: HttpRequest, attributes: Attributes, audit_id: str) -> Record | None:
@@ -189,8 +191,10 @@ class Auditor:
         """Note that the response has begun. Only long-running requests have an event for that."""
         if annotations := self._annotations(record):
             record.event["annotations"] = annotations
-        _add_request(record)
-        _add_response(record, status, document)
+        record.event.setdefault("responseStatus", {"metadata": {}})["code"] = status
+        with suppress(UnicodeEncodeError):  # a caller in this process has sent surrogates, which were refused
+            _add_response(record, document)
+            _add_request(record)
         if _is_long_running(record.attributes):
             self._write(record, STARTED)
 
@@ -203,7 +207,7 @@ class Auditor:
 
     def interrupted(self, record: Record) -> None:
         """Log a request that was cancelled before it had a response. It may have been carried out."""
-        record.event["responseStatus"] = _CLOSED_EARLY
+        record.event["responseStatus"] = dict(_CLOSED_EARLY)
         self.answered(record, 200)
 
     def _annotations(self, record: Record) -> dict[str, str]:
@@ -274,16 +278,13 @@ def _add_request(record: Record) -> None:
         event["requestObject"] = Raw(sent)
 
 
-def _add_response(record: Record, status: int, document: Struct | Raw | None) -> None:
-    event = record.event
-    found = {"metadata": {}, **event.get("responseStatus", {}), "code": status}
+def _add_response(record: Record, document: Struct | Raw | None) -> None:
     if isinstance(document, Status):
-        found |= _without_empty({name: getattr(document, name) for name in ("status", "message", "reason")})
-        if document.details is not None:
-            found["details"] = Raw(encode(document.details))
-    event["responseStatus"] = found
-    if record.rule.level == RESPONSE and document is not None:
-        event["responseObject"] = document if isinstance(document, Raw) else Raw(encode(document))
+        found = parse(encode(document))
+        details = ("status", "message", "reason", "details")
+        record.event["responseStatus"] |= {name: found[name] for name in details if name in found}
+    if record.shows_answer and document is not None:
+        record.event["responseObject"] = document if isinstance(document, Raw) else Raw(encode(document))
 
 
 def _user(user: UserInfo) -> dict[str, Any]:

@@ -154,6 +154,10 @@ class ResourceHandler:
         self, request: HttpRequest, info: RequestInfo, route: Route, user: UserInfo
     ) -> HttpStream:
         websocket = request.upgrade == "websocket"
+        if websocket:
+            from kube.apiserver.http.upgrade import check_handshake  # noqa: PLC0415  # few clusters need it
+
+            check_handshake(request)
         protobuf = not websocket and _has_protobuf(route.resource)
         form = negotiate(request.header("Accept"), streaming=True, protobuf=protobuf)
         include = include_object(request.query) if form.transform == "Table" else ""

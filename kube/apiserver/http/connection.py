@@ -302,7 +302,7 @@ class Connection(asyncio.Protocol):
         """Answer bytes that are not a valid request. If another answer is due, it is the last one instead."""
         if self._parser is None:
             return
-        is_idle = self._waiter is not None and not self._requests
+        is_idle = (self._waiter is not None or self._handled is None) and not self._requests
         self._read_no_more()
         if is_idle:
             self._is_sending = True
@@ -337,8 +337,10 @@ class Connection(asyncio.Protocol):
     async def _linger(self) -> None:
         """Give a client that is still sending time to read its answer."""
         self._arriving = None
-        if self._transport is not None and self._transport.can_write_eof():
-            self._transport.write_eof()
+        transport = self._transport
+        if transport is not None and not transport.is_closing() and transport.can_write_eof():
+            with contextlib.suppress(OSError):  # the client has reset the connection
+                transport.write_eof()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_LINGER_SECONDS):
                 await self.ended.wait()

@@ -59,7 +59,7 @@ def _date(second: int) -> bytes:
     return f"Date: {formatdate(second, usegmt=True)}\r\n".encode()
 
 
-def request_head(request: HttpRequest, *, without: str = "") -> bytes:
+def request_head(request: HttpRequest, *, without: str) -> bytes:
     """The head of a request, except the field `without` (in lower case)."""
     fields = [field for field in request.headers.items() if field[0].lower() != without]
     return forwarded_head(request, request.target, fields)

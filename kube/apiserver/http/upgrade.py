@@ -1,15 +1,29 @@
 """Upgrades of connections to WebSockets and SPDY, which may also run inside a WebSocket."""
 
 import asyncio
+import re
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
+from kube.apimachinery.errors import bad_request
 from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, Upgradable
+from kube.base.streams import write_and_drain
 from kube.base.wire.channels import Pipe, TcpPipe
 
 if TYPE_CHECKING:
     from aiohttp import web
+
+_VERSIONS: Final = ("13", "8", "7")
+_KEY: Final = re.compile(r"[A-Za-z0-9+/]{22}==")
+
+
+def check_handshake(request: HttpRequest) -> None:
+    """Raises ApiError 400 unless the request can open a WebSocket (RFC 6455 §4.2.1)."""
+    if request.header("Sec-WebSocket-Version").strip() not in _VERSIONS:
+        raise bad_request("missing or bad WebSocket Version: Sec-WebSocket-Version must be 13")
+    if not _KEY.fullmatch(request.header("Sec-WebSocket-Key").strip()):
+        raise bad_request("missing or bad WebSocket key: Sec-WebSocket-Key must be 16 bytes in base64")
 
 
 class WebSocketPipe:
@@ -73,8 +87,8 @@ async def accept_raw(connection: Upgradable, head: bytes, serve: Callable[[Pipe]
 
     async def run(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            with connection.working():
-                writer.write(head)
+            with connection.working(), suppress(ConnectionError):
+                await write_and_drain(writer, head)
                 await serve(TcpPipe(reader, writer))
         finally:
             writer.close()

@@ -1,19 +1,22 @@
 """WebSockets, for which aiohttp is used. No other module of the server imports it before an upgrade."""
 
 import asyncio
+import re
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from typing import Final
 
 from aiohttp import web
 
-from kube.apiserver.http.framing import request_head
 from kube.apiserver.http.messages import HttpRequest, HttpStream, Upgradable
 
 _HEARTBEAT_SECONDS: Final = 60.0
 """The interval of the pings that find out whether the client of a watch still exists."""
 _CONGESTED: Final = 1 << 20
 """The bytes of messages that can wait before the writer counts as congested."""
+_UPGRADE: Final = "GET / HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
+_PROTOCOL: Final = re.compile(r"[ -+\--~]{1,1024}")
+"""One name: printable ASCII without a comma."""
 
 
 async def accept(
@@ -28,7 +31,7 @@ async def accept(
 ) -> None:
     """Upgrade the connection and run ``serve`` with it. ``protocol`` is one that the client has offered.
 
-    ``refused`` is called if the request is no valid handshake.
+    The request has passed ``check_handshake``. ``refused`` is called if the client has disconnected meanwhile.
     """
 
     async def handle(upgraded: web.BaseRequest) -> web.StreamResponse:
@@ -39,6 +42,9 @@ async def accept(
         socket.headers.extend(headers)
         try:
             await socket.prepare(upgraded)
+        except ConnectionError:
+            refused()
+            return web.Response()  # aiohttp would log the error with a traceback
         except BaseException:
             refused()
             raise
@@ -46,7 +52,14 @@ async def accept(
         return socket
 
     server = web.Server(handle, access_log=None)
-    await connection.hand_over(server(), request_head(request))
+    await connection.hand_over(server(), _handshake(request, protocol))
+
+
+def _handshake(request: HttpRequest, protocol: str) -> bytes:
+    """The head that aiohttp gets. It would refuse the request's own if a line, such as a command, exceeds 8 KB."""
+    key = request.header("Sec-WebSocket-Key").strip()
+    offer = f"Sec-WebSocket-Protocol: {protocol}\r\n" if protocol else ""
+    return f"{_UPGRADE}Sec-WebSocket-Key: {key}\r\n{offer}\r\n".encode()
 
 
 async def carry(connection: Upgradable, request: HttpRequest, answer: HttpStream) -> None:
@@ -71,7 +84,7 @@ async def carry(connection: Upgradable, request: HttpRequest, answer: HttpStream
         request,
         answer.headers,
         serve,
-        protocol="" if "," in offered else offered,
+        protocol=offered if _PROTOCOL.fullmatch(offered) else "",
         heartbeat=_HEARTBEAT_SECONDS,
         refused=answer.stream.lost,
     )

@@ -13,6 +13,7 @@ from kube.apiserver.authorization.interface import Attributes, Authorizer, Refus
 from kube.apiserver.endpoints.filters import Exchange, Inner
 from kube.apiserver.http.messages import Answer, HttpResponse, first, text
 from kube.apiserver.interception import Interceptor, Route
+from kube.apiserver.request_log import LoggedRequest
 from kube.apiserver.testbench.faults import Faults, Rule
 from kube.apiserver.testbench.settling import settled
 
@@ -57,7 +58,7 @@ def table(
         if writes not in ("true", "false"):
             raise ValueError(f"writes is true or false, not {writes!r}")
         select = log.writes if writes == "true" else log.select
-        return {"items": select(user=user, agent=agent), "dropped": log.dropped}
+        return {"items": list(map(_encodable, select(user=user, agent=agent))), "dropped": log.dropped}
 
     async def clear_requests(query: dict[str, str], _: bytes) -> object:
         parameters(query)
@@ -109,6 +110,16 @@ def parameters(query: Mapping[str, str], **defaults: str) -> list[str]:
         remedy = hint(name, [*defaults], "parameters") if defaults else "this route has none"
         raise ValueError(f"there is no parameter {name!r}: {remedy}")
     return [query.get(name, default) for name, default in defaults.items()]
+
+
+def _encodable(request: LoggedRequest) -> LoggedRequest:
+    """Callers in this process can send names with surrogates, for example from a file name."""
+    if request.name.isascii() and request.namespace.isascii():
+        return request
+    name, namespace = (
+        each.encode(errors="backslashreplace").decode() for each in (request.name, request.namespace)
+    )
+    return msgspec.structs.replace(request, name=name, namespace=namespace)
 
 
 def _shown(rule: Rule) -> dict[str, Any]:

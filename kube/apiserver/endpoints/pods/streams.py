@@ -13,6 +13,7 @@ from kube.apimachinery.gofmt import plain
 from kube.apiserver.endpoints.pods import portforward, remotecommand
 from kube.apiserver.endpoints.pods.kubelets import Connect
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, HttpUpgrade, Upgradable, text
+from kube.apiserver.http.upgrade import check_handshake
 from kube.cri.streaming import Run
 
 if TYPE_CHECKING:
@@ -87,11 +88,13 @@ def agreed_protocol(
 ) -> str | HttpResponse:
     """The first protocol in the client's list that the server knows. If it knows no protocol of the list, the refusal.
 
-    A WebSocket may have no protocol (""). Raises ApiError 400 for a request without an upgrade.
+    A WebSocket may have no protocol (""). Raises ApiError 400 for a request without a valid upgrade.
     """
     if not request.upgrade:
         raise bad_request("Upgrade request required")
     is_websocket = request.upgrade == "websocket"
+    if is_websocket:
+        check_handshake(request)
     name, known = ("Sec-WebSocket-Protocol", websocket) if is_websocket else (_SPDY_HEADER, spdy)
     offered = [each.strip() for value in request.headers.getall(name, ()) for each in value.split(",")]
     for protocol in offered:
