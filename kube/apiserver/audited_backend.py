@@ -108,7 +108,7 @@ class AuditedBackend:
 def _note_body(record: "Record", request: Request) -> None:
     body = request.body
     if isinstance(body, Patch):
-        record.sends_patch(body.data)
+        record.sends_patch(body)
     elif body is not None:
         row = request.resource.subresource(request.subresource) if request.subresource else None
         record.sends((row or request.resource).objects, body)

@@ -144,7 +144,7 @@ def _retry_after(headers: Mapping[str, str]) -> float:
     return 0.0
 
 
-def _retry_delay(status: bytes) -> float:
+def _retry_delay(status: Any) -> float:
     """The seconds of the RetryInfo among the details of a google.rpc.Status, or 0."""
 
     def message(data: Value | None) -> dict[int, Any]:

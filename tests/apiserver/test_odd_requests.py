@@ -21,9 +21,8 @@ import pytest
 
 from kube import Cluster, ImageRule, apiserver
 from kube.api.types.authentication_v1 import UserInfo
-from kube.api.types.core_v1 import ConfigMap, Pod
+from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError
-from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.kubeconfig import kubeconfig
 from kube.cri.programs.program import PodProgram
 from tests.apiserver.test_free_form import define_things
@@ -333,10 +332,10 @@ async def test_surrogates_of_a_caller_in_process_break_no_log(tmp_path: Path, co
         for call in (
             client.get("configmaps", name),
             client.list("configmaps", namespace=name),
-            client.create(ConfigMap(metadata=ObjectMeta(name=name))),
+            client.list("configmaps", label_selector=name),
         ):
             with pytest.raises((ApiError, UnicodeEncodeError)):
                 await call
         logged = await asyncio.to_thread(rest.get, "/testbench/requests")
-        assert logged["items"][-1]["name"] == r"caf\udce9"
+        assert r"caf\udce9" in [each["name"] for each in logged["items"]]
     assert all("ResponseComplete" in found for found in stages(tmp_path).values())

@@ -17,10 +17,10 @@ def metadata_of(document: bytes) -> dict[str, Any]:
     return msgspec.json.decode(_MEMBERS.decode(document).get("metadata", b"{}"), type=dict[str, Any])
 
 
-def patch_as_json(data: bytes) -> bytes:
-    """A patch as one line of JSON, or nothing if it is neither JSON nor YAML."""
+def patch_as_json(data: bytes, *, may_be_yaml: bool) -> bytes:
+    """A patch as one line of JSON, or nothing if it can't be read."""
     text = data.decode(errors="replace").encode()
-    for convert in (bytes, yaml_to_json):
+    for convert in (bytes, yaml_to_json) if may_be_yaml else (bytes,):
         with suppress(ValueError, msgspec.DecodeError, RecursionError):
             return msgspec.json.format(convert(text), indent=-1)
     return b""

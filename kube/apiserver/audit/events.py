@@ -41,6 +41,7 @@ from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
 from kube.base.offload import offload
+from kube.client.interface import Patch
 
 _DECISION: Final = "authorization.k8s.io/decision"
 _USER_AGENT_LENGTH: Final = 1024
@@ -72,8 +73,9 @@ class Record(Struct):
         """Note the object of a create or update, which the log shows with its kind and defaults."""
         self.sent = lambda: encode(objects.tree(objects.default(obj)))
 
-    def sends_patch(self, data: bytes) -> None:
-        self.sent, self.is_patch = partial(patch_as_json, data), True
+    def sends_patch(self, patch: Patch) -> None:
+        self.sent = partial(patch_as_json, patch.data, may_be_yaml=patch.type.endswith("+yaml"))
+        self.is_patch = True
 
     def sends_options(self, options: DeleteOptions) -> None:
         # The internal version is what upstream's log shows.

@@ -112,7 +112,7 @@ class ResourceHandler:
             data, content_type = await request.body(), request.header("Content-Type")
             body = await self._bodies.read_patch(data, content_type, is_custom=route.resource.is_custom)
             if request.audit is not None:
-                request.audit.sends_patch(body.data)
+                request.audit.sends_patch(body)
         elif info.verb in ("delete", "deletecollection"):
             options = await self._with_delete_options(request, options)
         call = _call(info, route, options, body)
