@@ -17,6 +17,7 @@ from kube.apimachinery.serializer import prepared
 from kube.apimachinery.yaml import YamlError, yaml_to_json
 from kube.apimachinery.yaml.remedies import remedy
 from kube.base import text as texts
+from kube.base.errors import PicklableError
 
 F = TypeVar("F")
 Path = tuple[str | int, ...]
@@ -54,7 +55,7 @@ class FieldError(ValueError):
         self.why = why
 
 
-class ConfigurationError(Exception):
+class ConfigurationError(PicklableError):
     """A configuration is not valid. The text is for the user, and names the fields."""
 
 

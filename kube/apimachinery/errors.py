@@ -17,6 +17,7 @@ from kube.apimachinery.field import FieldError, aggregate
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import Status, StatusCause, StatusDetails
 from kube.apimachinery.version import GroupKind, GroupResource
+from kube.base.errors import PicklableError
 from kube.base.work_budget import spend
 
 UNAUTHORIZED: Final = "Unauthorized"
@@ -69,7 +70,7 @@ OBJECT_MODIFIED: Final = (
 )
 
 
-class ApiError(Exception):
+class ApiError(PicklableError):
     """A request that failed. `code` is the HTTP status, `reason` one of this module's constants or ''.
 
     As with OSError, the constructor returns a subclass for the reasons that have one.
@@ -87,9 +88,6 @@ class ApiError(Exception):
         self.reason = reason
         self.message = message
         self.details = details
-
-    def __reduce__(self) -> tuple[type[ApiError], tuple[int, str, str, StatusDetails | None]]:
-        return type(self), (self.code, self.reason, self.message, self.details)
 
     @property
     def causes(self) -> tuple[StatusCause, ...]:

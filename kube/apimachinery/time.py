@@ -49,6 +49,9 @@ class _ZeroTime(str):
     def __bool__(self) -> bool:
         return False
 
+    def __reduce__(self) -> str:
+        return "ZERO_TIME"
+
 
 ZERO_TIME: Final = cast("Time", _ZeroTime(min(_ZERO_TIMES)))
 """The zero time in a field that has it. It is false and not None, and its JSON is null."""

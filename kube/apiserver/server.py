@@ -11,6 +11,7 @@ from kube.apiserver.http.connection import Connection, Shared
 from kube.apiserver.http.messages import Handler
 from kube.base.acceptor import Acceptor
 from kube.base.clock import SystemClock
+from kube.base.errors import PicklableError
 from kube.base.tasks import TaskOwner, ended
 
 _HANDSHAKE_SECONDS: Final = 10.0
@@ -19,7 +20,7 @@ _GOODBYE_SECONDS: Final = 0.5
 _BACKLOG: Final = 1024
 
 
-class ListenError(Exception):
+class ListenError(PicklableError):
     """The server cannot listen on the address. The message is one line for the user."""
 
     def __init__(self, host: str, port: int, why: str) -> None:

@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import ClassVar
 
+from kube.base.errors import PicklableError
+
 
 class Code(IntEnum):
     """The gRPC status codes in etcd's answers (grpc.io, "Status codes and their use")."""
@@ -26,7 +28,7 @@ class Code(IntEnum):
 
 
 @dataclass(eq=False)
-class StoreError(Exception):
+class StoreError(PicklableError):
     """A request that the store refused or failed to carry out. ``message`` is etcd's own text.
 
     ``maybe_applied`` is True if a write with this error may still take effect.

@@ -10,6 +10,7 @@ from msgspec import Raw, Struct
 from msgspec.structs import fields
 
 from kube.api.resources import builtin_table
+from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.client.isolation import Copier
 
 KINDS = sorted({type(row.objects.zero) for row in builtin_table({"api/all": True})}, key=str)
@@ -39,7 +40,7 @@ def filled(kind: Any, within: tuple[Any, ...] = ()) -> Any:
 
 
 def maps_in(value: Any) -> Iterator[int]:
-    if isinstance(value, dict):
+    if isinstance(value, dict) and value is not EMPTY_MAP:
         yield id(value)
     elif isinstance(value, tuple):
         for item in value:

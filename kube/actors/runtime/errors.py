@@ -1,7 +1,9 @@
 """The errors of the actor runtime."""
 
+from kube.base.errors import PicklableError
 
-class ActorError(Exception):
+
+class ActorError(PicklableError):
     """The base of all errors of the runtime."""
 
 

@@ -42,6 +42,10 @@ class CustomObject(ApiStruct, frozen=True, kw_only=True, rename=_WIRE):
     api_version: str = always("")
     metadata: ObjectMeta = shared(ObjectMeta)
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        """The subclasses are made at run time, so pickle can't find them by name."""
+        return custom_object, (self.kind, self.api_version, self.metadata, body_of(self))
+
 
 def _attribute(name: str, position: int) -> str:
     """The attribute of a field: its name if Python allows that."""

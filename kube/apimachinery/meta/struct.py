@@ -22,8 +22,7 @@ JSON value         ``Raw = always(NULL_RAW)``                  yes, as ``null``
 
 from collections.abc import Iterator, Mapping
 from itertools import repeat
-from types import MappingProxyType
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, NoReturn
 
 import msgspec
 
@@ -50,10 +49,28 @@ class _NotGiven(tuple[Any, ...]):
     def __ne__(self, other: object) -> bool:
         return other is not self
 
+    def __reduce__(self) -> str:
+        return "NOT_GIVEN"
+
 
 NOT_GIVEN: Final = _NotGiven()
 
-EMPTY_MAP: Mapping[Any, Any] = MappingProxyType({})
+
+class _EmptyMap(dict[Any, Any]):
+    """Unlike a MappingProxyType, it can be copied and pickled. The copy is an ordinary dict."""
+
+    __slots__ = ()
+
+    def _refuse(self, *_: Any, **__: Any) -> NoReturn:
+        raise TypeError("this empty map is shared and can't be changed: replace it with a new dict")
+
+    __setitem__ = __ior__ = setdefault = update = _refuse
+
+    def __reduce__(self) -> tuple[type[Any], tuple[()]]:
+        return dict, ()
+
+
+EMPTY_MAP: Mapping[Any, Any] = _EmptyMap()
 
 
 class ApiStruct(msgspec.Struct, frozen=True, omit_defaults=True, gc=False, forbid_unknown_fields=True):
@@ -71,6 +88,18 @@ class ApiStruct(msgspec.Struct, frozen=True, omit_defaults=True, gc=False, forbi
             return f"<{kind} {namespace}/{name}>" if namespace else f"<{kind} {name}>"
         fields = (f"{name}={value!r}" for name, value in given_fields(self) if name != "managed_fields")
         return f"{type(self).__name__}({', '.join(fields)})"
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Absent fields are left out, because the encoder recognizes their defaults by identity."""
+        names, defaults = self.__struct_fields__, self.__struct_defaults__
+        absent = dict(zip(reversed(names), reversed(defaults), strict=False))
+        values = ((name, getattr(self, name)) for name in names)
+        given = {name: value for name, value in values if value is not absent.get(name, msgspec.NODEFAULT)}
+        return _rebuild, (type(self), given)
+
+
+def _rebuild(cls: type[ApiStruct], fields: dict[str, Any]) -> ApiStruct:
+    return cls(**fields)
 
 
 def given_fields(struct: Any) -> Iterator[tuple[str, Any]]:

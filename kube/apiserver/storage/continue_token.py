@@ -44,9 +44,6 @@ class ContinueExpiredError(ApiError):
         super().__init__(410, EXPIRED, _GO_ON)
         self.continue_ = continue_
 
-    def __reduce__(self) -> tuple[type[ApiError], tuple[str]]:  # type: ignore[override]  # other arguments
-        return type(self), (self.continue_,)
-
     def to_status(self) -> Status:
         return msgspec.structs.replace(super().to_status(), metadata=ListMeta(continue_=self.continue_))
 

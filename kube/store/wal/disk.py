@@ -11,11 +11,13 @@ import sys
 from pathlib import Path
 from typing import Any, Protocol
 
+from kube.base.errors import PicklableError
+
 LOCK = "LOCK"
 """The file whose lock protects the directory."""
 
 
-class DataDirectoryError(Exception):
+class DataDirectoryError(PicklableError):
     """The directory can't be used. The message tells the user why, and what to do."""
 
 
