@@ -22,6 +22,7 @@ from kube.actors.runtime.ref import Ref
 from kube.api.resources import Resource, ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError
+from kube.base.callbacks import require_sync
 from kube.base.offload import offload
 from kube.base.time_slice import TimeSlice
 from kube.client.cache.consistency import ConsistencyStore, ConsistentReconciler, NotingTransport
@@ -126,6 +127,8 @@ class ControllerManager(Actor[WaitSynced | Activate]):
         self._activated = set() if activated is None else activated
         self._transport = transport
         self._resources = resources
+        for name, initializer in initializers.items():
+            require_sync(f"the initializer of {name}", initializer)
         self._initializers = initializers
         self._names = enabled(initializers, controllers)
         self._detector = detector

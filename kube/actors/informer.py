@@ -13,6 +13,7 @@ from kube.actors.runtime.context import Context
 from kube.actors.runtime.errors import ActorStoppedError, MailboxFullError
 from kube.actors.runtime.ref import Ref
 from kube.api.resources import Resource, ResourceTable
+from kube.base.callbacks import require_sync
 from kube.base.logging import get_logger
 from kube.client.cache.informer import Listener, SharedInformer
 from kube.client.cache.list_watch import ListWatch, Selection, StreamMessage
@@ -143,6 +144,7 @@ class Informer(SharedInformer[T]):
 
         A handler with the same name is replaced, because an actor adds its handler again after a restart.
         """
+        require_sync("a handler", handler)
         if handler is None:
             self._add(name, self._until_synced(tuple(on_synced)))
         else:

@@ -5,6 +5,7 @@ from collections import deque
 from collections.abc import Callable
 
 from kube.base.byte_limit import MAX_BYTES
+from kube.base.callbacks import require_sync
 from kube.base.logging import get_logger
 from kube.store.errors import SlowWatcherError, StoppedError, StoreError, WatchCanceledError
 from kube.store.kv import Event, WatchBatch, WatchFilter, WatchSink
@@ -127,6 +128,7 @@ def stream_of(
     subscription: Subscription, sink: WatchSink | None, cancelled: Callable[[Subscription], None]
 ) -> "SinkStream":
     """The handle of a new watch; without a ``sink`` it buffers the events."""
+    require_sync("the sink of a watch", sink)
     return (BufferedStream if sink is None else SinkStream)(subscription, cancelled)
 
 

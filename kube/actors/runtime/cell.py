@@ -20,6 +20,7 @@ from kube.actors.runtime.mailbox import MailboxSpec, make_mailbox
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.supervision import Restart, State, Strategy
 from kube.actors.runtime.turns import RunQueue, Turns
+from kube.base.callbacks import require_sync
 from kube.base.chance import Chance
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
@@ -318,6 +319,7 @@ class Supervisor:
         self, factory: Callable[[], Behavior[Any]], name: str, restart: Restart, mailbox: MailboxSpec | None
     ) -> Cell:
         """Add a child without starting it. Raises NameTakenError, and exceptions of the factory."""
+        require_sync("an actor's factory", factory)
         if self._owner.tasks.closed:
             raise ActorStoppedError(self._owner.path)
         if not name or "/" in name:

@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from kube.actors.runtime.ask import HANDLING, Reply
 from kube.actors.runtime.errors import ActorStoppedError, MailboxFullError
+from kube.base.callbacks import require_sync
 from kube.base.cause import CURRENT, Cause
 
 Entry = tuple[Any, Cause | None, Reply[Any] | None]
@@ -46,6 +47,7 @@ class MailboxSpec(Struct, frozen=True):
     key: Callable[[Any], Hashable] | None = None
 
     def __post_init__(self) -> None:
+        require_sync("a mailbox's key", self.key)
         if self.capacity < 1:
             raise ValueError(f"a mailbox holds at least one message, not {self.capacity}")
         if (self.key is not None) != (self.overflow is Overflow.COALESCE):

@@ -13,6 +13,7 @@ from kube.actors.runtime.introspection import ActorInfo, ActorMetrics, draw
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.supervision import Restart, Supervision
 from kube.actors.runtime.turns import RunQueue
+from kube.base.callbacks import require_sync
 from kube.base.cause import Causes
 from kube.base.chance import Chance
 from kube.base.clock import Clock, SystemClock, stopwatch_of
@@ -50,6 +51,7 @@ class ActorSystem:
         self.jitter = self.chance.fork("supervision")
         self.metrics = metrics if metrics is not None else Metrics()
         self.causes = causes if causes is not None else Causes()
+        require_sync("stopwatch", stopwatch)
         self.stopwatch = stopwatch if stopwatch is not None else stopwatch_of(self.clock)
         self.run_queue = RunQueue(self.stopwatch)
         self.time_slice = TimeSlice(self.stopwatch, TIME_SLICE)

@@ -8,6 +8,7 @@ from msgspec import Struct
 from kube.apiserver.authentication.configuration import AuthenticationConfiguration
 from kube.apiserver.authentication.jwt import ALGORITHMS, SigningKey, VerifyingKey
 from kube.apiserver.authentication.service_account_claims import DEFAULT_ISSUER
+from kube.base.callbacks import require_sync
 
 if TYPE_CHECKING:
     from kube.apiserver.webhook.review import ReviewWebhook
@@ -34,3 +35,6 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
     webhook_seconds: float = 120.0
     """How long the webhook's answers are kept."""
     oidc_signing_algorithms: tuple[str, ...] = ALGORITHMS
+
+    def __post_init__(self) -> None:
+        require_sync("changes", self.changes)

@@ -8,6 +8,8 @@ from msgspec import Struct
 if TYPE_CHECKING:
     from kube.apiserver.webhook.review import ReviewWebhook
 
+from kube.base.callbacks import require_sync
+
 MODES: Final = ("AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook")
 
 
@@ -36,6 +38,7 @@ class AuthorizationOptions(Struct, frozen=True, kw_only=True):
     """Returns the options again when their file has changed. Raises ConfigurationError, OSError."""
 
     def __post_init__(self) -> None:
+        require_sync("changes", self.changes)
         for mode in self.modes:
             if mode not in MODES:
                 raise ValueError(f'"{mode}" is not a valid mode')

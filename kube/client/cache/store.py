@@ -10,6 +10,7 @@ import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, TypeVar
 
+from kube.base.callbacks import require_sync
 from kube.base.logging import get_logger
 from kube.client.cache.lister import NO_ENTRIES, Lister
 from kube.client.keys import HasMetadata, Key, key_of, meta_namespace_key
@@ -49,6 +50,7 @@ class Indexer(Lister[T]):
 
         Raises ValueError if another function has this name.
         """
+        require_sync("an index function", function)
         known = self._functions.get(name)
         if known is not None:
             if known != function:

@@ -10,6 +10,7 @@ from typing import Any, Final, Generic, Protocol, TypeVar, overload
 from msgspec import Struct, field
 
 from kube.apimachinery.errors import ignoring, is_not_found
+from kube.base.callbacks import require_sync
 from kube.base.chance import Chance
 from kube.base.metrics import Metrics
 from kube.client.cache.lister import Lister
@@ -62,6 +63,11 @@ class Watch(Struct, Generic[T], frozen=True):
     kind: type[T] | tuple[str, str, str]
     keys: Keys[T] | None = None
     indexes: Mapping[str, IndexFunction[T]] = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        require_sync("the function keys of a Watch", self.keys)
+        for function in self.indexes.values():
+            require_sync("an index function", function)
 
 
 class Listers(Protocol):

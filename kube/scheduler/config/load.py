@@ -14,6 +14,7 @@ from kube.api.validation_base.field import Field
 from kube.apimachinery.config_files import ConfigFile, ConfigurationError, hint, path
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.time import duration_seconds
+from kube.base.callbacks import require_sync
 from kube.client.leaderelection.candidate import ElectionConfig
 from kube.scheduler.config.plugin_args import FORMS
 from kube.scheduler.config.types import (
@@ -144,6 +145,7 @@ def _unknown_plugins(
 
 def _factory(plugin: PluginFactory) -> PluginFactory:
     """A class without a constructor of its own takes neither arguments nor a handle."""
+    require_sync("the factory of a scheduler plugin", plugin)
     if isinstance(plugin, type) and not any("__init__" in vars(each) for each in plugin.__mro__[:-1]):
         made: Callable[[], Any] = plugin
         return lambda _, __: made()

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from kube.base.callbacks import require_sync
 from kube.scheduler.framework.interface import Plugin
 
 METHODS: Final[Mapping[str, tuple[str, ...]]] = {
@@ -25,6 +26,10 @@ METHODS: Final[Mapping[str, tuple[str, ...]]] = {
     "postBind": ("post_bind",),
 }
 """The methods of a plugin, any of which makes it a plugin of the extension point."""
+_NOT_AWAITED: Final = (
+    *(method for methods in METHODS.values() for method in methods if method not in ("pre_bind", "bind")),
+    *("events_to_register", "normalize_score", "unreserve"),
+)
 _ELSEWHERE: Final[Mapping[str, frozenset[str]]] = {
     "NodeResourcesFit": frozenset(("preFilter", "preScore")),
     "TaintToleration": frozenset(("preScore",)),
@@ -68,6 +73,8 @@ def check(points: Mapping[str, PointPlugins], plugins: Mapping[str, Plugin]) -> 
         if not any(_has(plugin, methods) for methods in METHODS.values()):
             known = ", ".join(methods[-1] for methods in METHODS.values())
             raise ValueError(f'plugin "{name}" has no method of an extension point: {known}')
+        for method in _NOT_AWAITED:
+            require_sync(f'the method {method} of plugin "{name}"', getattr(plugin, method, None))
     for point, chosen in points.items():
         for name in chosen.enabled:
             is_elsewhere = point in _ELSEWHERE.get(name, ())

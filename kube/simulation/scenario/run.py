@@ -12,6 +12,7 @@ from kube.actors.cluster.cluster import Cluster
 from kube.actors.cluster.config import node_config
 from kube.api.resources import builtin_table
 from kube.api.types.core_v1 import Node, Pod
+from kube.base.callbacks import require_sync
 from kube.base.chance import Chance
 from kube.base.clock import LoopClock
 from kube.base.tasks import TaskOwner
@@ -62,6 +63,7 @@ def simulate(
     ``interruptible``: Ctrl-C ends the run early instead of raising KeyboardInterrupt. In a program that has a running
     loop, call this function in a thread. Raises ConfigFileError.
     """
+    require_sync("progress", progress)
     loaded = scenario if isinstance(scenario, LoadedScenario) else load(scenario)
     with asyncio.Runner(loop_factory=_loop) as runner:
         return runner.run(ScenarioRun(loaded, seed, progress, interruptible=interruptible).main())
