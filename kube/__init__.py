@@ -36,11 +36,11 @@ if TYPE_CHECKING:
     from kube.dashboard.server import Dashboard
     from kube.etcd.client.config import Etcd3Config
     from kube.kubelet.config import KubeletConfig
+    from kube.sdk.client import Client
     from kube.simulation.scenario.run import simulate
     from kube.store.wal.disk import DataDirectoryError
     from kube.tracing.options import TracingOptions
     from kube.why.answer import why as ask_why
-    from kube.why.client import Client
 else:
     __getattr__ = lazy_exports(__name__)
 

@@ -80,13 +80,13 @@ class RealAPIServer(Server):
 
 
 @contextmanager
-def real_apiserver(directory: Path, *flags: str) -> Iterator[RealAPIServer]:
+def real_apiserver(directory: Path, *flags: str, store: Server | None = None) -> Iterator[RealAPIServer]:
     """A server that is ready. If the program is missing, the test is skipped, or fails where all programs are required."""
     program = os.environ.get("KUBE_TEST_APISERVER") or shutil.which("kube-apiserver") or ""
     if not program:
         missing("kube-apiserver", "not installed, and KUBE_TEST_APISERVER names none")
     with ExitStack() as parts:
-        store = etcd(DISTRO, directory)
+        store = store or etcd(DISTRO, directory)
         server = RealAPIServer(program, directory, store, *flags)
         for each in (store, server):
             parts.callback(each.kill)

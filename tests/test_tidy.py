@@ -22,9 +22,9 @@ FORBIDDEN = {
     "an ignore without its code": r"#\s*(?:noqa(?!: [A-Z]+\d)|type: ?ignore(?!\[)|mypy: ?ignore)",
     "a folder of one machine": r"/(?:work|root|opt|tmp)/|/home/\w|\.pyenv\b",
 }
-# Folders of tests that mirror no folder: whole programs and documents, what every kind of store promises, real processes.
+# Folders of tests that mirror no folder: whole programs and documents, what every kind of store or client promises, real processes.
 WHOLE = {"conformance", "docs", "e2e", "integration", "simulation", "testdata"}
-WHOLE_STORES = {"store/contract", "etcd/processes", "etcd/suites"}
+WHOLE_PARTS = {"sdk/contract", "store/contract", "etcd/processes", "etcd/suites"}
 # Packages whose tests lie beside those of the package that holds them.
 BESIDE = {
     "kube/apiserver/endpoints/pods": "tests/apiserver/endpoints",
@@ -155,7 +155,7 @@ def test_every_folder_of_tests_mirrors_a_package_or_module() -> None:
         folder.as_posix()
         for folder in sorted(folders)
         if folder.parts[0] not in WHOLE
-        and folder.as_posix() not in WHOLE_STORES
+        and folder.as_posix() not in WHOLE_PARTS
         and not (ROOT / "kube" / folder).is_dir()
         and not (ROOT / "kube" / folder).with_suffix(".py").is_file()
     ]

@@ -103,6 +103,11 @@ def escape_value(value: str) -> str:
     return value.translate(_ESCAPED)
 
 
+def equals(field: str, value: str) -> str:
+    """The selector for one value of a field. The names of some kinds may contain commas and equals signs."""
+    return f"{field}={escape_value(value)}"
+
+
 def unescape_value(text: str) -> str:
     """Undoes `escape_value`. Raises FieldSelectorError."""
     if "\\" not in text and "," not in text and "=" not in text:

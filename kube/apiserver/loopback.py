@@ -1,6 +1,7 @@
 """The way of this process's components to its API server."""
 
 from collections.abc import Callable, Coroutine
+from functools import partial
 from typing import Any, Final
 
 from kube.api.resources import ResourceTable, builtin_table
@@ -8,25 +9,32 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import service_unavailable
 from kube.apiserver.authentication.interface import ALL_AUTHENTICATED, MASTERS
 from kube.apiserver.backend.interface import Backend
+from kube.apiserver.endpoints.options import validate_options
 from kube.apiserver.http.address import Entrance
 from kube.apiserver.instance import Instance
 from kube.apiserver.interception import InterceptedBackend, Interceptor
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.registry.rest import Result
 from kube.apiserver.storage.interface import EventSink
-from kube.client.interface import Request, WatchHandle
+from kube.client.interface import NO_OPTIONS, Request, WatchHandle
 
 ADMIN: Final = UserInfo(username="kubernetes-admin", groups=(MASTERS, ALL_AUTHENTICATED))
 
 
-class _Current:
-    """Stands for the backend of the instance that runs now."""
+class _Outside:
+    """The backend of the instance that runs now, with the checks that a query gets over HTTP."""
 
     def __init__(self, find: Callable[[], Backend]) -> None:
         self._find = find
 
     def __getattr__(self, method: str) -> Any:
-        return getattr(self._find(), method)
+        return partial(self._checked, getattr(self._find(), method))
+
+    @staticmethod
+    def _checked(method: Callable[..., Any], request: Request, *more: Any, **keywords: Any) -> Any:
+        if request.options is not NO_OPTIONS:
+            validate_options(request.verb, request.options)
+        return method(request, *more, **keywords)
 
 
 class Loopback:
@@ -72,7 +80,7 @@ class Loopback:
 
     def outside(self) -> Backend:
         """The API for ``Cluster.client``, whose requests are logged and get faults like those over HTTP."""
-        return InterceptedBackend(_Current(self._backend), self.interceptor)
+        return InterceptedBackend(_Outside(self._backend), self.interceptor)
 
     def call(
         self, request: Request, user: UserInfo, warnings: list[str], manager: str = ""

@@ -18,6 +18,7 @@ MOVED: Final = MappingProxyType(
         "kube.actors.node": "kube.actors.node.machine",
         "kube.actors.scheduler": "kube.actors.scheduler.actor",
         "kube.apimachinery.configuration": "kube.apimachinery.config_files",
+        "kube.client.client": "kube.sdk.client",
         "kube.client.consistency": "kube.client.cache.consistency",
         "kube.client.informer": "kube.client.cache.informer",
         "kube.client.kubeconfig": "kube.client.kubeconfig.kubeconfig",
@@ -34,6 +35,7 @@ MOVED: Final = MappingProxyType(
         "kube.kubelet.simulation": "kube.kubelet.simulated.cluster_script",
         "kube.store.etcd3.config": "kube.etcd.client.config",
         "kube.testing.seeds": "kube.simulation.seeds",
+        "kube.why.client": "kube.sdk.client",
     }
 )
 """The earlier name of each module, and its present one."""

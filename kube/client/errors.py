@@ -7,21 +7,30 @@ so one handler covers both.
 from pathlib import Path
 
 from kube.apimachinery.errors import SERVICE_UNAVAILABLE, ApiError
+from kube.base.errors import PicklableError
 
 
 class ConnectionFailedError(ApiError):
     """The server could not be reached, or the connection broke before the answer.
 
     ``refused``: the connection was refused, so the request had no effect and a watch can continue where it
-    was.
+    was. ``broken``: it was established, and then closed or reset.
     """
 
-    def __init__(self, message: str, *, refused: bool = False) -> None:
+    def __init__(self, message: str, *, refused: bool = False, broken: bool = False) -> None:
         super().__init__(503, SERVICE_UNAVAILABLE, message)
         self.refused = refused
+        self.broken = broken
 
 
-class WatchFellBehindError(Exception):
+class ClientClosedError(ConnectionFailedError):
+    """The client was closed, or its embedded cluster has stopped. There is no point in retrying."""
+
+    def __init__(self) -> None:
+        super().__init__("the client is closed, or its cluster has stopped: use it inside the with block")
+
+
+class WatchFellBehindError(PicklableError):
     """The reader of a watch was too slow: its buffer was full, and later events were lost.
 
     A new watch from ``resource_version`` continues without a gap.

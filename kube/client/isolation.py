@@ -4,9 +4,10 @@ The cluster's components share objects by reference. An embedding program could 
 objects that no decoder would accept. Its client therefore uses this transport.
 """
 
+import asyncio
 from collections.abc import Sequence
 from operator import is_not
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 from msgspec.structs import force_setattr
 
@@ -15,9 +16,12 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.version import GroupVersion
 from kube.apimachinery.watch import AnyWatchEvent, WatchEvent
 from kube.base.cache import memoize
+from kube.client.errors import ClientClosedError
 from kube.client.interface import ObjectList, Patch, Request, Transport, WatchHandle, WatchSink
 
 T = TypeVar("T")
+
+_CALLS_PER_YIELD: Final = 32
 
 
 def copy_of(obj: T) -> T:
@@ -97,17 +101,30 @@ class Copier:
 
 
 class IsolatedTransport:
-    """A transport that copies requests, answers and events."""
+    """A transport that copies requests, responses and events, and yields to the event loop as a connection would.
+
+    Without that, a program that polls or reopens a watch in a loop would keep the cluster from running.
+    """
 
     def __init__(self, inner: Transport) -> None:
         self._inner = inner
+        self._is_closed = False
         self._copier = Copier()
+        self._calls = 0
 
     async def call(self, request: Request) -> Any:
         """See ``Transport.call``. Raises ApiError (400) for a body whose fields do not have their declared
         types.
         """
-        answer = await self._inner.call(_isolated(request))
+        self._calls += 1
+        if not self._calls % _CALLS_PER_YIELD:
+            await asyncio.sleep(0)
+        try:
+            answer = await self._inner.call(_isolated(request))
+        except ApiError as error:
+            if self._is_closed and error.code == 503:
+                raise ClientClosedError from error
+            raise
         if isinstance(answer, ObjectList):
             return ObjectList(
                 tuple(map(self._copier.copy, answer.items)),
@@ -118,9 +135,13 @@ class IsolatedTransport:
         return self._copier.copy(answer)
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+        await asyncio.sleep(0)
+        if self._is_closed:
+            raise ClientClosedError
         return await self._inner.watch(request, _IsolatedSink(sink, self._copier))
 
     async def aclose(self) -> None:
+        self._is_closed = True
         await self._inner.aclose()
 
 

@@ -1,7 +1,7 @@
 """The verbs of the API for all kinds, with types. Pure: it only awaits a transport, so reconcilers can use
 it.
 
-``kube.client.client`` adds watches and waits, which need an event loop.
+``kube.sdk.client`` adds watches and waits, which need an event loop.
 """
 
 from collections.abc import Callable, Coroutine, Mapping, Sequence
@@ -11,6 +11,7 @@ from kube.api.resources import Resource, ResourceTable, builtin_table
 from kube.api.types.core_v1 import Binding, Pod
 from kube.apimachinery import serializer
 from kube.apimachinery.meta.v1 import DeleteOptions, Preconditions, Status
+from kube.base.callbacks import require_sync
 from kube.client.interface import (
     NO_OPTIONS,
     ObjectList,
@@ -48,7 +49,11 @@ _SELECTORS: Final = (("label_selector", "app=web,tier!=cache"), ("field_selector
 
 def options_of(**given: Any) -> Options:
     """The options that are not empty; one shared object if all are."""
-    given = {name: value for name, value in given.items() if value not in (None, "", 0)}
+    given = {
+        name: value
+        for name, value in given.items()
+        if value not in (None, "", 0) or (name == "send_initial_events" and value is not None)
+    }
     if not given:
         return NO_OPTIONS
     for name, example in _SELECTORS:
@@ -90,6 +95,7 @@ class TypedClient:
         """``resources`` is the table, or finds the present one. By default there are the built-in kinds.
         ``service_account``: see ``Request``.
         """
+        require_sync("resources", resources)
         self.transport = transport
         self.service_account = service_account
         table = builtin_table() if resources is None else resources
@@ -334,8 +340,9 @@ class TypedClient:
         subresource: str = "",
         *,
         warnings: Warnings = None,
+        body: Any = None,
     ) -> Coroutine[Any, Any, Any]:
-        """Only ``Client``, which overrides this, takes dicts too."""
+        """Only ``Client``, which overrides this, takes dicts too. ``body`` is sent in place of ``obj``."""
         resource, metadata = self._rows.get(type(obj)) or self._resource_of(obj), obj.metadata
         request = Request(
             verb=verb,
@@ -343,7 +350,7 @@ class TypedClient:
             namespace=self._namespace(resource, namespace or metadata.namespace),
             name=metadata.name if verb == "update" else "",
             subresource=subresource,
-            body=obj,
+            body=obj if body is None else body,
             options=options,
             service_account=self.service_account,
             warnings=warnings,

@@ -1,41 +1,112 @@
-"""What waits need: the states of one object or many, and conditions by name."""
+"""Waits for objects to reach a state, across expired watches and restarts of the server.
+
+Source of the semantics: ``UntilWithSync`` and ``RetryWatcher`` of client-go, and ``kubectl wait``.
+"""
 
 import asyncio
+import inspect
 from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
+from contextlib import aclosing
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from kube.api.resources import Resource
-from kube.apimachinery.errors import ignoring, is_resource_version_too_old
+from kube.apimachinery import fields
+from kube.apimachinery.errors import ApiError, is_resource_version_too_old
 from kube.base.backoff import Backoff, BackoffState
-from kube.client.interface import ObjectList, Options, Request
+from kube.base.logging import get_logger
+from kube.client.errors import ClientClosedError, WatchFellBehindError
+from kube.client.interface import Options, Request
 from kube.client.typed import TypedClient
 from kube.client.watch import Watch
 
-WATCH_AGAIN: Final = Backoff(0.1, 5.0)
-"""The pauses of a wait after watches that ended without an event."""
+WATCH_AGAIN: Final = Backoff(0.1, 2.0)
+"""The pauses of a wait after failures, and after watches that ended without an event."""
+WATCH_SECONDS: Final = 60
+"""The timeout of a wait's watches, which bounds the time in which a dead connection goes unnoticed."""
+
+
+class Retries:
+    """Decides which failures of a wait's requests are retried, and pauses between attempts."""
+
+    def __init__(self) -> None:
+        self.failure: ApiError | None = None
+        """The last error, until the server has accepted a watch again."""
+        self._pauses = BackoffState(WATCH_AGAIN)
+
+    def tolerate(self, error: ApiError | WatchFellBehindError) -> None:
+        """Raise the error unless a new attempt may succeed."""
+        if isinstance(error, WatchFellBehindError) or is_resource_version_too_old(error):
+            return
+        is_transient = error.code == 429 or error.code >= 500
+        # A server that has just restarted refuses requests until it has loaded its roles and CRDs.
+        is_starting = self.failure is not None and error.code in (401, 403, 404)
+        if isinstance(error, ClientClosedError) or not (is_transient or is_starting):
+            raise error
+        if self.failure is None:
+            get_logger(__name__).warning("a wait's request failed, and is retried", error=str(error))
+        self.failure = error
+
+    async def pause(self, *, saw_event: bool) -> None:
+        if saw_event and self.failure is None:
+            self._pauses.reset()
+        else:
+            asked = 0 if self.failure is None else self.failure.retry_after_seconds
+            await asyncio.sleep(max(self._pauses.next(), asked))
 
 
 async def states_of(
-    client: TypedClient, resource: Resource, name: str, namespace: str
+    client: TypedClient, resource: Resource, name: str, namespace: str, retries: Retries
 ) -> AsyncGenerator[Any, None]:
     """Follow one object without end, with as many watches as necessary. None means that it does not exist."""
-    selector = f"metadata.name={name}"
-    pauses = BackoffState(WATCH_AGAIN)
+    selector = fields.equals("metadata.name", name)
+    version = ""
     while True:
-        listed: ObjectList[Any] = await client.list(resource, namespace=namespace, field_selector=selector)
-        yield next(iter(listed), None)
-        options = Options(field_selector=selector, resource_version=listed.resource_version)
-        request = Request(verb="watch", resource=resource, namespace=namespace, options=options)
-        is_silent = True
-        with ignoring(is_resource_version_too_old):
+        saw_event = False
+        try:
+            if not version:
+                listed = await client.list(resource, namespace=namespace, field_selector=selector)
+                version = listed.resource_version
+                yield next(iter(listed), None)
+            options = Options(
+                field_selector=selector, resource_version=version, timeout_seconds=WATCH_SECONDS
+            )
+            request = Request(verb="watch", resource=resource, namespace=namespace, options=options)
             async with Watch[Any](client.transport, request) as events:
+                retries.failure = None
                 async for event in events:
-                    is_silent = False
+                    saw_event, version = True, events.resource_version
                     yield None if event.type == "DELETED" else event.object
-        if is_silent:
-            await asyncio.sleep(pauses.next())
-        else:
-            pauses.reset()
+        except (ApiError, WatchFellBehindError) as error:
+            retries.tolerate(error)
+            version = ""
+        await retries.pause(saw_event=saw_event)
+
+
+class Wait:
+    """One wait for an object. After a timeout, ``last`` and ``retries`` say what it saw."""
+
+    def __init__(self, client: TypedClient, resource: Resource, name: str, namespace: str) -> None:
+        self.last: Any = None
+        self.retries = Retries()
+        self._states = states_of(client, resource, name, namespace, self.retries)
+
+    async def until(self, done: Callable[[Any], object], seconds: float | None) -> bool:
+        """Whether ``done``, which may be ``async``, held in time. It gets None while the object does not exist."""
+        __tracebackhide__ = True
+        limit = asyncio.timeout(seconds)
+        try:
+            async with aclosing(self._states), limit:
+                async for self.last in self._states:  # noqa: B020  # the loop does not iterate over self
+                    verdict = done(self.last)
+                    if await verdict if inspect.isawaitable(verdict) else verdict:
+                        break
+        except TimeoutError:
+            if not limit.expired():  # the predicate has raised it
+                raise
+            return False
+        return True
 
 
 async def until_seen(
@@ -44,19 +115,44 @@ async def until_seen(
     names: Iterable[tuple[str, str]],
     holds: Callable[[Any], bool] = lambda _: True,
 ) -> None:
-    """Wait until ``holds`` has been true for each of the objects, given by namespace and name. Raises
-    ApiError.
+    """Wait until ``holds`` has been true for each of the objects, given by namespace and name. Raises ApiError, and
+    retries only after the server has accepted a first watch.
     """
     waiting = dict.fromkeys(names)
     request = Request(verb="watch", resource=client.resource(kind))
+    if len(waiting) == 1:  # a node may watch only its own objects
+        ((namespace, name),) = waiting
+        options = Options(field_selector=fields.equals("metadata.name", name))
+        request = replace(request, namespace=namespace, options=options)
+    retries, was_accepted = Retries(), False
     while waiting:
-        async with Watch[Any](client.transport, request, buffer=1024 + 8 * len(waiting)) as events:
-            async for event in events:
-                if holds(event.object):
-                    metadata = event.object.metadata
-                    waiting.pop((metadata.namespace, metadata.name), None)
-                    if not waiting:
-                        return
+        try:
+            async with Watch[Any](client.transport, request, buffer=1024 + 8 * len(waiting)) as events:
+                retries.failure, was_accepted = None, True
+                async for event in events:
+                    if holds(event.object):
+                        metadata = event.object.metadata
+                        waiting.pop((metadata.namespace, metadata.name), None)
+                        if not waiting:
+                            return
+        except (ApiError, WatchFellBehindError) as error:
+            if not was_accepted:
+                raise
+            retries.tolerate(error)
+        await retries.pause(saw_event=False)
+
+
+def is_deleted(uid: str) -> Callable[[Any], bool]:
+    """Holds when the object with this uid is gone, even if another has its name. "" stands for the first one seen."""
+
+    def holds(obj: Any) -> bool:
+        nonlocal uid
+        if obj is None:
+            return True
+        uid = uid or obj.metadata.uid
+        return bool(obj.metadata.uid != uid)
+
+    return holds
 
 
 def _conditions(obj: Any) -> Iterator[tuple[str, str, int]]:
@@ -64,14 +160,21 @@ def _conditions(obj: Any) -> Iterator[tuple[str, str, int]]:
     status = getattr(obj, "status", None)
     if isinstance(status, dict):  # of a custom resource
         generation = status.get("observedGeneration", 0)
-        for condition in status.get("conditions", ()):
-            observed = condition.get("observedGeneration", 0) or generation
-            yield condition.get("type", ""), condition.get("status", ""), observed
+        conditions = status.get("conditions")
+        for condition in conditions if isinstance(conditions, list) else ():
+            if isinstance(condition, dict):
+                observed = condition.get("observedGeneration", 0) or generation
+                yield str(condition.get("type", "")), condition.get("status", ""), _number(observed)
     else:
         generation = getattr(status, "observed_generation", 0)
         for condition in getattr(status, "conditions", ()):
             observed = getattr(condition, "observed_generation", 0) or generation
             yield condition.type, condition.status, observed
+
+
+def _number(generation: object) -> int:
+    """Some operators report the generation as a string, or as a hash that can't be compared."""
+    return int(str(generation)) if str(generation).isdecimal() else 0
 
 
 def has_condition(name: str) -> Callable[[Any], bool]:

@@ -21,8 +21,8 @@ from kube.client.errors import ConnectionFailedError
 from kube.client.interface import Request, WatchHandle, WatchSink
 from kube.client.isolation import IsolatedTransport
 from kube.client.kubeconfig import kubeconfig
+from kube.sdk.client import Client
 from kube.shake.settings import Command, ShakeSetupError
-from kube.why.client import Client
 
 RESTARTED: Final = "-- started again --"
 _TAIL_BYTES: Final = 16 * 1024

@@ -8,7 +8,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from kube.apiserver.testbench.spans import seconds_of
-from kube.why.client import Client
+from kube.sdk.client import Client
 
 Command = str | Sequence[str | os.PathLike[str]]
 """A line for the shell, or a program with its arguments."""

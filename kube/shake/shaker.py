@@ -12,6 +12,7 @@ from kube.actors.cluster.cluster import Cluster
 from kube.apimachinery.config_files import hint
 from kube.apimachinery.errors import ApiError
 from kube.base.tasks import TaskOwner
+from kube.sdk.client import Client
 from kube.shake.core.judge import Difference, differences
 from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names
@@ -20,7 +21,6 @@ from kube.shake.core.records import Run
 from kube.shake.core.report import Finding, ShakeResult, writes_around
 from kube.shake.settings import Settings, ShakeSetupError
 from kube.shake.trial import LOG_LINES, new_cluster, prepared_trial
-from kube.why.client import Client
 
 
 class Shaker:

@@ -104,7 +104,7 @@ async def kube_cluster(
     def report() -> str:
         from kube.why.report import not_ready  # noqa: PLC0415  # only failures need it
 
-        return loop.run_until_complete(not_ready(cluster.client))
+        return loop.run_until_complete(not_ready(cluster.client, cluster.client.logs))
 
     def sockets() -> list[Any]:
         instance = cluster.loopback.instance

@@ -10,8 +10,8 @@ from typing import Any, Concatenate, ParamSpec, Self
 from kube.actors.cluster.cluster import Cluster
 from kube.apiserver.request_log import RequestLog
 from kube.apiserver.testbench.faults import Faults, Rule
-from kube.client.client import Client
 from kube.client.kubeconfig import kubeconfig
+from kube.sdk.client import Client
 from kube.testing.blocking import Blocking, LoopThread, blocking, blocking_context, blocking_stream
 
 P = ParamSpec("P")
@@ -144,7 +144,7 @@ class KubeServer(Blocking):
         """The objects that are not ready, with their warnings and last log lines, on one screen."""
         from kube.why.report import not_ready  # noqa: PLC0415  # only failures need it
 
-        return str(self._thread.call(not_ready, self._target.client))
+        return str(self._thread.call(not_ready, self._target.client, self._target.client.logs))
 
 
 @contextmanager

@@ -14,6 +14,7 @@ from kube.api.printers.pods import POD as POD_COLUMNS
 from kube.api.resources import Resource
 from kube.api.types.core_v1 import Event, Node, PersistentVolumeClaim, Pod
 from kube.api.types.scheduling_v1beta1 import PodGroup
+from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError, bad_request, is_not_found
 from kube.apimachinery.time import to_seconds
 from kube.base.clock import SystemClock
@@ -101,7 +102,7 @@ async def _with_namespace(
     if is_not_found(error):
         for resource in kinds:
             with suppress(ApiError):  # the user may not read all namespaces
-                for found in await client.list(resource, field_selector=f"metadata.name={name}"):
+                for found in await client.list(resource, field_selector=fields.equals("metadata.name", name)):
                     other, what = found.metadata.namespace, f"a {resource.kind}"
                     if other == namespace:
                         text = f"{error.message}, but there is {what} of this name"
@@ -199,7 +200,7 @@ async def _events(
     found: list[Event] = []
     for obj in objects:
         meta = obj.metadata
-        selector = f"involvedObject.name={meta.name}"
+        selector = fields.equals("involvedObject.name", meta.name)
         listed = await read(client.list(Event, namespace=meta.namespace, field_selector=selector))
         if listed is None:
             break

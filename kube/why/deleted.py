@@ -4,6 +4,7 @@ from typing import Final
 
 from kube.api.printers.duration import human
 from kube.api.types.core_v1 import Event, ObjectReference, Pod
+from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.meta.v1 import OwnerReference
 from kube.client.typed import TypedClient
@@ -33,7 +34,7 @@ async def deleted(client: TypedClient, name: str, namespace: str, now: float) ->
         return sorted(listed.items, key=last_seen)
 
     try:
-        own = await events(f"involvedObject.kind=Pod,involvedObject.name={name}")
+        own = await events(f"involvedObject.kind=Pod,involvedObject.name={fields.escape_value(name)}")
         by_owner = [each for each in await events(f"reason={_BY_OWNER}") if name in each.message.split()]
     except ApiError:
         return ()

@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable
 from msgspec import Struct
 
 from kube.api.types.core_v1 import Pod
+from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError, is_resource_version_too_old
 from kube.client.typed import TypedClient
 
@@ -56,7 +57,7 @@ async def _before(
             listed = await client.list(
                 Pod,
                 namespace=meta.namespace,
-                field_selector=f"metadata.name={meta.name}",
+                field_selector=fields.equals("metadata.name", meta.name),
                 resource_version=str(revision),
                 resource_version_match="Exact",
             )

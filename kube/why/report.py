@@ -3,7 +3,7 @@
 import asyncio
 import re
 from base64 import b64encode
-from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from math import ceil
@@ -16,9 +16,9 @@ from kube.api.helpers.nodes import is_node_ready
 from kube.api.helpers.pods import is_pod_ready
 from kube.api.resources import Resource
 from kube.api.types.core_v1 import Event, Pod, Secret
-from kube.apimachinery import serializer
+from kube.apimachinery import fields, serializer
 from kube.apimachinery.errors import ApiError
-from kube.client.client import Client
+from kube.client.typed import TypedClient
 from kube.why.answer import Answer, why
 from kube.why.evidence import Finding, last_seen
 from kube.why.workloads import KINDS
@@ -39,13 +39,21 @@ _BUILT_IN: Final = (
 """The resources that can be not ready, besides custom ones. Owners come before what they own."""
 
 
-async def last_state(client: Client, resource: Resource, name: str, namespace: str, last: Any) -> str:
+Logs = Callable[..., Awaitable[str]]
+"""``Client.logs``."""
+
+
+async def last_state(
+    client: TypedClient, logs: Logs, resource: Resource, name: str, namespace: str, *, last: Any
+) -> str:
     """Describe the last state that a wait saw. Pass ``last=None`` if the object did not exist."""
-    report = _Report(client, namespace)
+    report = _Report(client, logs, namespace)
     async with report.reading():
         await report.begin()
         if last is None:  # the time may have ended before the server's first answer
-            listed = await client.list(resource, namespace=namespace, field_selector=f"metadata.name={name}")
+            listed = await client.list(
+                resource, namespace=namespace, field_selector=fields.equals("metadata.name", name)
+            )
             last = next(iter(listed.items), None)
         if last is None:
             await report.add_missing(resource, name)
@@ -58,9 +66,9 @@ async def last_state(client: Client, resource: Resource, name: str, namespace: s
     return report.text()
 
 
-async def not_ready(client: Client) -> str:
+async def not_ready(client: TypedClient, logs: Logs) -> str:
     """Describe the objects of all namespaces that are not ready, and the warnings about others."""
-    report = _Report(client, "")
+    report = _Report(client, logs, "")
     async with report.reading():
         await report.begin()
         unready = await report.unready()
@@ -82,11 +90,12 @@ async def not_ready(client: Client) -> str:
 class _Report:
     """Collects a block of lines for each object. The first line of a block can stand alone."""
 
-    def __init__(self, client: Client, namespace: str) -> None:
+    def __init__(self, client: TypedClient, logs: Logs, namespace: str) -> None:
         self.blocks: list[list[str]] = []
         self.warnings: list[Event] = []
         self.omitted = 0
         self._client = client
+        self._read_logs = logs
         self._namespace = namespace
         self._secrets: Sequence[Secret] = ()
 
@@ -124,7 +133,9 @@ class _Report:
     async def add_missing(self, resource: Resource, name: str) -> None:
         block = [f"{_title(resource.kind, self._namespace, name)} does not exist."]
         self.blocks.append(block)
-        namesakes = await self._list(resource, namespace="", field_selector=f"metadata.name={name}")
+        namesakes = await self._list(
+            resource, namespace="", field_selector=fields.equals("metadata.name", name)
+        )
         if others := namesakes or await self._list(resource, limit=_SOME):
             names = (_title("", each.metadata.namespace, each.metadata.name) for each in others[:_SOME])
             block.append(f"  Some that exist: {', '.join(names)}")
@@ -171,7 +182,7 @@ class _Report:
         )
 
     async def _log(self, pod: Pod, container: str, previous: bool) -> str:
-        read = partial(self._client.logs, pod.metadata.name, namespace=pod.metadata.namespace)
+        read = partial(self._read_logs, pod.metadata.name, namespace=pod.metadata.namespace)
         return await read(container=container, previous=previous, tail_lines=_LOG_LINES)
 
     async def _logs(self, pod: Pod) -> list[str]:

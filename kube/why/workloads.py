@@ -12,6 +12,7 @@ from kube.api.printers.pods import POD as POD_COLUMNS
 from kube.api.resources import Resource
 from kube.api.types.batch_v1 import CronJob, Job
 from kube.api.types.core_v1 import Event, Pod, Service
+from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.labels import Selector, from_label_selector, from_set
 from kube.apimachinery.meta.accessor import find_condition, has_condition, is_controlled_by
@@ -162,7 +163,7 @@ async def _events(client: TypedClient, obj: Any) -> list[Event]:
     events = await client.list(
         Event,
         namespace=obj.metadata.namespace,
-        field_selector=f"involvedObject.name={obj.metadata.name},involvedObject.uid={obj.metadata.uid}",
+        field_selector=f"involvedObject.name={fields.escape_value(obj.metadata.name)},involvedObject.uid={obj.metadata.uid}",
     )
     return sorted(events.items, key=last_seen)
 

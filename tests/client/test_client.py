@@ -11,10 +11,10 @@ from kube.api.types.core_v1 import Binding, Container, Node, ObjectReference, Po
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions
-from kube.client.client import Client
 from kube.client.errors import WatchFellBehindError
 from kube.client.interface import NO_OPTIONS, Options, Patch
 from kube.client.wait import has_condition
+from kube.sdk.client import Client
 
 
 def pod(name: str, **labelled: str) -> Pod:

@@ -12,7 +12,6 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import Chance
 from kube.base.clock import FakeClock
 from kube.base.metrics import Metrics
-from kube.client.client import Client
 from kube.client.errors import ConnectionFailedError
 from kube.client.event_broadcaster import CALM, CONCURRENT_WRITES, EventBroadcaster, UnwantedError
 from kube.client.events import (
@@ -24,6 +23,7 @@ from kube.client.events import (
     reference_to,
     repetition,
 )
+from kube.sdk.client import Client
 
 SOURCE = EventSource(component="kubelet", host="n1")
 

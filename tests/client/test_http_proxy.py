@@ -12,10 +12,10 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import Chance
-from kube.client.client import Client
 from kube.client.errors import ConnectionFailedError
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig.connection import Connection
+from kube.sdk.client import Client
 
 NAME = "kubernetes"
 POD = Pod(metadata=ObjectMeta(name="a", namespace="default"))

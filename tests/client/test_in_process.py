@@ -33,11 +33,11 @@ from kube.base.chance import Chance
 from kube.base.clock import SystemClock
 from kube.client.cache.informer import Informer
 from kube.client.cache.mutation_detector import MutationDetector
-from kube.client.client import Client
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.isolation import IsolatedTransport
 from kube.client.keys import meta_namespace_key
 from kube.client.leaderelection.elector import LeaderElector
+from kube.sdk.client import Client
 from kube.store.local import LocalStore, StoreConfig
 
 SERVED = (("", "pods"), ("", "configmaps"), ("", "events"), ("coordination.k8s.io", "leases"))

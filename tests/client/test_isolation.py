@@ -6,8 +6,8 @@ from memory_api import MemoryApi
 from kube.api.types.core_v1 import Container, Pod, PodSpec, ResourceRequirements
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.client.client import Client
 from kube.client.isolation import IsolatedTransport
+from kube.sdk.client import Client
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from memory_api import MemoryApi
 
 from kube.apimachinery.errors import ApiError
 from kube.client import manifest
-from kube.client.client import Client
+from kube.sdk.client import Client
 
 TWO = """\
 # an application

@@ -7,10 +7,10 @@ from http_server import HTTPServer
 from memory_api import MemoryApi
 
 from kube.api.types.core_v1 import Pod
-from kube.client.client import Client
 from kube.client.errors import ConnectionFailedError
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig.connection import Connection
+from kube.sdk.client import Client
 from tests.client.issuer import Issuer
 
 

@@ -31,7 +31,7 @@ from kube.api.types.core_v1 import (
 )
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
 from kube.base.clock import LoopClock
-from kube.client.client import Client
+from kube.sdk.client import Client
 from kube.simulation.loop import run
 
 MADE = 6

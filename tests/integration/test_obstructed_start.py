@@ -27,8 +27,8 @@ from kube.api.types.core_v1 import ConfigMap, Namespace, Node, Service, ServiceA
 from kube.api.types.rbac_v1 import ClusterRole
 from kube.apiserver import start_hooks
 from kube.apiserver.bootstrap.objects import Bootstrap
-from kube.client.client import Client
 from kube.client.leaderelection.candidate import ElectionConfig
+from kube.sdk.client import Client
 from kube.store.errors import NoLeaderError
 
 ADMISSION = "admissionregistration.k8s.io/v1"

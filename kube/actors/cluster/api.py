@@ -31,7 +31,7 @@ from kube.store.kv import Store
 if TYPE_CHECKING:
     from kube.apiserver.endpoints.pods.in_process import LocalPodStreams
     from kube.client.kubeconfig.kubeconfig import Kubeconfig
-    from kube.why.client import Client
+    from kube.sdk.client import Client
 
 
 class ClusterApi:
@@ -102,7 +102,7 @@ class ClusterApi:
         self._make_client = lambda: self._new_client(system, find_kubelet)
 
     def _new_client(self, system: ActorSystem, find_kubelet: FindKubelet) -> "Client":
-        from kube.why.client import Client  # noqa: PLC0415  # the cluster's own components don't use it
+        from kube.sdk.client import Client  # noqa: PLC0415  # the cluster's own components don't use it
 
         transport: Transport = IsolatedTransport(LocalTransport(self.loopback.outside(), ADMIN))
         if (tracer := system.causes.tracer) is not None:

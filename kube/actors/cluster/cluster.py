@@ -73,9 +73,9 @@ if TYPE_CHECKING:
     from kube.controllers.kwok.controller import Machines
     from kube.kubelet.simulated.node_failures import FailureKind
     from kube.scheduler.config.load import SchedulerConfiguration
+    from kube.sdk.client import Client
     from kube.tracing.options import TracingOptions
     from kube.tracing.tracing import Tracing
-    from kube.why.client import Client
 else:
     copies = OnDemand("kube.actors.cluster.copies")
 

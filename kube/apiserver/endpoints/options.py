@@ -48,6 +48,15 @@ def parse_options(verb: str, query: Query) -> Options:
     return _PARSERS[verb](query)
 
 
+def validate_options(verb: str, options: Options) -> None:
+    """The checks of ``parse_options``, for options that no query has carried. Raises ApiError 422."""
+    if verb in ("list", "deletecollection", "watch"):
+        _refuse("ListOptions", errors_of(_validate_watch if verb == "watch" else _validate_list, options))
+    elif manager := options.field_manager:
+        errors = errors_of(_validate_write, manager, (), options.field_validation)
+        _refuse(f"{verb.capitalize()}Options", errors)
+
+
 def parse_parameters(kind: type[T], query: Query) -> T:
     """The options object of a log or of a connection. Raises ApiError 400."""
     found = {

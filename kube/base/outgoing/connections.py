@@ -4,6 +4,7 @@ import socket
 import ssl
 from base64 import b64encode
 from collections.abc import Awaitable, Iterable, Mapping
+from contextlib import suppress
 from typing import Any, Final, TypeVar, cast
 from urllib.parse import unquote, urlsplit
 
@@ -17,6 +18,8 @@ T = TypeVar("T")
 FAILURES: Final = (aiohttp.ClientError, OSError)
 """The exceptions of a request that gets no whole answer. A TimeoutError is an OSError."""
 _SOCKS_PORT: Final = 1080
+_KEEPALIVE: Final = (("TCP_KEEPIDLE", 30), ("TCP_KEEPALIVE", 30), ("TCP_KEEPINTVL", 5), ("TCP_KEEPCNT", 3))
+"""A dead peer is detected after 45 seconds, as by client-go's pings. TCP_KEEPALIVE is macOS' name for TCP_KEEPIDLE."""
 
 
 class SocksError(aiohttp.ClientError):
@@ -34,7 +37,7 @@ class Connections:
     """
 
     def __init__(self, pool: Mapping[str, Any] | None = None, **options: Any) -> None:
-        self._pool = {"limit": 0, **(pool or {})}
+        self._pool = {"limit": 0, "socket_factory": _socket_with_keepalive, **(pool or {})}
         self._options = options
         self._sessions: dict[str, aiohttp.ClientSession] = {}
         """By SOCKS proxy. The one for "" makes direct connections and those through HTTP proxies."""
@@ -108,6 +111,17 @@ class Connections:
             **self._pool,
         )
         return connector
+
+
+def _socket_with_keepalive(address: aiohttp.AddrInfoType) -> socket.socket:
+    """Probes keep an idle connection in the tables of NATs and load balancers, and detect a peer that has vanished."""
+    made = socket.socket(*address[:3])
+    made.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    for name, value in _KEEPALIVE:
+        if hasattr(socket, name):
+            with suppress(OSError):  # the system's default is slower, but works
+                made.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+    return made
 
 
 def failure_text(error: Exception) -> str:

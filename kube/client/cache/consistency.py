@@ -13,6 +13,7 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError, is_forbidden, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.lister import Lister
@@ -232,7 +233,7 @@ class ConsistencyStore:
         name = request.name or request.body.metadata.name
         aim = writes.aim(replace(request, name=name))
         # Controllers may list all objects, but not read each of them.
-        selector = f"metadata.name={name}" if name else ""
+        selector = fields.equals("metadata.name", name) if name else ""
         query = Request(
             verb="list",
             resource=request.resource,

@@ -5,11 +5,12 @@ which is for programs. Names and semantics are client-go's.
 """
 
 import asyncio
+import inspect
 from collections import deque
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from functools import partial
 from types import TracebackType
-from typing import TYPE_CHECKING, Final, Generic, Self
+from typing import Any, Final, Generic, Self
 
 from kube.api.resources import Resource
 from kube.base.byte_limit import ByteLimit
@@ -24,10 +25,7 @@ from kube.client.cache.reflector import Reflector
 from kube.client.cache.store import Indexer, IndexFunction
 from kube.client.interface import Transport
 from kube.client.kinds import Kind, T
-from kube.client.typed import options_of
-
-if TYPE_CHECKING:
-    from kube.client.client import Client
+from kube.client.typed import TypedClient, options_of
 
 TURN_CHANGES: Final = 256
 """The number of changes that listeners receive before other tasks get a turn."""
@@ -239,7 +237,7 @@ class Informer(SharedInformer[T]):
 
     def __init__(
         self,
-        client: "Client",
+        client: TypedClient,
         kind: Kind[T],
         *,
         namespace: str = "",
@@ -286,24 +284,42 @@ class Informer(SharedInformer[T]):
         """Call the functions for each change, and ``add`` now for each object in the cache. Returns a
         function that removes them.
 
-        An object that was deleted and created again under the same name is a deletion and an addition, never
-        an update.
+        A function may be ``async``: it is awaited before the next change is handled. An object that was deleted and
+        created again under the same name is a deletion and an addition, never an update.
         """
 
-        def call_back(old: T | None, new: T | None) -> None:
+        def call_back(old: T | None, new: T | None) -> Coroutine[Any, Any, Any] | None:
+            result = None
             if old is not None and new is not None:
-                if update is not None:
-                    update(old, new)
+                result = None if update is None else update(old, new)
             elif new is not None:
-                if add is not None:
-                    add(new)
-            elif old is not None and delete is not None:
-                delete(old)
+                result = None if add is None else add(new)
+            elif old is not None:
+                result = None if delete is None else delete(old)
+            return (
+                result if inspect.iscoroutine(result) else None
+            )  # a task that it has started runs by itself
 
-        for obj in self._indexer.list():
-            call_back(None, obj)
-        self.listen(call_back, replay=False)
-        return lambda: self.ignore(call_back)
+        async def catch_up(first: Awaitable[Any], rest: Iterable[T]) -> None:
+            await first
+            for obj in rest:
+                await self._tell(call_back, None, obj)
+
+        async def after_backlog(old: T | None, new: T | None) -> None:
+            assert backlog is not None
+            await backlog
+            await self._tell(call_back, old, new)
+
+        def listener(old: T | None, new: T | None) -> Awaitable[None] | None:
+            return call_back(old, new) if backlog is None or backlog.done() else after_backlog(old, new)
+
+        backlog, cached = None, iter(self._indexer.list())
+        for obj in cached:
+            if (first := call_back(None, obj)) is not None:
+                backlog = self._tasks.start(catch_up(first, cached), name="handler")
+                break
+        self.listen(listener, replay=False)
+        return lambda: self.ignore(listener)
 
     async def wait_synced(self) -> None:
         """Raises RuntimeError if the informer is not started or was closed before."""

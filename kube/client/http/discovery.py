@@ -12,13 +12,17 @@ from kube.apimachinery.meta.v1 import APIGroupList, APIResourceList
 from kube.client.http.transport import HTTPTransport
 
 
-async def discover(transport: HTTPTransport, table: ResourceTable) -> list[str]:
-    """Add the missing rows to the table. Returns the errors of group versions that could not be read. Raises ApiError."""
+async def discover(transport: HTTPTransport, table: ResourceTable, *, built_in: bool = False) -> list[str]:
+    """Add the missing resources of either the built-in group versions or the others to the table.
+
+    Returns the errors of group versions that could not be read. Raises ApiError.
+    """
     failures: list[str] = []
 
     async def learn(group: str, version: str) -> None:
+        path = f"/apis/{group}/{version}" if group else f"/api/{version}"
         try:
-            found = serializer.decode(APIResourceList, await transport.get_raw(f"/apis/{group}/{version}"))
+            found = serializer.decode(APIResourceList, await transport.get_raw(path))
         except ApiError as error:  # one extension server that is down must not hide the other groups
             failures.append(f"{group}/{version} could not be read: {error}")
             return
@@ -29,8 +33,8 @@ async def discover(transport: HTTPTransport, table: ResourceTable) -> list[str]:
                 typed = tuple(replace(each, module="kube.api.types.autoscaling_v1") for each in scales)
                 table.add(replace(row, subresources=typed))
 
-    built_in = {row.group_version for row in table if table.is_builtin(row)}
+    known = {row.group_version for row in table if table.is_builtin(row)}
     groups = serializer.decode(APIGroupList, await transport.get_raw("/apis")).groups
-    served = [(group.name, each.version) for group in groups for each in group.versions]
-    await asyncio.gather(*(learn(*each) for each in served if each not in built_in))
+    served = [("", "v1"), *((group.name, each.version) for group in groups for each in group.versions)]
+    await asyncio.gather(*(learn(*each) for each in served if (each in known) is built_in))
     return failures

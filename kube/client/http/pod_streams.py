@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kube.apimachinery import errors, serializer
 from kube.apimachinery.meta.v1 import Status
+from kube.base.streams import write_and_drain
 from kube.base.tasks import TaskOwner, ended
 from kube.client.errors import ConnectionFailedError
 from kube.client.http.codec import HTTPRequest
@@ -81,8 +82,7 @@ class HTTPPodStreams:
                     if channel == _ERROR:
                         refusal += data
                     else:
-                        writer.write(data)
-                        await writer.drain()
+                        await write_and_drain(writer, data)
 
         async with socket, TaskOwner("port-forward") as tasks:
             receiving = tasks.start(receive(), name="receive")

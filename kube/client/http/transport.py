@@ -3,12 +3,16 @@ use.
 """
 
 import asyncio
+import errno
 import os
 import re
 import ssl
-from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
+from itertools import count
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 from urllib.parse import quote, urlencode, urlsplit
+
+from msgspec.structs import replace
 
 from kube.api.resources.builtin import BUILTIN
 from kube.apimachinery.errors import ApiError
@@ -19,7 +23,7 @@ from kube.base.metrics import Metrics
 from kube.base.outgoing import proxy
 from kube.base.tasks import TaskOwner
 from kube.base.version import VERSION
-from kube.client.errors import ConnectionFailedError, KubeconfigError
+from kube.client.errors import ClientClosedError, ConnectionFailedError, KubeconfigError
 from kube.client.http.codec import (
     JSON,
     TRACED_EVENTS,
@@ -42,12 +46,18 @@ if TYPE_CHECKING:
 
     from kube.base.outgoing.connections import Connections
 
+T = TypeVar("T")
+
 MAX_RETRIES: Final = 10
 """As client-go."""
 REQUEST_TIMEOUT: Final = 60.0
 CONNECT_TIMEOUT: Final = 30.0
+WATCH_TIMEOUT: Final = 1800
+"""The timeout of a watch that has none: the shortest that a server would choose. Without a known end, a dead
+connection could not be told from a quiet one.
+"""
 WATCH_GRACE: Final = 30.0
-"""A watch is considered dead if it stays silent for this many seconds beyond its time-out."""
+"""A watch is considered dead if it stays silent for this many seconds beyond its timeout."""
 SOCKS_REFUSED: Final = 5
 """The error code of SOCKS5 proxies for a refused connection (RFC 1928, section 6)."""
 USER_AGENT: Final = f"kube-actors/{VERSION}"
@@ -68,9 +78,9 @@ class Credentials(Protocol):
 class HTTPTransport:
     """Carries requests to a server under the identity of a kubeconfig's user.
 
-    A request that the server refuses with 429 and Retry-After is sent again after that time, up to 10 times.
-    So is a read that fails with 5xx and Retry-After. A broken connection raises ConnectionFailedError; a
-    write may then have taken effect or not.
+    As by client-go, a request or watch that gets 429 with Retry-After is sent again after that time, up to 10 times. So is
+    a read that gets 5xx with Retry-After, or whose connection breaks. A write is not retried in those cases, because it may
+    have taken effect.
     """
 
     def __init__(
@@ -106,12 +116,13 @@ class HTTPTransport:
         self._failures: tuple[type[Exception], ...] = (OSError, TimeoutError)
         """The exceptions of the HTTP libraries if a server cannot be reached."""
         self._watches = TaskOwner("watches")
+        self._is_closed = False
         self._streams: dict[_Stream, None] = {}
         self._log = get_logger(__name__).bind(server=connection.server)
 
     async def call(self, request: Request) -> Any:
         """See ``Transport.call``. Raises ApiError."""
-        return decode_answer(request, await self._fetch(encode_request(request), request))
+        return decode_answer(request, await self._retrying(self._fetch, request))
 
     async def get_raw(self, path: str, query: tuple[tuple[str, str], ...] = ()) -> bytes:
         """The answer to a GET of any path: ``/version``, ``/readyz``, ``/metrics``. Raises ApiError."""
@@ -130,10 +141,12 @@ class HTTPTransport:
 
     async def watch(self, request: Request, sink: WatchSink) -> "_Stream":
         """See ``Transport.watch``. Raises ApiError."""
-        response = await self._send(encode_request(request), watch_of=request)
-        if response.status != 200:
-            async with response:
-                raise await self._error(request, response)
+        if self._is_closed:
+            await asyncio.sleep(0)  # a loop that retries at once must not block other tasks
+            raise ClientClosedError
+        if not request.options.timeout_seconds:
+            request = replace(request, options=replace(request.options, timeout_seconds=WATCH_TIMEOUT))
+        response = await self._retrying(self._open_watch, request)
         stream = _Stream(response, sink, request, self)
         self._streams[stream] = None
         stream.task = self._watches.start(stream.run(), name=f"watch {request.resource.group_resource}")
@@ -167,7 +180,8 @@ class HTTPTransport:
             raise self._unreachable(error) from error
 
     async def aclose(self) -> None:
-        """End every watch, call ``closed`` of their sinks, and close the connections."""
+        """End every watch, call ``closed`` of their sinks, and close the connections. No watch can follow."""
+        self._is_closed = True
         for stream in tuple(self._streams):
             stream.cancel()
             stream.sink.closed(None)
@@ -179,25 +193,45 @@ class HTTPTransport:
     def forget(self, stream: "_Stream") -> None:
         self._streams.pop(stream, None)
 
-    async def _fetch(self, outgoing: HTTPRequest, request: Request) -> bytes:
-        """The body of a successful answer. Failed requests are repeated as the class describes."""
-        for attempt in range(MAX_RETRIES + 1):
-            response = await self._send(outgoing)
-            async with response:
-                if 200 <= response.status < 300:
-                    if request.warnings is not None:
-                        request.warnings.extend(_warnings(response.headers.getall("Warning", ())))
-                    return await self._read(response)
-                error = await self._error(request, response)
-                delay = _retry_after(response.headers)
-            passing = error.code == 429 or (error.code >= 500 and outgoing.method == "GET")
-            if delay is None or not passing or attempt == MAX_RETRIES:
-                raise error
-            self._log.debug(
-                "server asked for a retry", path=outgoing.path, seconds=delay, attempt=attempt + 1
-            )
+    async def _retrying(self, send: Callable[[HTTPRequest, Request], Awaitable[T]], request: Request) -> T:
+        outgoing = encode_request(request)
+        for attempt in count(1):
+            try:
+                return await send(outgoing, request)
+            except _RetryAfterError as refused:
+                error, delay = refused.error, refused.seconds
+            except ConnectionFailedError as failed:
+                if outgoing.method != "GET" or not failed.broken:
+                    raise
+                error, delay = failed, 1
+            if attempt > MAX_RETRIES:
+                break
+            self._log.debug("retrying a request", path=outgoing.path, seconds=delay, error=str(error))
             await self._clock.sleep(delay)
-        raise AssertionError("unreachable: the last attempt returns or raises")
+        raise error
+
+    async def _fetch(self, outgoing: HTTPRequest, request: Request) -> bytes:
+        async with await self._send(outgoing) as response:
+            await self._raise_for_status(request, response)
+            if request.warnings is not None:
+                request.warnings.extend(_warnings(response.headers.getall("Warning", ())))
+            return await self._read(response)
+
+    async def _open_watch(self, outgoing: HTTPRequest, request: Request) -> "aiohttp.ClientResponse":
+        response = await self._send(outgoing, watch_of=request)
+        await self._raise_for_status(request, response)
+        return response
+
+    async def _raise_for_status(self, request: Request, response: "aiohttp.ClientResponse") -> None:
+        if 200 <= response.status < 300:
+            return
+        async with response:
+            error, delay = await self._error(request, response), _retry_after(response.headers)
+        if delay is not None and (
+            response.status == 429 or (response.status >= 500 and response.method == "GET")
+        ):
+            raise _RetryAfterError(error, delay)
+        raise error
 
     async def _send(self, outgoing: HTTPRequest, watch_of: Request | None = None) -> "aiohttp.ClientResponse":
         """The response, whose body is not read yet. After a 401, the exec plugin is asked once for a new
@@ -287,7 +321,9 @@ class HTTPTransport:
         elif isinstance(cause, ConnectionResetError) and not cause.strerror:
             what = "the connection was closed at once"
         via = f" through the proxy {urlsplit(self._proxy).netloc.rpartition('@')[2]}" if self._proxy else ""
-        return ConnectionFailedError(f"{self._server}{via}: {what}", refused=refused)
+        return ConnectionFailedError(
+            f"{self._server}{via}: {what}", refused=refused, broken=_is_broken(error)
+        )
 
     def _timeout(self, watch_of: Request | None) -> "aiohttp.ClientTimeout":
         import aiohttp  # noqa: PLC0415  # loaded by now
@@ -374,6 +410,23 @@ class _Stream:
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
             return True, ConnectionFailedError(f"watch: {str(error) or type(error).__name__}")
         return True, None
+
+
+class _RetryAfterError(Exception):
+    def __init__(self, error: ApiError, seconds: int) -> None:
+        self.error = error
+        self.seconds = seconds
+
+
+def _is_broken(error: BaseException) -> bool:
+    """Whether an established connection was closed or reset before the response was complete."""
+    import aiohttp  # noqa: PLC0415  # loaded by now
+
+    if isinstance(error, aiohttp.ClientOSError) and not isinstance(error, aiohttp.ClientConnectorError):
+        return error.errno in (errno.ECONNRESET, errno.EPIPE)
+    return isinstance(
+        error, aiohttp.ServerDisconnectedError | aiohttp.ClientPayloadError | ConnectionResetError
+    )
 
 
 class _UpgradeRefusedError(Exception):

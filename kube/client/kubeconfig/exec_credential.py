@@ -13,6 +13,7 @@ from typing import Final
 
 import msgspec
 
+from kube.apimachinery.yaml import yaml_to_json
 from kube.base.child_process import output_of
 from kube.base.clock import Clock
 from kube.client.errors import KubeconfigError
@@ -118,8 +119,8 @@ class ExecPlugin:
 
     def _read(self, output: bytes) -> Credential:
         try:
-            answer = msgspec.json.decode(output, type=_Answer)
-        except msgspec.MsgspecError as error:
+            answer = msgspec.convert(_parse(output), _Answer)
+        except (msgspec.MsgspecError, ValueError) as error:
             raise ExecError(f"decoding stdout: {error}") from None
         if answer.api_version != self._config.api_version:
             raise ExecError(
@@ -134,6 +135,23 @@ class ExecPlugin:
         if not status.token and not status.client_certificate_data:
             raise ExecError("exec plugin didn't return a token or cert/key pair")
         return status
+
+
+def _parse(output: bytes) -> object:
+    """As for client-go, the output is JSON or YAML, and a field that is null is absent."""
+    try:
+        tree = msgspec.json.decode(output)
+    except msgspec.DecodeError:
+        tree = msgspec.json.decode(yaml_to_json(output))
+    if tree is None:
+        raise ValueError("the plugin printed no ExecCredential")
+    return _without_nulls(tree)
+
+
+def _without_nulls(tree: object) -> object:
+    if isinstance(tree, dict):
+        return {name: _without_nulls(value) for name, value in tree.items() if value is not None}
+    return tree
 
 
 def _has_terminal() -> bool:

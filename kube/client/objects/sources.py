@@ -3,16 +3,15 @@
 Source of the semantics: the resource builder of k8s.io/cli-runtime.
 """
 
-import io
+import inspect
 import os
 import re
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from kube.api.resources import ResourceTable
-from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.meta.struct import ApiStruct
@@ -56,6 +55,20 @@ class Item(NamedTuple):
                 return manifest.decode(serializer.encode(self.tree), resources)[0]
             return convert.decode(self.tree, row_of_object(resources, *self.type).objects)
 
+    def decode_leniently(self, resources: ResourceTable) -> tuple[Any, ApiError | None]:
+        """The typed object without its unknown fields, and the error that ``decode`` raises for those."""
+        try:
+            return self.decode(resources), None
+        except ApiError as error:
+            if "unknown field" not in error.message:
+                raise
+            try:
+                return row_of_object(resources, *self.type).objects.decode(
+                    serializer.encode(self.tree)
+                ), error
+            except (LookupError, TypeError, serializer.DecodeError):
+                raise error from None
+
 
 def read(source: Any, name: str = "the manifest") -> Iterator[Item]:
     """Errors call a text ``name``. Raises ApiError (400), OSError and TypeError."""
@@ -64,8 +77,10 @@ def read(source: Any, name: str = "the manifest") -> Iterator[Item]:
             yield from _of_text(file.read_bytes(), str(file))
     elif isinstance(source, str | bytes):
         yield from _of_text(source, name)
-    elif isinstance(source, io.IOBase):
-        yield from _of_text(source.read(), str(getattr(source, "name", name)))
+    elif isinstance(source, bytearray | memoryview):
+        yield from _of_text(bytes(source), name)
+    elif callable(getattr(source, "read", None)):  # a NamedTemporaryFile is no IOBase
+        yield from _of_file(source, str(getattr(source, "name", name)))
     elif isinstance(source, Mapping):
         yield from _of_tree(source, None)
     elif isinstance(source, ApiStruct) and hasattr(source, "kind"):
@@ -84,31 +99,13 @@ def read(source: Any, name: str = "the manifest") -> Iterator[Item]:
         )
 
 
-async def write_all(
-    items: list[Item],
-    decode: Callable[[Item], Awaitable[Any]],
-    write: Callable[[Item, Any], Awaitable[Any]],
-    until_served: Callable[[str, Item], Awaitable[None]] | None,
-) -> list[Any]:
-    """Check all items, and then write them. Those of a definition among them are checked after ``until_served`` has
-    waited for the definition with that name. It is None for a dry run, which stores no definition.
-    """
-    defined: dict[tuple[str, str], str] = {}
-    checked = []
-    for item in items:
-        obj = None if item.type in defined else await decode(item)
-        checked.append(obj)
-        if isinstance(obj, CustomResourceDefinition) and until_served is not None:
-            versions = (each.name for each in obj.spec.versions if each.served)
-            defined |= {
-                (f"{obj.spec.group}/{each}", obj.spec.names.kind): obj.metadata.name for each in versions
-            }
-    written = []
-    for item, obj in zip(items, checked, strict=True):
-        if obj is None and item.type in defined and until_served is not None:
-            await until_served(defined.pop(item.type), item)
-        written.append(await write(item, obj or await decode(item)))
-    return written
+def _of_file(file: Any, name: str) -> Iterator[Item]:
+    if inspect.iscoroutinefunction(file.read):
+        raise TypeError(f"{name} is an asynchronous file: pass its path, or `await file.read()`")
+    text = file.read()
+    if not text and getattr(file, "seekable", bool)() and file.tell():
+        raise bad_request(f"the file {name} is at its end, so it has no objects: call its seek(0) first")
+    return _of_text(text, name)
 
 
 def _files(path: Path) -> list[Path]:

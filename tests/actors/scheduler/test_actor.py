@@ -46,10 +46,10 @@ from kube.apiserver.storage.factory import StorageFactory
 from kube.base.backoff import Backoff
 from kube.base.chance import Chance
 from kube.base.clock import SystemClock
-from kube.client.client import Client
 from kube.scheduler.framework.profile import DEFAULT_PLUGINS, Profile
 from kube.scheduler.framework.status import Code, Status
 from kube.scheduler.plugins.registry import IN_TREE
+from kube.sdk.client import Client
 from kube.store.local import LocalStore, StoreConfig
 from tests.apiserver.strategies import strategy_of
 

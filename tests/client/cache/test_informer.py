@@ -11,7 +11,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import Chance
 from kube.base.clock import FakeClock
 from kube.client.cache.informer import Informer
-from kube.client.client import Client
+from kube.sdk.client import Client
 
 
 def pod(name: str, *, node: str = "", **labelled: str) -> Pod:

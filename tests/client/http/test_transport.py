@@ -22,12 +22,12 @@ from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import Chance
 from kube.base.clock import FakeClock
 from kube.base.metrics import Metrics
-from kube.client.client import Client
 from kube.client.errors import ConnectionFailedError, KubeconfigError
 from kube.client.http import codec as http_codec
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.connection import Connection, ExecConfig, ExecEnv
+from kube.sdk.client import Client
 
 
 def pod(name: str, **labelled: str) -> Pod:

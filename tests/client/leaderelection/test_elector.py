@@ -16,9 +16,9 @@ from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import Chance
 from kube.base.clock import Clock, FakeClock
-from kube.client.client import Client
 from kube.client.leaderelection.candidate import Candidate, ElectionConfig
 from kube.client.leaderelection.elector import LeaderElector, LeaderTransport
+from kube.sdk.client import Client
 
 
 @pytest.mark.parametrize(

@@ -34,9 +34,9 @@ from kube.apiserver.registry.table import serve
 from kube.apiserver.storage.factory import StorageFactory
 from kube.base.chance import Chance
 from kube.base.clock import Clock, FakeClock, SystemClock
-from kube.client.client import Client
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.kubelet.config import KubeletConfig
+from kube.sdk.client import Client
 from kube.simulation.cluster.connection import Connection
 from kube.simulation.trace import Trace
 from kube.store.local import LocalStore, StoreConfig

@@ -1,46 +1,51 @@
 """The client for programs, over any transport. It takes what they have, and converts it for ``TypedClient``."""
 
-import asyncio
-import inspect
 import os
 import shlex
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Iterable, Mapping, Sequence
-from contextlib import aclosing, asynccontextmanager, suppress
+from contextlib import aclosing, asynccontextmanager, nullcontext
+from functools import partial
 from subprocess import CompletedProcess
-from typing import TYPE_CHECKING, Any, Final, Literal, Self, TypeAlias
+from typing import TYPE_CHECKING, Any, Literal, Self, TypeAlias, cast
+
+from msgspec.structs import replace
 
 from kube.api.resources import Resource, ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.core_v1 import Event, PodExecOptions, PodLogOptions, Secret
+from kube.apimachinery import fields
 from kube.apimachinery.arguments import checked
-from kube.apimachinery.errors import ApiError, ConflictError, bad_request
+from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.meta.v1 import Preconditions, Status
+from kube.base.callbacks import require_sync
 from kube.base.on_demand import OnDemand
 from kube.client import mistakes
 from kube.client.custom_kinds import CustomKinds
-from kube.client.http import discovery
 from kube.client.http.pod_streams import HTTPPodStreams
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import ObjectList, Options, Request, Transport, Verb
 from kube.client.keys import HasMetadata
-from kube.client.kinds import Kind, T, row_of_object
+from kube.client.kinds import Kind, T
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
 from kube.client.pods import streams, targets
 from kube.client.pods.streams import PodStreams
 from kube.client.typed import PatchBody, PatchName, PropagationPolicy, TypedClient, options_of
-from kube.client.wait import has_condition, states_of
+from kube.client.wait import Wait, has_condition, is_deleted
 from kube.client.watch import DEFAULT_BUFFER, Watch
+from kube.sdk.kinds import KindResolver
 
 if TYPE_CHECKING:
     from kube.client.objects import convert, sources
+    from kube.sdk import manifests
+    from kube.why import evidence, report
 else:
     # Programs that pass only typed objects don't need them, nor the reader of YAML.
     convert = OnDemand("kube.client.objects.convert")
     sources = OnDemand("kube.client.objects.sources")
-
-_ANNOUNCED_SECONDS: Final = 30
-"""The time in which discovery has to name the kind of an established definition."""
+    manifests = OnDemand("kube.sdk.manifests")
+    evidence = OnDemand("kube.why.evidence")
+    report = OnDemand("kube.why.report")  # only failures need it
 
 Object = HasMetadata | Mapping[str, Any]
 """A typed object, or a dict with Kubernetes' names."""
@@ -52,7 +57,8 @@ Predicate = Callable[[T], object] | str
 
 @checked(**mistakes.TOLERATED)
 class Client(TypedClient):
-    """A TypedClient that takes dicts and manifests too, watches, waits, and reaches into pods. It closes its transport.
+    """A client of the Kubernetes API, in process or over HTTPS. It takes typed objects, dicts and manifests, watches,
+    waits, and reaches into pods.
 
     Methods raise LookupError for an unknown kind, and TypeError for an argument of the wrong type. ``watch`` without a
     namespace covers all namespaces, as ``list`` does.
@@ -70,9 +76,11 @@ class Client(TypedClient):
         """``streams`` returns the way to the pods for a transport in process."""
         if not hasattr(transport, "call"):
             raise TypeError("a Client needs a transport: use Cluster.client or Client.from_kubeconfig()")
+        require_sync("streams", streams)
         super().__init__(transport, resources=resources, namespace=namespace, service_account=service_account)
         self._http: Any = transport if hasattr(transport, "websocket") else None
         self._local_streams = streams
+        self._kinds = KindResolver(self, cast("HTTPTransport | None", self._http))
 
     @classmethod
     def from_kubeconfig(
@@ -98,7 +106,7 @@ class Client(TypedClient):
             kinds.change(None, definition)
 
     async def aclose(self) -> None:
-        """Close the transport: every watch ends."""
+        """Close the transport: every watch ends, and new watches and waits raise ConnectionFailedError."""
         await self.transport.aclose()
 
     async def __aenter__(self) -> Self:
@@ -140,33 +148,10 @@ class Client(TypedClient):
         from other managers. Raises ApiError (400) before anything is written if the source is invalid, and the server's
         error at the first object that it refuses.
         """
-
-        async def write(item: "sources.Item", obj: Any) -> Any:
-            if not obj.metadata.name:
-                raise bad_request(f"a {obj.kind} has no metadata.name: only create can generate one")
-            metadata = {key: value for key, value in item.tree["metadata"].items() if key != "managedFields"}
-            try:
-                return await self.patch(
-                    self._resource_of(obj),
-                    obj.metadata.name,
-                    {**item.tree, "metadata": metadata},
-                    type="apply",
-                    namespace=obj.metadata.namespace or namespace,
-                    field_manager=field_manager,
-                    field_validation="Strict",
-                    force=force,
-                    dry_run=dry_run,
-                )
-            except ConflictError as error:
-                if error.has_cause("FieldManagerConflict"):
-                    error.add_note(f"pass force=True to take these fields of {obj!r}")
-                raise
-
-        items = list(sources.read(source))
-        order = sorted(range(len(items)), key=lambda index: items[index].type not in sources.FIRST)
-        wait = None if dry_run else self._until_served
-        written = await sources.write_all([items[index] for index in order], self._decode, write, wait)
-        return tuple(obj for _, obj in sorted(zip(order, written, strict=True)))
+        patch = partial(
+            self.patch, type="apply", field_manager=field_manager, field_validation="Strict", force=force
+        )
+        return await manifests.apply(sources.read(source), self._decode, patch, namespace, dry_run=dry_run)
 
     async def create_from_manifest(
         self,
@@ -180,23 +165,15 @@ class Client(TypedClient):
         ``source``.
         """
 
-        async def write(_: "sources.Item", obj: Any) -> Any:
-            return await self.create(obj, namespace=obj.metadata.namespace or namespace, dry_run=dry_run)
+        async def write(item: "sources.Item", obj: Any, dry_run: bool) -> Any:
+            return await self.create(
+                item.tree, namespace=obj.metadata.namespace or namespace, dry_run=dry_run
+            )
 
         items = list(
             sources.read(f"{text}\n" if isinstance(text, str) and "\n" not in text else text, source)
         )
-        return tuple(
-            await sources.write_all(items, self._decode, write, None if dry_run else self._until_served)
-        )
-
-    async def _until_served(self, definition: str, item: "sources.Item") -> None:
-        await self.wait_for(CustomResourceDefinition, definition, "Established")
-        for _ in range(_ANNOUNCED_SECONDS * 20):
-            with suppress(LookupError):
-                await self._find_kind(*item.type)
-                return
-            await asyncio.sleep(0.05)
+        return tuple(await manifests.write_all(items, self._decode, write, dry_run=dry_run))
 
     async def patch(
         self,
@@ -329,7 +306,8 @@ class Client(TypedClient):
         """Wait until the object exists and ``predicate`` holds, which may be ``async``, or until it has the condition or
         phase with that name: ``wait_for("deployment", "web", "Available")`` or ``wait_for(pod, "Running")``.
 
-        Raises TimeoutError after ``timeout`` seconds.
+        The wait outlasts restarts of the server. After ``timeout`` seconds, a TimeoutError says what it saw last, and why
+        the object's pods do not run.
         """
         __tracebackhide__ = True
         if predicate is None:
@@ -351,8 +329,12 @@ class Client(TypedClient):
         namespace: str | None = None,
         timeout: float | None = 30.0,  # noqa: ASYNC109  # as above
     ) -> None:
-        """Wait until there is no object with this name. Raises TimeoutError after ``timeout`` seconds."""
-        await self._wait(*await self._target(kind, name, namespace), timeout, lambda obj: obj is None)
+        """Wait until the object is gone, even if a new one has taken its name.
+
+        Raises TimeoutError after ``timeout`` seconds.
+        """
+        __tracebackhide__ = True
+        await self._wait(*await self._target(kind, name, namespace), timeout, is_deleted(_uid_of(kind)))
 
     async def _wait(
         self,
@@ -363,38 +345,28 @@ class Client(TypedClient):
         done: Callable[[Any], object],
     ) -> Any:
         __tracebackhide__ = True
-        current = None
-        limit = asyncio.timeout(seconds)
-        try:
-            async with aclosing(states_of(self, resource, name, namespace)) as states, limit:
-                async for current in states:
-                    verdict = done(current)
-                    if await verdict if inspect.isawaitable(verdict) else verdict:
-                        break
-        except TimeoutError:
-            if not limit.expired():  # the predicate has raised it
-                raise
-            why = await self._explain(resource, name, namespace, current)
-            raise TimeoutError(
-                f"timed out waiting for the condition on {resource.group_resource}/{name}{why}"
-            ) from None
-        return current
-
-    async def _explain(self, resource: Resource, name: str, namespace: str, last: Any) -> str:  # noqa: ARG002  # for the subclass
-        """More lines for the error of a wait that saw ``last`` last. ``kube.why.client`` has them."""
-        return ""
+        wait = Wait(self, resource, name, namespace)
+        if await wait.until(done, seconds):
+            return wait.last
+        if (failure := wait.retries.failure) is not None:
+            why = f"The last request failed: {failure}"
+        else:
+            why = await report.last_state(self, self.logs, resource, name, namespace, last=wait.last)
+        raise TimeoutError(
+            f"timed out waiting for the condition on {resource.group_resource}/{name}\n{why}"
+        ) from failure
 
     async def events(
         self, kind: Target[Any], name: str = "", *, namespace: str | None = None
     ) -> tuple[Event, ...]:
         """The Events about an object, the oldest first: ``events(obj)`` or ``events("pod", "web")``."""
         resource, name, namespace = await self._target(kind, name, namespace)
-        selector = f"involvedObject.kind={resource.kind},involvedObject.name={name}"
+        selector = f"involvedObject.kind={resource.kind},{fields.equals('involvedObject.name', name)}"
         found = await self.list(Event, namespace=namespace, field_selector=selector)
         # An earlier object may have had the name. Kubelets give the name of a node in place of its uid.
-        uid = getattr(getattr(kind, "metadata", None), "uid", "")
+        uid = _uid_of(kind)
         own = (each for each in found if not uid or each.involved_object.uid in ("", uid, name))
-        return tuple(sorted(own, key=_last_seen))
+        return tuple(sorted(own, key=evidence.last_seen))
 
     # Pods
 
@@ -503,27 +475,15 @@ class Client(TypedClient):
 
     async def discover(self, kind: Kind[Any]) -> Resource:
         """The row of a kind. Over HTTP, the server is asked about one that the client does not know yet."""
-        return await self._find(lambda: self.resource(kind))
-
-    async def _find_kind(self, api_version: str, kind: str) -> Resource:
-        return await self._find(lambda: row_of_object(self.resources, api_version, kind))
-
-    async def _find(self, look_up: Callable[[], Resource]) -> Resource:
-        try:
-            return look_up()
-        except LookupError:
-            if self._http is None:  # in process, the table is the server's own
-                raise
-        failures = await discovery.discover(self._http, self.resources)
-        try:
-            return look_up()
-        except LookupError as error:
-            raise LookupError("; ".join([str(error), *failures])) from None
+        return await self._kinds.find(self.resource, kind)
 
     async def _target(self, given: Any, name: str, namespace: str | None) -> tuple[Resource, str, str]:
         """The row, name and namespace of a ``Target``."""
         if isinstance(given, Mapping):
-            resource, metadata = await self._find_kind(*convert.type_of(given)), given.get("metadata") or {}
+            resource, metadata = (
+                await self._kinds.by_type(*convert.type_of(given)),
+                given.get("metadata") or {},
+            )
             name, namespace = metadata.get("name", ""), namespace or metadata.get("namespace")
         elif isinstance(given, str) and not name:
             kind, _, name = given.partition("/")
@@ -531,45 +491,60 @@ class Client(TypedClient):
         elif isinstance(given, type) or not hasattr(given, "metadata"):
             resource = await self.discover(given)
         else:
-            resource = await self._find_kind(given.api_version, given.kind)
+            resource = await self._kinds.by_type(given.api_version, given.kind)
             name, namespace = given.metadata.name, namespace or given.metadata.namespace
         if not name:
             raise ValueError("resource name may not be empty")
         return resource, name, self._namespace(resource, namespace)
 
-    async def _decode(self, item: "sources.Item") -> Any:
-        with suppress(LookupError):  # the item's own error has its place
-            await self._find_kind(*item.type)
-        return item.decode(self.resources)
+    async def _decode(self, item: "sources.Item", *, lenient: bool = False) -> tuple[Any, ApiError | None]:
+        """The typed object. Over HTTP, unknown fields are for the server to refuse, since it may be newer."""
+        try:
+            await self._kinds.by_type(*item.type)
+        except LookupError as unknown_kind:
+            try:
+                item.decode(self.resources)
+            except ApiError as error:  # it has the item's line
+                for problem in str(unknown_kind).split("; ")[1:]:
+                    error.add_note(problem)
+                raise
+        if self._http is None and not lenient:
+            return item.decode(self.resources), None
+        return item.decode_leniently(self.resources)
 
     async def _write(
         self, verb: Verb, obj: Any, namespace: str | None, options: Options, subresource: str = "", **_: Any
     ) -> Any:
+        warnings: list[str] = []
+        body, unknown = None, None
         if type(obj) is Secret:
             mistakes.warn_of_base64(obj)
+        elif isinstance(obj, Mapping):
+            tree, lenient = obj, options.field_validation in ("Ignore", "Warn")
+            obj, unknown = await self._decode(sources.Item(tree), lenient=lenient)
+            if unknown is not None and self._http is not None:
+                body, options = tree, replace(options, field_validation=options.field_validation or "Strict")
+            elif unknown is not None and options.field_validation == "Warn":
+                warnings += unknown.message.split("; ")
         elif type(obj) not in self._rows:
-            obj = await self._typed(obj)
-        warnings: list[str] = []
+            await self._learn_kind_of(obj)
         try:
-            written = await super()._write(verb, obj, namespace, options, subresource, warnings=warnings)
+            with nullcontext() if unknown is None else manifests.blaming(unknown):
+                written = await super()._write(
+                    verb, obj, namespace, options, subresource, warnings=warnings, body=body
+                )
         except (ApiError, AttributeError, TypeError) as error:
             if getattr(error, "code", 400) == 400 and (better := mistakes.refusal(obj, type(obj))):
                 raise better from None
             raise
-        if warnings:
-            mistakes.warn_of_dropped_fields(warnings, written)
-        return written
+        return self._after_write(written, options, warnings)
 
-    async def _typed(self, obj: Any) -> Any:
-        """The typed object for a dict. Afterwards the client knows its kind."""
-        if isinstance(obj, Mapping):
-            return await self._decode(sources.Item(obj))
+    async def _learn_kind_of(self, obj: Any) -> None:
         if isinstance(obj, type) or not hasattr(obj, "api_version"):
             raise TypeError(
                 f"pass a dict or an object, not {type(obj).__name__}: apply takes texts, paths and lists"
             )
-        await self._find_kind(obj.api_version, obj.kind)
-        return obj
+        await self._kinds.by_type(obj.api_version, obj.kind)
 
     async def _named(
         self, verb: Verb, kind: Kind[Any], name: str, namespace: str | None, options: Options, **more: Any
@@ -577,9 +552,14 @@ class Client(TypedClient):
         known = kind if isinstance(kind, type | Resource) else await self.discover(kind)
         warnings: list[str] = []
         answer = await super()._named(verb, known, name, namespace, options, warnings=warnings, **more)
+        return answer if verb in ("get", "delete") else self._after_write(answer, options, warnings)
+
+    def _after_write(self, written: Any, options: Options, warnings: list[str]) -> Any:
         if warnings:
-            mistakes.warn_of_dropped_fields(warnings, answer)
-        return answer
+            mistakes.warn_of_dropped_fields(warnings, written)
+        if type(written) is CustomResourceDefinition and not options.dry_run:
+            self._kinds.expect(written)
+        return written
 
     async def _collection(
         self, verb: Verb, kind: Kind[Any], namespace: str | None, options: Options
@@ -591,9 +571,8 @@ def _lacks_name(target: Any) -> bool:
     return isinstance(target, type | tuple | Resource) or (isinstance(target, str) and "/" not in target)
 
 
-def _last_seen(event: Event) -> str:
-    """In whole seconds, because only some of these times have fractions."""
-    series = event.series.last_observed_time if event.series else None
-    return (series or event.last_timestamp or event.event_time or event.metadata.creation_timestamp or "")[
-        :19
-    ]
+def _uid_of(target: Any) -> str:
+    """Empty if the target is a kind or a name."""
+    if isinstance(target, Mapping):
+        return str((target.get("metadata") or {}).get("uid") or "")
+    return str(getattr(getattr(target, "metadata", None), "uid", ""))

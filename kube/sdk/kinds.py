@@ -1,0 +1,108 @@
+"""Finds the resource of a kind: in the client's table, by discovery, or by waiting for a CRD that was just written."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Any, Final
+
+from kube.api.resources import Resource
+from kube.api.types.apiextensions_v1 import CustomResourceDefinition
+from kube.apimachinery.errors import ForbiddenError
+from kube.client.http import discovery
+from kube.client.http.transport import HTTPTransport
+from kube.client.kinds import row_of_object
+from kube.client.typed import TypedClient
+from kube.client.wait import Wait, has_condition
+
+_ESTABLISH_SECONDS: Final = 30
+"""The time that a server has to establish a CRD, and then again to list its kind in discovery."""
+_POLL_SECONDS: Final = 0.05
+
+
+class KindResolver:
+    """Its methods raise LookupError for a kind that the server does not have."""
+
+    def __init__(self, client: TypedClient, http: HTTPTransport | None) -> None:
+        """Without ``http``, the client's table is the server's own."""
+        self._client = client
+        self._http = http
+        self._written: dict[str, CustomResourceDefinition] = {}
+        """By name: the CRDs that this client has written, and that the server may not serve yet."""
+
+    def expect(self, crd: CustomResourceDefinition) -> None:
+        """Let the next use of this CRD's kind wait until it is served."""
+        self._written[crd.metadata.name] = crd
+
+    async def find(self, look_up: Callable[..., Resource], *names: Any) -> Resource:
+        """``look_up`` finds the resource with these names in the client's table, or raises LookupError."""
+        try:
+            found = look_up(*names)
+        except LookupError:
+            pass
+        else:
+            if not self._written or found.group_resource not in self._written:
+                return found
+        problems = [problem for crd in tuple(self._written.values()) if (problem := await self._serve(crd))]
+        # Built-in groups come last, because only a newer server has more kinds in them.
+        for built_in in (False, True) if self._http is not None else ():
+            with suppress(LookupError):
+                return look_up(*names)
+            problems += await self._discover(built_in=built_in)
+        try:
+            return look_up(*names)
+        except LookupError as error:
+            raise LookupError("; ".join([str(error), *problems])) from None
+
+    def by_type(self, api_version: str, kind: str) -> Awaitable[Resource]:
+        return self.find(row_of_object, self._client.resources, api_version, kind)
+
+    async def _discover(self, *, built_in: bool = False) -> list[str]:
+        if self._http is None:
+            return []
+        return await discovery.discover(self._http, self._client.resources, built_in=built_in)
+
+    async def _serve(self, crd: CustomResourceDefinition) -> str:
+        """Wait until the table has the kinds of a CRD. Returns the reason if it does not get them."""
+        name = crd.metadata.name
+        wait = Wait(self._client, self._client.resource(CustomResourceDefinition), name, "")
+        try:
+            await wait.until(_is_decided, _ESTABLISH_SECONDS)
+            current = wait.last
+        except ForbiddenError:  # the user may write CRDs but not watch them
+            current = crd
+        else:
+            if current is not None and not _is_established(current):
+                self._forget(crd)
+                return f"the CRD {name} is not established: {_conflict(current) or 'timed out'}"
+        for _ in range(round(_ESTABLISH_SECONDS / _POLL_SECONDS)):
+            if current is None or self._has_kinds(current):
+                break
+            await self._discover()
+            if not self._has_kinds(current):
+                await asyncio.sleep(_POLL_SECONDS)
+        self._forget(crd)
+        return ""
+
+    def _has_kinds(self, crd: CustomResourceDefinition) -> bool:
+        spec, table = crd.spec, self._client.resources
+        return all(
+            (spec.group, each.name, spec.names.plural) in table for each in spec.versions if each.served
+        )
+
+    def _forget(self, crd: CustomResourceDefinition) -> None:
+        if self._written.get(crd.metadata.name) is crd:
+            del self._written[crd.metadata.name]
+
+
+_is_established: Final = has_condition("Established")
+
+
+def _conflict(crd: CustomResourceDefinition) -> str:
+    refusals = (
+        each for each in crd.status.conditions if (each.type, each.status) == ("NamesAccepted", "False")
+    )
+    return next((each.message for each in refusals), "")
+
+
+def _is_decided(crd: CustomResourceDefinition | None) -> bool:
+    return crd is None or _is_established(crd) or bool(_conflict(crd))

@@ -1,0 +1,74 @@
+"""Writes the objects of a manifest: all are checked before the first is written."""
+
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import Any
+
+from kube.api.types.apiextensions_v1 import CustomResourceDefinition
+from kube.apimachinery.errors import ApiError, ConflictError, bad_request
+from kube.client.objects.sources import FIRST, Item
+
+Decode = Callable[[Item], Awaitable[tuple[Any, ApiError | None]]]
+"""Returns the typed object, and the error for unknown fields that the server has to decide about."""
+Write = Callable[[Item, Any, bool], Awaitable[Any]]
+"""Takes the item, its typed object, and whether the write is a dry run."""
+
+
+async def apply(
+    source: Iterable[Item],
+    decode: Decode,
+    patch: Callable[..., Awaitable[Any]],
+    namespace: str | None,
+    *,
+    dry_run: bool,
+) -> tuple[Any, ...]:
+    """See ``Client.apply``. ``patch`` is ``Client.patch`` with the options of the apply."""
+
+    async def write(item: Item, obj: Any, dry_run: bool) -> Any:
+        if not obj.metadata.name:
+            raise bad_request(f"a {obj.kind} has no metadata.name: only create can generate one")
+        metadata = {key: value for key, value in item.tree["metadata"].items() if key != "managedFields"}
+        body = {**item.tree, "metadata": metadata}
+        try:
+            return await patch(obj, body, namespace=obj.metadata.namespace or namespace, dry_run=dry_run)
+        except ConflictError as error:
+            if error.has_cause("FieldManagerConflict"):
+                error.add_note(f"pass force=True to take these fields of {obj!r}")
+            raise
+
+    items = list(source)
+    order = sorted(range(len(items)), key=lambda index: items[index].type not in FIRST)
+    written = await write_all([items[index] for index in order], decode, write, dry_run=dry_run)
+    return tuple(obj for _, obj in sorted(zip(order, written, strict=True)))
+
+
+async def write_all(items: Sequence[Item], decode: Decode, write: Write, *, dry_run: bool) -> list[Any]:
+    """Objects whose CRD is among the items can be checked only after the CRD has been written."""
+    defined: set[tuple[str, str]] = set()
+    checked = []
+    for item in items:
+        obj, unknown = (None, None) if item.type in defined else await decode(item)
+        checked.append(obj)
+        if unknown is not None:
+            # Other errors are left to the real write: the object's namespace may come earlier in the manifest.
+            with blaming(unknown, suppress_others=True):
+                await write(item, obj, True)
+        if isinstance(obj, CustomResourceDefinition) and not dry_run:
+            versions = (each.name for each in obj.spec.versions if each.served)
+            defined |= {(f"{obj.spec.group}/{each}", obj.spec.names.kind) for each in versions}
+    return [
+        await write(item, obj or (await decode(item))[0], dry_run)
+        for item, obj in zip(items, checked, strict=True)
+    ]
+
+
+@contextmanager
+def blaming(unknown: ApiError, *, suppress_others: bool = False) -> Iterator[None]:
+    """If the server does not know a field either, raise ``unknown``, which has the line and the nearest name."""
+    try:
+        yield
+    except ApiError as error:
+        if "unknown field" in error.message or "field not declared in schema" in error.message:
+            raise unknown from error
+        if not suppress_others:
+            raise

@@ -1,0 +1,99 @@
+"""The client takes what kubectl and Python take."""
+
+import io
+import sys
+import tempfile
+
+import pytest
+from msgspec.structs import replace
+
+import kube
+from kube.api.resources import ResourceTable, builtin_table
+from kube.apimachinery.meta.struct import ApiStruct, always, shared
+from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.base.clock import SystemClock
+from kube.client.kubeconfig.connection import Connection, ExecConfig
+from kube.client.kubeconfig.exec_credential import ExecPlugin
+from tests.sdk.contract.world import manifest
+
+TEXT = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n"
+VERSION = "client.authentication.k8s.io/v1"
+
+
+@pytest.fixture
+async def cluster():
+    async with kube.Cluster(nodes=0, controllers=(), scheduler=False, listen=("127.0.0.1", 0)) as running:
+        yield running
+
+
+@pytest.mark.parametrize(
+    "opened", [tempfile.NamedTemporaryFile, tempfile.SpooledTemporaryFile, tempfile.TemporaryFile, io.BytesIO]
+)
+async def test_an_open_file_is_applied_unless_it_is_at_its_end(cluster, opened):
+    with opened() as file:
+        file.write(TEXT.encode())
+        with pytest.raises(kube.ApiError, match=r"call its seek\(0\) first"):
+            await cluster.client.apply(file)
+        file.seek(0)
+        assert repr(await cluster.client.apply(file)) == "(<ConfigMap default/a>,)"
+
+
+async def credential_of(output):
+    config = ExecConfig(command=sys.executable, api_version=VERSION, args=("-c", f"print({output!r})"))
+    return await ExecPlugin(Connection(server="https://127.0.0.1"), config, SystemClock()).credential()
+
+
+@pytest.mark.parametrize(
+    "output",
+    [
+        f"apiVersion: {VERSION}\nkind: ExecCredential\nstatus:\n  token: t\n  expirationTimestamp: 2100-01-01T00:00:00Z",
+        f"---\napiVersion: {VERSION}\nkind: ExecCredential\nspec:\nstatus: {{token: t, clientKeyData: ~}}",
+        f'{{"apiVersion": "{VERSION}", "kind": "ExecCredential", "status": {{"token": "t", "clientKeyData": null}}}}',
+    ],
+    ids=["YAML", "YAML with null", "JSON with null"],
+)
+async def test_an_exec_plugin_may_print_yaml_and_null(output):
+    assert (await credential_of(output)).token == "t"
+
+
+@pytest.mark.parametrize("output", ["", "null", "a: [", "please log in"])
+async def test_other_output_of_an_exec_plugin_is_an_error(output):
+    with pytest.raises(kube.KubeconfigError, match="decoding stdout"):
+        await credential_of(output)
+
+
+class OldConfigMap(ApiStruct, frozen=True, kw_only=True, rename="camel"):
+    """ConfigMap as a release would have it that does not know the field ``immutable``."""
+
+    kind: str = always("ConfigMap")
+    api_version: str = always("v1")
+    metadata: ObjectMeta = shared(ObjectMeta)
+
+
+@pytest.fixture
+async def older(cluster):
+    """A client to which the server is newer: it lacks a field of ConfigMaps, and the kind Lease."""
+    rows = [row for row in builtin_table() if row.kind != "Lease"]
+    old = f"{__name__}:OldConfigMap"
+    table = ResourceTable(
+        replace(row, type_reference=old) if row.kind == "ConfigMap" else row for row in rows
+    )
+    async with kube.Client.from_kubeconfig(cluster.kubeconfig(), resources=table) as client:
+        yield client
+
+
+@pytest.mark.parametrize("method", ["apply", "create", "create_from_manifest"])
+async def test_a_field_of_a_newer_server_is_sent_as_written(cluster, older, method):
+    await getattr(older, method)(manifest("v1", "ConfigMap", "a", immutable=True))
+    assert (await cluster.client.get("configmap/a")).immutable
+
+
+async def test_a_field_that_the_server_lacks_too_is_named_before_anything_is_written(cluster, older):
+    with pytest.raises(kube.ApiError, match=r'line 8: .*unknown field "immutible"'):
+        await older.apply(f"{TEXT}---\n{TEXT.replace('a}', 'b}')}immutible: true\n")
+    assert len(await cluster.client.list("configmaps", namespace="default")) == 0
+
+
+async def test_a_kind_of_a_newer_server_is_discovered(cluster, older):
+    await older.apply(manifest("coordination.k8s.io/v1", "Lease", "a", spec={"holderIdentity": "me"}))
+    assert (await cluster.client.get("lease/a")).spec.holder_identity == "me"
