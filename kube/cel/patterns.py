@@ -2,11 +2,11 @@
 
 from typing import Any
 
-from kube.apimachinery.regexp import RegexpError, compile_regexp
+from kube.apimachinery.regexp import Regexp, RegexpError, compile_regexp
 from kube.cel.errors import EvaluationError
 
 
-def compiled(pattern: str) -> Any:
+def compiled(pattern: str) -> Regexp:
     """Compile a pattern. Raises EvaluationError if it is wrong."""
     try:
         return compile_regexp(pattern)

@@ -16,6 +16,7 @@ from kube.apimachinery.field import Path
 from kube.apimachinery.formats import FORMATS
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.meta.struct import NO_RAW
+from kube.apimachinery.regexp import Regexp, RegexpError, compile_regexp
 
 _NUMBER_FORMATS: Final = {"integer": ("int32", "int64"), "number": ("float", "double")}
 
@@ -117,6 +118,14 @@ class Schema:
     @cached_property
     def enum(self) -> tuple[JsonTree, ...]:
         return tuple(map(msgspec.json.decode, self.source.enum))
+
+    @cached_property
+    def pattern(self) -> Regexp | str:
+        """The compiled pattern, or why it is invalid, which a stored CRD's may be."""
+        try:
+            return compile_regexp(self.source.pattern)
+        except RegexpError as error:
+            return str(error)
 
     @cached_property
     def format(self) -> str:

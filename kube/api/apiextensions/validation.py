@@ -15,9 +15,7 @@ from kube.api.validation_base.field import PART
 from kube.apimachinery import field
 from kube.apimachinery.gofmt import general, quote
 from kube.apimachinery.json.text import JsonTree
-from kube.apimachinery.regexp import RegexpError, compile_regexp
 from kube.apimachinery.serializer import encode, is_same
-from kube.base.cache import memoize
 from kube.base.work_budget import spend
 
 _INT32: Final = range(-(2**31), 2**31)
@@ -145,7 +143,7 @@ def _check_text(value: str, schema: Schema, path: str, errors: Errors) -> int:
         errors.setdefault(f"{path} length", field.too_long(errors.place(path), source.max_length))
     elif source.min_length is not None and len(value) < source.min_length:
         errors.add(path, f"{path} in body should be at least {source.min_length} chars long", value)
-    elif source.pattern and (complaint := _mismatch(value, source.pattern)):
+    elif source.pattern and (complaint := _mismatch(value, schema)):
         errors.add(path, f"{path} in body should match '{complaint}'", value)
     if schema.has_format is None:
         return 1
@@ -154,13 +152,13 @@ def _check_text(value: str, schema: Schema, path: str, errors: Errors) -> int:
     return 2
 
 
-@memoize(256)  # 3 % of the creates of apiserver/custom, because a call of RE2's module is slow
-def _mismatch(value: str, expression: str) -> str:
-    """The text about an expression that does not match; empty if it does."""
-    try:
-        return "" if compile_regexp(expression).search(value) else expression
-    except RegexpError as error:
-        return f"{expression}, but pattern is invalid: {error}"
+def _mismatch(value: str, schema: Schema) -> str:
+    """The pattern for the message if the value does not match it; empty if it does."""
+    pattern = schema.pattern
+    if isinstance(pattern, str):
+        return f"{schema.source.pattern}, but pattern is invalid: {pattern}"
+    spend(len(value) * pattern.size // 100)
+    return "" if pattern.matches(value) else schema.source.pattern
 
 
 def _check_number(value: float, schema: Schema, path: str, errors: Errors) -> int:

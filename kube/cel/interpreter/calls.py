@@ -103,9 +103,8 @@ def _matches(node: Call, steps: list[Step]) -> Step:
             raise EvaluationError("no such overload")
         spend(frame, matching(text, source) if member else 1)
         expression = known or compiled(source)
-        work(frame, expression.programsize * (len(text) if known else 100 + len(text)))
-        # With bytes, RE2's wrapper need not convert offsets to characters.
-        return expression.search(text.encode()) is not None
+        work(frame, expression.size * (len(text) if known else 100 + len(text)))
+        return expression.matches(text)
 
     return Step(run, subject.cost + pattern.cost)
 
@@ -151,10 +150,13 @@ def _sum(node: Call, steps: list[Step]) -> Step | None:
     return Step(run, sum(step.cost for step in steps) + 1)
 
 
-def _known_pattern(_: Call, steps: list[Step]) -> None:
-    """Raise EvaluationError for a wrong literal pattern now, and not in each evaluation."""
-    if type(steps[1].constant) is str:
-        compiled(steps[1].constant)
+def _search(node: Call, steps: list[Step]) -> Step | None:
+    """Plan `find` or `findAll`. A literal pattern is compiled now, and is not compiled again while the step holds it."""
+    if type(steps[1].constant) is not str:
+        return None
+    held = compiled(steps[1].constant)
+    step = _plain(node, [*([] if node.target is None else [node.target]), *node.arguments], steps)
+    return Step(lambda frame, _=held: step.run(frame), step.cost)  # type: ignore[misc]
 
 
 _SPECIAL: Final[dict[str, Callable[[Call, list[Step]], Step | None]]] = {
@@ -162,8 +164,8 @@ _SPECIAL: Final[dict[str, Callable[[Call, list[Step]], Step | None]]] = {
     "_!=_": _equality,
     "_+_": _sum,
     "@in": _membership,
-    "find": _known_pattern,
-    "findAll": _known_pattern,
+    "find": _search,
+    "findAll": _search,
     "matches": _matches,
 }
 _CONVERSIONS: Final = frozenset(

@@ -15,18 +15,10 @@ from kube.cel.types import INT, STRING, list_of
 
 
 def _matches(text: str, pattern: str) -> Iterator[str]:
-    """Returns all matches from left to right. An empty match directly after another match doesn't count."""
     try:
-        expression = compiled(pattern)
+        return compiled(pattern).find_all(text)
     except EvaluationError as error:
         raise EvaluationError(f"Illegal regex: {error}") from None
-    octets, end = text.encode(), -1
-    for match in expression.finditer(octets):
-        start, stop = match.span()
-        is_within_character = octets[start : start + 1] and octets[start] & 0xC0 == 0x80
-        if start < stop or not (start == end or is_within_character):
-            yield octets[start:stop].decode()
-            end = stop
 
 
 def _find(text: str, pattern: str) -> str:

@@ -1,0 +1,193 @@
+"""Rewrites the Unicode classes of a pattern, so that RE2 knows all of Go's and its program stays as short as Go's.
+
+Go has one instruction for ``\\pL``. RE2 matches bytes and needs 1,200, for each repetition. But a pattern can tell only a
+few groups of characters apart. So each class is replaced by one character of each group in it, and each character of a
+string by that of its group. ASCII characters stand for themselves.
+"""
+
+import re
+from array import array
+from bisect import bisect_right
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from sys import byteorder
+from typing import Any, Final
+
+from kube.base.cache import memoize
+
+MAX_CLASSES: Final = 500
+"""The most different classes and characters beyond ASCII beside a Unicode class. Each takes a pass over all of Unicode."""
+_MAX_WRITTEN: Final = 2 << 20
+
+_Bounds = tuple[int, ...]
+"""A set of code points: the first one in it, the next one that is not, the next one that is, and so on."""
+_Compile = Callable[[str], Any]
+
+_END: Final = 0x110000
+_SURROGATES: Final = range(0xD800, 0xE000)
+_NAMED: Final = r"\\[pP](?:\{[^}]*+\}?|.)"
+_ESCAPE: Final = r"\\(?:x\{[^}]*+\}?|x..|[0-7]{1,3}|.|\Z)"
+_TOKEN: Final = re.compile(
+    rf"\\Q(?P<quoted>.*?)(?:\\E|\Z)|\(\?(?P<flags>[imsU-]*+)[:)]|\(\?P?<[^>]*+>?|{_NAMED}|{_ESCAPE}"
+    rf"|\[\^?+\]?+(?:\[:\^?[a-z]++:\]|{_ESCAPE}|[^\]])*+\]?|\{{[0-9]++(?:,[0-9]*+)?\}}|.",
+    re.DOTALL,
+)
+_PART: Final = re.compile(rf"(?P<named>{_NAMED})|{_ESCAPE}", re.DOTALL)
+_BEYOND_ASCII: Final = re.compile(r"[^\0-\x7f]")
+_MAY_NAME_ONE: Final = re.compile(r"[^\0-\x7f]|\\[pPx0-7]")
+"""Other tokens treat all characters beyond ASCII alike, except for those in ``_FOLD_TO_ASCII``."""
+_FOLD_TO_ASCII: Final = ((0x17F, 0x180), (0x212A, 0x212B))
+
+_ALIASES: Final = dict(
+    pair.split("=")
+    for pair in """
+    casedletter=Lc closepunctuation=Pe cntrl=Cc combiningmark=M connectorpunctuation=Pc control=Cc currencysymbol=Sc
+    dashpunctuation=Pd decimalnumber=Nd digit=Nd enclosingmark=Me finalpunctuation=Pf format=Cf initialpunctuation=Pi
+    letter=L letternumber=Nl lineseparator=Zl lowercaseletter=Ll mark=M mathsymbol=Sm modifierletter=Lm modifiersymbol=Sk
+    nonspacingmark=Mn number=N openpunctuation=Ps other=C otherletter=Lo othernumber=No otherpunctuation=Po othersymbol=So
+    paragraphseparator=Zp privateuse=Co punct=P punctuation=P separator=Z spaceseparator=Zs spacingmark=Mc surrogate=Cs
+    symbol=S titlecaseletter=Lt unassigned=Cn uppercaseletter=Lu signwriting=SignWriting
+    """.split()  # noqa: SIM905  # a table
+)
+_NOT_IN_RE2: Final = {
+    "Ascii": r"[\x00-\x7f]",
+    "Assigned": r"[\pL\pM\pN\pP\pS\pZ\pC]",
+    "C": r"[^\pL\pM\pN\pP\pS\pZ]",  # RE2's lacks the unassigned code points
+    "Cn": r"[^\pL\pM\pN\pP\pS\pZ\pC]",
+    "Lc": r"[\p{Lu}\p{Ll}\p{Lt}]",
+}
+
+
+class TooLargeError(Exception):
+    """The pattern would take too much time or memory."""
+
+
+class Alphabet:
+    """Groups of characters that belong to the same classes. The first character of a group stands for it."""
+
+    def __init__(self, classes: Sequence[_Bounds]) -> None:
+        changes = dict.fromkeys((*range(0x81), _SURROGATES.stop), 0)
+        for number, bounds in enumerate((*classes, *_FOLD_TO_ASCII)):
+            for bound in bounds:
+                changes[bound] = changes.get(bound, 0) ^ (1 << number)
+        self._starts = sorted(changes.keys() - {_END})
+        self._stand_ins: list[str] = []
+        firsts: dict[int, int] = {}
+        inside = 0
+        for start in self._starts:
+            inside ^= changes[start]
+            is_alone = start < 0x80 or start in _SURROGATES
+            self._stand_ins.append(chr(start if is_alone else firsts.setdefault(inside, start)))
+        self._letters = (*range(0x80), *firsts.values())
+
+    def reduce(self, text: str) -> str:
+        """A string of the same length."""
+        return _BEYOND_ASCII.sub(self._stand_in, text)
+
+    def _stand_in(self, character: re.Match[str]) -> str:
+        return self._stand_ins[bisect_right(self._starts, ord(character[0])) - 1]
+
+    def write(self, bounds: _Bounds) -> str:
+        """One of the classes, as a pattern for reduced strings."""
+        members = {letter for letter in self._letters if bisect_right(bounds, letter) % 2}
+        ranges = _ranges(sorted(members ^ {letter + 1 for letter in members}))
+        return f"(?-i:[{ranges}])" if ranges else r"[^\x00-\x{10ffff}]"
+
+
+def tokens(pattern: str) -> Iterator[tuple[str, bool]]:
+    """The escapes, classes and other characters of a pattern, each with whether case is ignored there."""
+    folds = [False]
+    for match in _TOKEN.finditer(pattern):
+        token, flags = match[0], match["flags"]
+        if match["quoted"] is not None:
+            quoted = [each if each > "\x7f" else rf"\Q{each}\E" for each in match["quoted"]]
+            yield from ((each, folds[-1]) for each in quoted or [r"\Q\E"])
+            continue
+        if token[0] == "(" and token[-1] != ")":
+            folds.append(folds[-1])
+        elif token == ")" and len(folds) > 1:  # noqa: S105  # no password
+            folds.pop()
+        if flags and "i" in flags:
+            folds[-1] = "i" not in flags.partition("-")[2]
+        yield token, folds[-1]
+
+
+def reduced(pattern: str, compile_class: _Compile) -> tuple[str, Alphabet]:
+    """The pattern for reduced strings. Raises TooLargeError, and what ``compile_class`` raises for a wrong class."""
+    counts = Counter(key for key in tokens(pattern) if _MAY_NAME_ONE.search(key[0]) and key[0][0] != "(")
+    if len(counts) > MAX_CLASSES:
+        raise TooLargeError
+    classes = {key: _members(_with_names_of_re2(*key, compile_class), compile_class) for key in counts}
+    alphabet = Alphabet(tuple(classes.values()))
+    written = {key: alphabet.write(bounds) for key, bounds in classes.items()}
+    if sum(len(written[key]) * count for key, count in counts.items()) > _MAX_WRITTEN:
+        raise TooLargeError
+    return "".join(written.get(key, key[0]) for key in tokens(pattern)), alphabet
+
+
+def _with_names_of_re2(token: str, folds: bool, compile_class: _Compile) -> str:  # noqa: FBT001  # part of a key
+    flags = "(?i)" if folds else ""
+    seen: set[tuple[str, bool]] = set()
+
+    def replace(part: re.Match[str]) -> str:
+        written = part["named"]
+        if not written or (written[2] == "{" and written[-1] != "}"):
+            return part[0]
+        name = written[3:-1] if written[2] == "{" else written[2]
+        is_negated = (written[1] == "P") != name.startswith("^")
+        name = name.removeprefix("^")
+        plain = re.sub("[-_ ]", "", name).lower()
+        name = _ALIASES.get(plain) or (
+            name if re.fullmatch("([A-Z][a-z]+_)+[A-Z][a-z]+", name) else plain.title()
+        )
+        if (name, is_negated) in seen:
+            return r"\P{Any}"
+        seen.add((name, is_negated))
+        if name not in _NOT_IN_RE2:
+            known = rf"\{'P' if is_negated else 'p'}{{{name}}}"
+            try:
+                compile_class(known)
+            except ValueError:
+                return written  # the error names it as it was written
+            return known
+        ranges = _ranges(_members(_NOT_IN_RE2[name], compile_class))
+        ranges = _ranges(_members(f"{flags}[{'^' * is_negated}{ranges}]", compile_class))
+        return rf"\P{{Any}}{ranges}\P{{Any}}"  # the empty classes keep a dash beside them from making a range
+
+    replaced = _PART.sub(replace, token)
+    return flags + (f"[{replaced}]" if seen and token[0] != "[" else replaced)
+
+
+def _ranges(bounds: Sequence[int]) -> str:
+    pairs = zip(bounds[::2], bounds[1::2], strict=True)
+    return "".join(rf"\x{{{start:x}}}-\x{{{stop - 1:x}}}" for start, stop in pairs)
+
+
+@memoize(256, 4 << 20, lambda bounds: 36 * len(bounds))
+def _members(pattern: str, compile_class: _Compile) -> _Bounds:
+    """The code points that a pattern of one character matches."""
+    compile_class(pattern)
+    runs = compile_class(f"(?:{pattern})+")
+    bounds: list[int] = []
+    for block in map(_encoded, _BLOCKS):
+        for run in runs.finditer(block):
+            start, stop = run.span()
+            first = block[start : start + 4].decode(errors="ignore")[0]
+            last = block[max(start, stop - 4) : stop].decode(errors="ignore")[-1]
+            if bounds and bounds[-1] == ord(first):
+                bounds[-1] = ord(last) + 1
+            else:
+                bounds += (ord(first), ord(last) + 1)
+    return tuple(bounds)
+
+
+_BLOCKS: Final = (
+    (0, _SURROGATES.start),
+    (_SURROGATES.stop, 0x10000),
+    *((start, start + 0x10000) for start in range(0x10000, _END, 0x10000)),
+)
+
+
+@memoize(len(_BLOCKS))
+def _encoded(block: tuple[int, int]) -> bytes:
+    return array("I", range(*block)).tobytes().decode(f"utf-32-{byteorder[0]}e").encode()
