@@ -11,7 +11,9 @@ from typing import Final, NamedTuple
 
 from kube.apimachinery.config_files import line_of
 from kube.apimachinery.json import text as jsontext
+from kube.apimachinery.json.body_limits import MAX_BYTES
 from kube.apimachinery.yaml import YamlError, yaml_to_json
+from kube.apimachinery.yaml.errors import EXCESSIVE_ALIASING
 from kube.apimachinery.yaml.remedies import remedy
 from kube.base import text as texts
 
@@ -20,6 +22,8 @@ _JSON_OBJECT: Final = re.compile(r'\{\s*["}]')
 _SPACE: Final = re.compile(r"[ \t\n]*")
 _JSON: Final = json.JSONDecoder(parse_int=str, parse_float=str)
 """Finds the end of a value; another decoder reads its numbers."""
+_MAX_GROWTH: Final = 8
+"""Only aliases make JSON this many times longer than its YAML. The limit of one document does not bound many."""
 
 
 class DocumentError(ValueError):
@@ -50,7 +54,11 @@ def documents(data: str | bytes, repeated: list[str] | None = None) -> Iterator[
     """
     try:
         text = texts.decode(data)
+        room = MAX_BYTES + _MAX_GROWTH * len(text)
         for start, found in _documents(text, repeated):
+            room -= len(found)
+            if room < 0:
+                raise _error(text, start, EXCESSIVE_ALIASING)
             if found != b"null":
                 yield Document(found, text, start)
     except (texts.EncodingError, YamlError) as error:
@@ -75,7 +83,7 @@ def _documents(text: str, repeated: list[str] | None) -> Iterator[tuple[int, byt
         except YamlError:
             if problem is None or not _JSON_OBJECT.match(text, first):
                 raise
-            raise _error(text, problem.pos, f"json: {problem.msg}") from None
+            raise _error(text, start + problem.pos, f"json: {problem.msg}") from None
 
 
 def _between_separators(text: str) -> Iterator[tuple[int, int]]:
@@ -94,17 +102,18 @@ def _json_values(
     text: str, start: int, end: int
 ) -> tuple[list[tuple[int, int]], json.JSONDecodeError | None]:
     """The positions of consecutive JSON values if the first is an object, and the error that ended them
-    before ``end``.
+    before ``end``, whose position counts from ``start``.
     """
     values: list[tuple[int, int]] = []
-    position = _after_space(text, start)
-    while position < end and (values or text[position] == "{"):
+    part = text[start:end]  # an error counts the lines before it, which must not be those of all documents
+    position = _after_space(part, 0)
+    while position < len(part) and (values or part[position] == "{"):
         try:
-            _, stop = _JSON.raw_decode(text, position)
+            _, stop = _JSON.raw_decode(part, position)
         except json.JSONDecodeError as error:
             return values, error
-        values.append((position, stop))
-        position = _after_space(text, stop)
+        values.append((start + position, start + stop))
+        position = _after_space(part, stop)
     return values, None
 
 

@@ -10,36 +10,49 @@ from typing import Any, Final
 
 from kube.api.apiextensions.custom_object import TYPED
 from kube.api.apiextensions.schema import Schema
+from kube.apimachinery.errors import request_entity_too_large
+from kube.apimachinery.json.body_limits import MAX_BYTES
 from kube.apimachinery.json.text import JsonTree
+from kube.base.work_budget import spend
 
 _ABSENT: Final = object()
 _CONTAINERS: Final = (dict, list)
+_VALUE_BYTES: Final = 8
+"""Counted for each default beside its JSON, so that many tiny ones reach the limit too."""
 
 
-def complete(value: JsonTree, schema: Schema | None, *, lenient: bool = False) -> JsonTree:
-    """The value with its defaults and without unknown fields.
+def complete(value: JsonTree, schema: Schema | None) -> JsonTree:
+    """The value with its defaults and without unknown fields. Without a schema, objects lose all their fields.
 
-    Without a schema, objects lose all their fields. ``lenient``: the value's own unknown fields stay.
+    Raises ApiError (413) if the defaults are larger than a body may be: each item of a list gets its own.
     """
+    room = [MAX_BYTES]
+    if type(value) is dict and schema is not None:
+        return _complete_object(value, schema, False, room)
+    return _complete(value, schema, False, room)
+
+
+def _complete(value: JsonTree, schema: Schema | None, lenient: bool, room: list[int]) -> JsonTree:
+    """``lenient``: the value's own unknown fields stay. ``room`` has the bytes that defaults may still add."""
     if type(value) is dict:
         if schema is None:
             return {} if value else value
-        return _complete_object(value, schema, lenient)
+        return _complete_object(value, schema, lenient, room)
     if type(value) is list:
-        return _complete_list(value, schema, lenient)
+        return _complete_list(value, schema, lenient, room)
     return value
 
 
-def _complete_object(value: dict[str, Any], schema: Schema, lenient: bool) -> dict[str, Any]:
+def _complete_object(value: dict[str, Any], schema: Schema, lenient: bool, room: list[int]) -> dict[str, Any]:
     lenient = lenient or schema.preserves_unknown
     changes: dict[str, Any] = {}
     fields = schema.fields
     for name, item in value.items():
         if name in fields or schema.is_open:
             if item is None:
-                completed = _completed_null(schema.child(name))
+                completed = _completed_null(schema.child(name), room)
             elif type(item) in _CONTAINERS:
-                completed = complete(item, fields.get(name) or schema.additional)
+                completed = _complete(item, fields.get(name) or schema.additional, False, room)
             else:
                 continue
         elif lenient or (schema.is_embedded and name in TYPED):
@@ -50,34 +63,39 @@ def _complete_object(value: dict[str, Any], schema: Schema, lenient: bool) -> di
             changes[name] = completed
     for name in schema.defaulted:
         if name not in value:
-            changes[name] = _default(schema.child(name))
+            changes[name] = _default(schema.child(name), room, name)
     if not changes:
         return value
     return {name: item for name, item in (value | changes).items() if item is not _ABSENT}
 
 
-def _completed_null(schema: Schema | None) -> JsonTree:
+def _completed_null(schema: Schema | None, room: list[int]) -> JsonTree:
     """A field that may not be null gets its default instead, or is removed."""
     if schema is None or schema.keeps_null:
         return None
-    return _default(schema) if schema.has_default else _ABSENT
+    return _default(schema, room) if schema.has_default else _ABSENT
 
 
-def _default(schema: Schema | None) -> JsonTree:
+def _default(schema: Schema | None, room: list[int], name: str = "") -> JsonTree:
     assert schema is not None
-    return complete(schema.own_default, schema)
+    size = _VALUE_BYTES + len(name) + len(schema.source.default)
+    spend(size)
+    room[0] -= size
+    if room[0] < 0:
+        raise request_entity_too_large(f"limit is {MAX_BYTES} bytes of defaults from the schema")
+    return _complete(schema.own_default, schema, False, room)
 
 
-def _complete_list(value: list[Any], schema: Schema | None, lenient: bool) -> list[Any]:
+def _complete_list(value: list[Any], schema: Schema | None, lenient: bool, room: list[int]) -> list[Any]:
     items = None if schema is None else schema.items
     if schema is not None and (lenient or schema.preserves_unknown):
         if items is None:
             return value
         lenient = True
     completed = [
-        _default(items)
+        _default(items, room)
         if item is None and items is not None and not items.keeps_null
-        else complete(item, items, lenient=lenient)
+        else _complete(item, items, lenient, room)
         for item in value
     ]
     return value if all(map(is_, completed, value)) else completed

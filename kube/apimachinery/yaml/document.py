@@ -12,20 +12,20 @@ import binascii
 import math
 import re
 from collections.abc import Iterator
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 import yaml
 
 from kube.apimachinery.gofmt import plain, quote
-from kube.apimachinery.json.body_limits import too_many_values
-from kube.apimachinery.yaml.errors import YamlError
+from kube.apimachinery.json.body_limits import MAX_BYTES, too_many_values
+from kube.apimachinery.yaml.errors import EXCESSIVE_ALIASING, YamlError
 
 MAX_DEPTH: Final = 500
 """The deepest nesting of a document. Every JSON parser accepts as much."""
 
 MAX_ALIASED_NODES: Final = 10_000
-"""The number of nodes that aliases may add."""
+"""The number of nodes that aliases may add. They may also add only as many bytes as a request's body may have."""
 
 _EVENTS_OF_A_VALUE: Final = 3
 """The most events of one value: its key, and the beginning and the end of a collection."""
@@ -70,10 +70,19 @@ _MERGE: Final = object()
 _NO_KEY: Final = object()
 
 
-class _Frame:
-    """An incomplete collection. `size` is the number of nodes in it."""
+class _Anchored(NamedTuple):
+    """A value, with what an alias of it adds to the document."""
 
-    __slots__ = ("anchor", "items", "key", "line", "merged", "size")
+    value: Any
+    nodes: int
+    length: int
+    depth: int
+
+
+class _Frame:
+    """An incomplete collection, with its number of nodes, the length of its scalars and its levels of nesting."""
+
+    __slots__ = ("anchor", "depth", "items", "key", "length", "line", "merged", "nodes")
 
     def __init__(self, items: dict[str, Any] | list[Any], anchor: str | None) -> None:
         self.items = items
@@ -81,7 +90,8 @@ class _Frame:
         self.key: Any = _NO_KEY
         self.line = 0
         self.merged: set[str] = set()
-        self.size = 1
+        self.nodes = self.depth = 1
+        self.length = 0
 
 
 class _Builder:
@@ -91,9 +101,9 @@ class _Builder:
         self.document: Any = None
         self.repeated: list[str] = []
         self._stack: list[_Frame] = []
-        self._anchors: dict[str, tuple[Any, int]] = {}
+        self._anchors: dict[str, _Anchored] = {}
         self._is_found = False
-        self._aliased = 0
+        self._aliased_nodes = self._aliased_bytes = 0
 
     def take(self, event: yaml.Event) -> None:
         if not self._stack and isinstance(event, yaml.NodeEvent):
@@ -108,14 +118,14 @@ class _Builder:
             self._is_found = True
         match event:
             case yaml.ScalarEvent():
-                self._add(_scalar(event), event.anchor, 1, event)
+                self._add(_scalar(event), event.anchor, (1, len(event.value), 0), event)
             case yaml.MappingStartEvent():
                 self._open({}, event)
             case yaml.SequenceStartEvent():
                 self._open([], event)
             case yaml.MappingEndEvent() | yaml.SequenceEndEvent():
                 frame = self._stack.pop()
-                self._add(frame.items, frame.anchor, frame.size, event)
+                self._add(frame.items, frame.anchor, (frame.nodes, frame.length, frame.depth), event)
             case yaml.AliasEvent():
                 self._add_alias(event)
 
@@ -131,20 +141,27 @@ class _Builder:
             if any(frame.anchor == event.anchor for frame in self._stack):
                 raise YamlError(f"yaml: anchor '{event.anchor}' value contains itself")
             raise YamlError(f"yaml: unknown anchor '{event.anchor}' referenced")
-        value, size = self._anchors[event.anchor]
-        self._aliased += size
-        if self._aliased > MAX_ALIASED_NODES:
-            raise YamlError("yaml: document contains excessive aliasing")
-        self._add(value, None, size, event)
+        value, nodes, length, depth = self._anchors[event.anchor]
+        self._aliased_nodes += nodes
+        self._aliased_bytes += length
+        if self._aliased_nodes > MAX_ALIASED_NODES or self._aliased_bytes > MAX_BYTES:
+            raise YamlError(EXCESSIVE_ALIASING)
+        if len(self._stack) + depth > MAX_DEPTH:
+            raise YamlError(f"yaml: exceeded max depth of {MAX_DEPTH}")
+        self._add(value, None, (nodes, length, depth), event)
 
-    def _add(self, value: Any, anchor: str | None, size: int, event: yaml.Event) -> None:
+    def _add(self, value: Any, anchor: str | None, size: tuple[int, int, int], event: yaml.Event) -> None:
         if anchor is not None:
-            self._anchors[anchor] = (value, size)
+            self._anchors[anchor] = _Anchored(value, *size)
         if not self._stack:
             self.document = None if value is _MERGE else value
             return
         frame = self._stack[-1]
-        frame.size += size
+        nodes, length, depth = size
+        frame.nodes += nodes
+        frame.length += length
+        if depth >= frame.depth:
+            frame.depth = depth + 1
         if isinstance(frame.items, list):
             frame.items.append("<<" if value is _MERGE else value)
         elif frame.key is _NO_KEY:

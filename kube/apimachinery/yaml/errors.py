@@ -1,5 +1,9 @@
 """The error of YAML documents."""
 
+from typing import Final
+
+EXCESSIVE_ALIASING: Final = "yaml: document contains excessive aliasing"
+
 
 class YamlError(ValueError):
     """The bytes are not a YAML document with a JSON form. The message is worded like go-yaml's.
