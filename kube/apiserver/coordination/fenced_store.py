@@ -80,7 +80,9 @@ def _only(response: Any) -> KeyValue | None:
 
 
 def _holder(kv: KeyValue) -> str | None:
-    return msgspec.json.decode(kv.value, type=prepared(Lease)).spec.holder_identity
+    from kube.apiserver.storage.upstream_values import as_served  # noqa: PLC0415  # if upstream's controllers lead
+
+    return msgspec.json.decode(as_served(kv.value), type=prepared(Lease)).spec.holder_identity
 
 
 def _lost() -> ApiError:

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from kube.api.resources import Objects
 from kube.api.types.core_v1 import Pod, PodSpec
+from kube.apimachinery.errors import ApiError
 from kube.apimachinery.serializer import DecodeError, encode, encode_into
 from kube.apiserver.storage.nil_lists import with_nulls, without_nulls
 from kube.base.cache import once_for_equals
@@ -24,7 +25,8 @@ def _encoded_spec(spec: PodSpec) -> Raw:
 class Codec:
     """Stored bytes have no resourceVersion.
 
-    Reading fills in defaults that the version of Kubernetes which wrote the object did not know yet.
+    Reading fills in defaults that the version of Kubernetes which wrote the object did not know yet. It also
+    accepts the formats of kube-apiserver.
     """
 
     def __init__(self, objects: Objects) -> None:
@@ -44,13 +46,21 @@ class Codec:
 
     def decode(self, value: bytes) -> tuple[Any, bool]:
         """The object, and whether ``value`` is exactly its JSON: no default was missing. Raises DecodeError."""
-        read = self._objects.decode(without_nulls(self._objects.zero, value))
-        if misfit := self._objects.misfit(read):
-            raise DecodeError(misfit)
+        objects, is_own = self._objects, value[:3] != b"k8s"
+        read = objects.decode(without_nulls(objects.zero, value)) if is_own else None
+        if read is None or objects.misfit(read):
+            from kube.apiserver.storage.upstream_values import as_served  # noqa: PLC0415  # most stores have none
+
+            read, is_own = objects.decode(as_served(value)), False
+            if misfit := objects.misfit(read):
+                raise DecodeError(misfit)
         if not read.metadata.name:
             raise DecodeError("metadata.name is missing")
-        obj = self._objects.default(read)
-        return obj, obj is read
+        try:
+            obj = objects.default(read)
+        except ApiError as error:  # the CRD has got defaults that make this object too large
+            raise DecodeError(str(error)) from None
+        return obj, is_own and obj is read
 
     def decode_again(self, value: bytes) -> Any:
         """The object of bytes that ``decode`` has found to be its exact JSON."""
