@@ -168,10 +168,10 @@ class Feed:
     def progress(self, subscription: FeedSubscription, target: int) -> None:
         """Send progress to the watch when it has reached ``target``, which may be now."""
         if subscription.joined and self.position >= target:
-            through = max(self.position, subscription.next_revision - 1)
             subscription.wanted = 0
             self._waiting.pop(subscription, None)
-            subscription.tell(WatchBatch((), through))
+            if subscription.next_revision <= self.position + 1:  # as in etcd, none for a future revision
+                subscription.tell(WatchBatch((), self.position))
         elif subscription in self._all:
             subscription.wanted = max(target, 1)
             self._waiting[subscription] = None

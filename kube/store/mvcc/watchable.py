@@ -217,8 +217,11 @@ class WatchableStore:
                 self.kv.journal = None
 
     def progress(self, watch: RangeWatcher) -> None:
-        """Deliver all pending events, and then the revision up to which the watch is complete."""
-        if not watch.active:
+        """Deliver all pending events, and then the revision up to which the watch is complete.
+
+        As in etcd, a watch from a future revision gets nothing: the store has not reached what it would report.
+        """
+        if not watch.active or watch.next_revision > self.kv.revision + 1:
             return
         group = watch.group
         if group is None:
@@ -229,7 +232,7 @@ class WatchableStore:
         if group.pending:
             self._serve(watch, WatchBatch(tuple(group.pending), self.kv.revision))
         if watch.active:
-            self._deliver(watch, WatchBatch((), max(self.kv.revision, watch.next_revision - 1)))
+            self._deliver(watch, WatchBatch((), self.kv.revision))
 
     def _join(self, watch: RangeWatcher) -> None:
         kv = self.kv
