@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from kube import Client, Cluster
 from kube.api.types.apps_v1 import Deployment, DeploymentStatus
 from kube.api.types.coordination_v1 import Lease
-from kube.api.types.core_v1 import ConfigMap, Pod
+from kube.api.types.core_v1 import ConfigMap, Node, Pod
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.coordination.control_planes import TABLE
@@ -193,7 +193,7 @@ async def bound(client: Client, name: str) -> None:
 async def test_who_follows_a_control_plane_that_is_killed(
     kills: int, lease: int, flags: tuple[str, ...], tmp_path: Path
 ) -> None:
-    """No acknowledged write is lost, no pod is created twice, and the rollout continues."""
+    """No acknowledged write is lost, no pod is created twice, and the interrupted rollout continues."""
     acknowledged: list[str] = []
     witness, took = Witness(), []
     async with world(tmp_path, flags) as (planes, cluster), AsyncExitStack() as stack:
@@ -207,12 +207,15 @@ async def test_who_follows_a_control_plane_that_is_killed(
         await client.create(deployment("web", REPLICAS))
         await ready(client, "web", REPLICAS)
         for number in range(kills):
-            template = {"metadata": {"annotations": {"round": str(number)}}}
-            await client.patch(Deployment, "web", {"spec": {"template": template}})
+            label = {f"round-{number}": "open"}  # the rollout can't end before the nodes have it
+            await client.patch(Deployment, "web", {"spec": {"template": {"spec": {"nodeSelector": label}}}})
             await becomes(client, "web", lambda status: status.updated_replicas > 0)
             port = await planes.holder(cluster, "kube-controller-manager")
             planes.kill(port)
             killed = time.monotonic()
+            assert 0 < (await client.get(Deployment, "web")).status.updated_replicas < REPLICAS
+            for node in (await client.list(Node)).items:
+                await client.patch(Node, node.metadata.name, {"metadata": {"labels": label}})
             probe = tasks.create_task(bound(client, f"probe-{number}"))
             await asyncio.wait([probe], timeout=lease)
             idle = planes.idle_time()
