@@ -24,6 +24,7 @@ class RealAPIServer(Server):
     def __init__(self, program: str, directory: Path, store: Server, *flags: str) -> None:
         port, chance = free_port(), Chance.system()
         self.directory = directory
+        self.store = store
         self.url = f"https://127.0.0.1:{port}"
         self.ca = CertificateAuthority.create(time.time(), chance)
         (directory / "ca.crt").write_bytes(self.ca.certificate)

@@ -342,6 +342,27 @@ async def test_an_exception_in_a_sink_ends_only_its_watch(world: World) -> None:
         each.cancel()
 
 
+async def test_a_watch_from_a_future_revision_gets_no_progress_until_the_store_is_there(world: World) -> None:
+    store = world.store
+    start = await store.current_revision() + 50
+    batches: list[WatchBatch] = []
+    future = await store.watch(*world.all, start, sink=batches.append)
+    present = await store.watch(*world.all)
+    future.request_progress()
+    await store.put(world(b"a"), b"")
+    await until_revision(present, await store.current_revision())
+    assert batches == []
+    while await store.current_revision() < start - 1:
+        await store.put(world(b"a"), b"")
+    async with asyncio.timeout(SECONDS):
+        while not batches:
+            future.request_progress()
+            await asyncio.sleep(0.01)
+    assert start - 1 <= batches[0].revision <= await store.current_revision()
+    for each in (future, present):
+        each.cancel()
+
+
 async def test_notes_of_writers_come_with_their_events_in_the_same_process(world: World) -> None:
     store = world.store
     batches: list[WatchBatch] = []
