@@ -19,6 +19,7 @@ _MAX_JOINED: Final = 2_000
 """The most optional repetitions that RE2 may join into one."""
 _OPTIONAL: Final = re.compile(r"\?|,([0-9]{1,4})\}")
 _REPETITION: Final = re.compile(r"[*+?]|\{[0-9]+(?:,[0-9]*)?\}")
+_NAMED_GROUP: Final = re.compile(r"\(\?P?<\w+>", re.ASCII)
 _IN_GOS_WORDS: Final[Mapping[str, str]] = {
     "bad repetition operator": "invalid nested repetition operator",
     "invalid named capture group": "invalid named capture",
@@ -90,13 +91,14 @@ def compile_regexp(text: str) -> Regexp:
 
 def _compile(text: str) -> Regexp:
     spend(10 * len(text))
-    if "\\C" in text or "<" in text:
-        _refuse_extensions(text)
     pattern, alphabet = text, None
+    if "\\C" in text or "<" in text:
+        spend(30 * len(text))
+        pattern = "".join(_as_in_go(part) for part, _ in tokens(text))
     try:
         if "\\p" in text or "\\P" in text:
             spend(SHORT)
-            pattern, alphabet = reduced(text, _program)
+            pattern, alphabet = reduced(pattern, _program)
         if sum(int(count or 1) for count in _OPTIONAL.findall(text)) > _MAX_JOINED:
             spend(SHORT)
             pattern = _with_repetitions_apart(pattern)
@@ -107,13 +109,13 @@ def _compile(text: str) -> Regexp:
         raise RegexpError(error.problem, error.where if error.where in text else text) from None
 
 
-def _refuse_extensions(text: str) -> None:
-    """Raises RegexpError for syntax that only RE2 has."""
-    for part, _ in tokens(text):
-        if part == "\\C":
-            raise RegexpError("invalid escape sequence", part)
-        if part[0] == "(" and not part.isascii():
-            raise RegexpError("invalid named capture", part)
+def _as_in_go(part: str) -> str:
+    """Raises RegexpError for syntax that only RE2 has. Groups lose their names, which would make them capture."""
+    if part == "\\C":
+        raise RegexpError("invalid escape sequence", part)
+    if part[0] == "(" and not part.isascii():
+        raise RegexpError("invalid named capture", part)
+    return "(?:" if _NAMED_GROUP.fullmatch(part) else part
 
 
 def _with_repetitions_apart(pattern: str) -> str:

@@ -1,6 +1,6 @@
-"""Rewrites the Unicode classes of a pattern, so that RE2 knows all of Go's and its program stays as short as Go's.
+r"""Rewrites the Unicode classes of a pattern, so that RE2 knows all of Go's and its program stays as short as Go's.
 
-Go has one instruction for ``\\pL``. RE2 matches bytes and needs 1,200, for each repetition. But a pattern can tell only a
+Go has one instruction for ``\pL``. RE2 matches bytes and needs 1,200, for each repetition. But a pattern can tell only a
 few groups of characters apart. So each class is replaced by one character of each group in it, and each character of a
 string by that of its group. ASCII characters stand for themselves.
 """
@@ -125,7 +125,7 @@ def reduced(pattern: str, compile_class: _Compile) -> tuple[str, Alphabet]:
     return "".join(written.get(key, key[0]) for key in tokens(pattern)), alphabet
 
 
-def _with_names_of_re2(token: str, folds: bool, compile_class: _Compile) -> str:  # noqa: FBT001  # part of a key
+def _with_names_of_re2(token: str, folds: bool, compile_class: _Compile) -> str:  # part of a key
     flags = "(?i)" if folds else ""
     seen: set[tuple[str, bool]] = set()
 

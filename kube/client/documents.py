@@ -22,6 +22,8 @@ _JSON_OBJECT: Final = re.compile(r'\{\s*["}]')
 _SPACE: Final = re.compile(r"[ \t\n]*")
 _JSON: Final = json.JSONDecoder(parse_int=str, parse_float=str)
 """Finds the end of a value; another decoder reads its numbers."""
+_MAX_COMPLAINTS: Final = 20
+"""Each complaint takes a pass over the whole text."""
 _MAX_GROWTH: Final = 8
 """Only aliases make JSON this many times longer than its YAML. The limit of one document does not bound many."""
 
@@ -135,7 +137,7 @@ def _yaml_to_json(text: str, start: int, end: int, repeated: list[str] | None) -
     complaints: list[str] = []
     try:
         found = yaml_to_json(document, complaints)
-        if not complaints:
+        if not complaints or len(repeated or ()) >= _MAX_COMPLAINTS:
             return found
     except YamlError:
         pass

@@ -19,6 +19,9 @@ from kube.apimachinery.yaml.remedies import deceptive
 from kube.client.documents import DocumentError, documents
 from kube.client.mistakes import steps_to
 
+_MAX_LISTS: Final = 10
+"""Each list in a list is a copy of its text."""
+
 
 class _List(msgspec.Struct, frozen=True):
     items: tuple[msgspec.Raw, ...] | None = None
@@ -83,7 +86,9 @@ def _remedy(problem: Exception) -> str:
     return ""
 
 
-def _objects(data: bytes, resources: ResourceTable, element: Resource | None = None) -> Iterator[Any]:
+def _objects(
+    data: bytes, resources: ResourceTable, element: Resource | None = None, depth: int = 0
+) -> Iterator[Any]:
     """The object, or the items of a list. An item without apiVersion and kind is an ``element`` of its list."""
     if not data.startswith(b"{"):
         raise ValueError(f"this is not a Kubernetes object: {data[:40].decode(errors='replace')}")
@@ -94,7 +99,7 @@ def _objects(data: bytes, resources: ResourceTable, element: Resource | None = N
         kind = GroupVersionKind.of(meta.api_version, meta.kind)
         element = resources.by_kind(kind.group, kind.version, kind.kind)
         if element is None:
-            yield from _items(data, kind, resources)
+            yield from _items(data, kind, resources, depth)
             return
     try:
         decoded = element.objects.decode_strict(data, serializer.STRICT)
@@ -106,7 +111,7 @@ def _objects(data: bytes, resources: ResourceTable, element: Resource | None = N
     yield decoded.object
 
 
-def _items(data: bytes, kind: GroupVersionKind, resources: ResourceTable) -> Iterator[Any]:
+def _items(data: bytes, kind: GroupVersionKind, resources: ResourceTable, depth: int) -> Iterator[Any]:
     """The items of a ``List``, which exists in all versions, or of a typed list such as ``ConfigMapList``."""
     element = resources.by_kind(kind.group, kind.version, kind.kind.removesuffix("List"))
     if element is None and not (kind.kind == "List" and resources.in_group_version(kind.group, kind.version)):
@@ -115,11 +120,13 @@ def _items(data: bytes, kind: GroupVersionKind, resources: ResourceTable) -> Ite
         raise ValueError(
             f"no matches for kind {quote(kind.kind)} in version {quote(kind.api_version)}{there}"
         )
+    if depth == _MAX_LISTS:
+        raise ValueError(f"more than {_MAX_LISTS} lists are nested in each other")
     items = msgspec.json.decode(data, type=_List).items
     if items is None:
         raise ValueError(f"the {kind.kind} has no items")
     for index, item in enumerate(items):
         try:
-            yield from _objects(bytes(item), resources, element)
+            yield from _objects(bytes(item), resources, element, depth + 1)
         except WrongFieldError as error:
             raise WrongFieldError(str(error), ("items", index, *error.steps)) from None

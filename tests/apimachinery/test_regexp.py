@@ -1,14 +1,22 @@
-"""Regular expressions fail with Go's messages."""
+"""Regular expressions match as in Go, and fail with its messages."""
 
 import pytest
+import re2
+from hypothesis import given
+from hypothesis import strategies as st
 
 from kube.apimachinery.regexp import RegexpError, compile_regexp
+from kube.base.cache import forget_all
 
 
 @pytest.mark.parametrize(
     ("text", "message"),
     [
         ("(a", "missing closing ): `(a`"),
+        (r"\p{Foo}", r"invalid character class range: `\p{Foo}`"),
+        (r"(\pL", r"missing closing ): `(\pL`"),
+        (r"a\C", r"invalid escape sequence: `\C`"),
+        ("(?P<é>a)", "invalid named capture: `(?P<é>`"),
         ("a**", "invalid nested repetition operator: `**`"),
         ("(?=a)", "invalid or unsupported Perl syntax: `(?=`"),
         ("a\\", "trailing backslash at end of expression: ``"),
@@ -23,10 +31,55 @@ def test_errors(text, message):
 def test_a_memoized_expression_has_a_small_budget_for_its_cache_of_states():
     text = "^[ab]*a[ab]{20}c$"
     assert compile_regexp(text) is compile_regexp(text)
-    assert compile_regexp(text).options.max_mem <= 256 << 10
+    assert compile_regexp(text).max_bytes <= 256 << 10
 
 
-def test_an_expression_with_a_long_program_works_and_is_not_kept():
-    text = r"^\p{L}{1,63}$"
-    assert compile_regexp(text).search("größe")
-    assert compile_regexp(text) is not compile_regexp(text)
+def test_a_unicode_class_takes_few_instructions_for_each_repetition():
+    compiled = compile_regexp(r"^[\p{L}\p{Z}\p{N}_.-]{0,1000}$")
+    assert compiled.size < 20_000
+    assert compiled.matches("größe 漢字 ٣" * 100)
+    assert not compiled.matches("ö" * 1001)
+    assert not compiled.matches("größe€")
+
+
+def test_an_expression_that_is_too_large_for_the_cache_is_shared_while_it_is_held():
+    text = ".{1000}" * 30
+    held = compile_regexp(text)
+    forget_all()
+    assert compile_regexp(text) is held
+
+
+@pytest.mark.parametrize(
+    ("pattern", "text", "found"),
+    [
+        (r"\pL+", "größe 12 漢字", ["größe", "漢字"]),
+        (r"\p{Letter}\p{decimal number}", "ä٣ ab", ["ä٣"]),
+        (r"\p{greek}+|é", "αβ èé", ["αβ", "é"]),
+        (r"\P{ASCII}", "aé", ["é"]),
+        (r"\p{^Assigned}", "a\u0378", ["\u0378"]),
+        (r"\pC", "a\n\u0378", ["\n", "\u0378"]),
+        (r"[\p{LC}-]+", "aǅ-漢", ["aǅ-"]),
+        (r"(?i:é)é\pN", "ÉÉ1 Éé2", ["Éé2"]),
+        (r"(?i)k\pN", "\u212a1 ö2", ["\u212a1"]),
+        (r"\Qé.\E\pL", "éxa é.ü", ["é.ü"]),
+        (r"[^\pL\x{20ac}]", "ä€£", ["£"]),
+        (r"(?P<name>\pL)\d", "ä1", ["ä1"]),
+        (r"\B", "aéb", []),
+    ],
+)
+def test_matches_are_those_of_go(pattern, text, found):
+    compiled = compile_regexp(pattern)
+    assert list(compiled.find_all(text)) == found
+    assert compiled.matches(text) == bool(found)
+
+
+PARTS = (
+    *(r"\pL", r"\P{Lu}", r"\p{Greek}", r"[\pN_é]", r"[^\p{Ll}]", r"[]à-ü]", r"\xe9", r"\Qß.\E", r"\W", r"\b"),
+    *("É", "σ", "k", "s", ".", "|", "(?i)", "(?-i)", "(?i:é)", "(é|a)+", "a{0,2}"),  # noqa: RUF001  # a Greek letter
+)
+
+
+@given(st.lists(st.sampled_from(PARTS), max_size=4), st.text("aks_1.\u212a\u017féÉüßẞςΣ漢٣€\n", max_size=8))
+def test_reduced_classes_match_what_the_whole_ones_do(parts, text):
+    pattern = "".join(parts) + r"\pL?"
+    assert compile_regexp(f"^(?:{pattern})$").matches(text) == bool(re2.fullmatch(pattern, text))

@@ -1,6 +1,7 @@
 """What a snapshot holds, and the format of its file: a line with the version, and then JSON in gzip. Pure."""
 
 import gzip
+import io
 import zlib
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -57,7 +58,28 @@ class Contents(Struct, frozen=True, kw_only=True):
 
 
 def encode(contents: Contents) -> bytes:
-    return b"%s%d\n%s" % (MAGIC, FORMAT, gzip.compress(serializer.encode(contents), 3, mtime=0))
+    text = serializer.encode(contents)
+    packed = gzip.compress(text, 3, mtime=0)
+    if len(text) > _most_bytes(packed):
+        packed = gzip.compress(text, 0, mtime=0)
+    return b"%s%d\n%s" % (MAGIC, FORMAT, packed)
+
+
+def _most_bytes(packed: bytes) -> int:
+    """The limit of the unpacked size, so that a small file can't take all memory. gzip can expand a thousandfold."""
+    return (64 << 20) + 100 * len(packed)
+
+
+def _unpack(packed: bytes, name: str) -> bytearray:
+    text = bytearray()
+    with gzip.GzipFile(fileobj=io.BytesIO(packed)) as file:
+        while chunk := file.read(1 << 20):
+            text += chunk
+            if len(text) > _most_bytes(packed):
+                raise ValueError(
+                    f"{name} is damaged: it unpacks to more than {_most_bytes(packed) >> 20} MiB"
+                )
+    return text
 
 
 def decode(data: bytes, name: str) -> Contents:
@@ -71,9 +93,9 @@ def decode(data: bytes, name: str) -> Contents:
         )
     try:
         return msgspec.json.decode(
-            gzip.decompress(packed), type=serializer.prepared(Contents), dec_hook=serializer.dec_hook
+            _unpack(packed, name), type=serializer.prepared(Contents), dec_hook=serializer.dec_hook
         )
     except EOFError:
         raise ValueError(f"{name} is damaged: its end is missing") from None
-    except (gzip.BadGzipFile, zlib.error, msgspec.DecodeError) as error:
+    except (gzip.BadGzipFile, zlib.error, msgspec.DecodeError, RecursionError) as error:
         raise ValueError(f"{name} is damaged: {error}") from None

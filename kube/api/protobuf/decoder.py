@@ -19,15 +19,17 @@ from kube.apimachinery.time import format_duration, from_seconds, micro_from_sec
 from kube.base.wire.protowire import Value, WireError, fields, signed, varint_at
 
 _MAX_DEPTH: Final = 100
+_MAX_HELD: Final = 32 << 20
+"""The bytes of a message and of those around it, each of which is a copy."""
 
 
 class _Walk:
     """How far one object was read: the depth of the current message, and how many more fields there may be."""
 
-    __slots__ = ("depth", "room")
+    __slots__ = ("depth", "held", "room")
 
     def __init__(self, room: int) -> None:
-        self.depth = 0
+        self.depth = self.held = 0
         self.room = room
 
 
@@ -84,9 +86,11 @@ def _number(value: Value) -> int:
 
 def _struct(data: bytes, package: str, name: str, walk: _Walk) -> dict[str, Any]:
     """The JSON object of a message, with the fields of embedded structs."""
-    if walk.depth > _MAX_DEPTH:
+    size = len(data)
+    if walk.depth > _MAX_DEPTH or walk.held > _MAX_HELD:
         raise DecodeError("exceeded max depth")
     walk.depth += 1
+    walk.held += size
     known = _stores(package, name)
     found: dict[str, Any] = {}
     for number, value in fields(data):
@@ -97,6 +101,7 @@ def _struct(data: bytes, package: str, name: str, walk: _Walk) -> dict[str, Any]
         if store is not None:
             store(found, value, walk)
     walk.depth -= 1
+    walk.held -= size
     return found
 
 
@@ -138,6 +143,9 @@ def _store(field: Field) -> _Store:
             return
         at = 0
         while at < len(value):
+            walk.room -= 1
+            if walk.room < 0:
+                raise too_many_values()
             number, at = varint_at(value, at)
             packed.append(read(number, walk))
 

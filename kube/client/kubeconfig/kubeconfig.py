@@ -299,7 +299,10 @@ def _read(path: Path, *, alone: bool = False) -> tuple[Tree, Kubeconfig]:
         repeated.append(why)
     for complaint in repeated:
         get_logger(__name__).warning("kubeconfig is ambiguous", path=str(path), why=complaint)
-    tree = msgspec.json.decode(found[0].json) if found else {}
+    try:
+        tree = msgspec.json.decode(found[0].json) if found else {}
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise _malformed(path, str(error)) from None
     if not isinstance(tree, dict):
         raise _malformed(path, "its top level is not a mapping")
     try:

@@ -29,6 +29,8 @@ from kube.cri.images.unpack import BoundedHeader
 
 _REF_NAME: Final = "org.opencontainers.image.ref.name"
 _FULL_NAMES: Final = ("io.containerd.image.name", "com.docker.official-images.full-name")
+_MAX_METADATA: Final = 32 << 20
+"""Headers and manifests stay in memory, and a compressed archive can have any number of them."""
 
 
 class ArchivedImage(msgspec.Struct, frozen=True):
@@ -45,7 +47,18 @@ class ArchivedImage(msgspec.Struct, frozen=True):
 class Archive:
     def __init__(self, archive: tarfile.TarFile) -> None:
         self._archive = archive
-        self._members = {each.name.removeprefix("./"): each for each in archive if not each.isdir()}
+        self._members: dict[str, tarfile.TarInfo] = {}
+        self._room = _MAX_METADATA
+        for each in archive:
+            attributes = sum(100 + len(key) + len(value) for key, value in each.pax_headers.items())
+            self._count(tarfile.BLOCKSIZE + len(each.name) + len(each.linkname) + attributes)
+            if not each.isdir():
+                self._members[each.name.removeprefix("./")] = each
+
+    def _count(self, size: int) -> None:
+        self._room -= size
+        if self._room < 0:
+            raise ImageError(f"the archive has more than {_MAX_METADATA >> 20} MiB of headers and manifests")
 
     def images(self) -> tuple[ArchivedImage, ...]:
         """``docker save`` writes both formats, and names images only in its own."""
@@ -96,7 +109,7 @@ class Archive:
     def _json(self, name: str, kind: type[Any]) -> Any:
         try:
             return msgspec.json.decode(self._read(name), type=kind)
-        except (msgspec.DecodeError, ValueError) as error:
+        except (msgspec.DecodeError, ValueError, RecursionError) as error:
             raise ImageError(f"invalid {name}: {error}") from None
 
     def _read(self, name: str) -> bytes:
@@ -104,13 +117,14 @@ class Archive:
             content = file.read(DOCUMENT_MAX + 1)
         if len(content) > DOCUMENT_MAX:
             raise ImageError(f"rejecting {name}, which has more than {DOCUMENT_MAX} bytes")
+        self._count(len(content))
         return content
 
     def _open(self, name: str) -> IO[bytes]:
         try:
             # This follows links, which old versions of Docker write.
             file = self._archive.extractfile(self._member(name))
-        except KeyError:
+        except (KeyError, RecursionError):
             file = None
         if file is None:
             raise ImageError(f"{name} in the archive is not a file")

@@ -148,7 +148,7 @@ def check_layers(configuration: Configuration, layers: int) -> None:
 def _read(content: bytes) -> dict[str, Any]:
     try:
         return msgspec.json.decode(content, type=dict[str, Any])
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise ImageError(f"invalid JSON: {error}") from None
 
 

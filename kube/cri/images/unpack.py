@@ -33,6 +33,8 @@ _BLOCK: Final = 512
 _EXTENDED_HEADERS: Final = b"LKxgX"
 """The types of the entries that hold long names and attributes of other entries."""
 _HEADER_MAX: Final = 1024 * 1024
+_CHAINED_MAX: Final = 8
+"""The most extended headers of one entry. ``tarfile`` reads them recursively, and holds them all."""
 _ZSTD: Final = (b"\x28\xb5\x2f\xfd", *(bytes((first, 0x2A, 0x4D, 0x18)) for first in range(0x50, 0x60)))
 """The beginnings of a frame, and of the skippable frames in which builders keep notes."""
 _SET_DEATH_SIGNAL: Final = 1
@@ -66,7 +68,9 @@ class BoundedHeader(tarfile.TarInfo):
 
     def _proc_member(self, archive: tarfile.TarFile) -> Any:
         """``tarfile`` offers this method to subclasses, and calls it with the first block of each header."""
-        if self.type in _EXTENDED_HEADERS and not 0 <= self.size <= _HEADER_MAX:
+        state = vars(archive)
+        state["chained"] = state.get("chained", 0) + 1 if self.type in _EXTENDED_HEADERS else 0
+        if state["chained"] and (state["chained"] > _CHAINED_MAX or not 0 <= self.size <= _HEADER_MAX):
             raise tarfile.TarError("archive/tar: header field too long")
         return super()._proc_member(archive)  # type: ignore[misc]  # typeshed leaves it out
 
