@@ -117,7 +117,9 @@ def test_every_watch_gets_its_part_of_history(
                 first = receiver.subscription.next_revision
                 last = data.draw(st.integers(first, len(history)))
                 joined = feed.history(receiver.subscription, piece(history, first, last), last)
-            if asks:
+            if asks and start > feed.position + 1:
+                assert not receiver.batches
+            elif asks:
                 assert receiver.batches[-1].revision >= feed.position
         if feed.position == len(history):
             break
