@@ -264,7 +264,7 @@ MUTANTS = (
     Mutant(
         "bookmark-ahead-of-its-events",
         "store/mvcc/watchable.py",
-        "self._deliver(watch, WatchBatch((), max(self.kv.revision, watch.next_revision - 1)))",
+        "self._deliver(watch, WatchBatch((), self.kv.revision))",
         "self._deliver(watch, WatchBatch((), self.kv.revision + 1))",
         "watch: bookmarkable",
     ),

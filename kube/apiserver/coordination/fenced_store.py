@@ -80,9 +80,10 @@ def _only(response: Any) -> KeyValue | None:
 
 
 def _holder(kv: KeyValue) -> str | None:
-    from kube.apiserver.storage.upstream_values import as_served  # noqa: PLC0415  # if upstream's controllers lead
-
-    return msgspec.json.decode(as_served(kv.value), type=prepared(Lease)).spec.holder_identity
+    try:
+        return msgspec.json.decode(kv.value, type=prepared(Lease)).spec.holder_identity
+    except msgspec.DecodeError:  # protobuf: a leader has written it through kube-apiserver
+        return None
 
 
 def _lost() -> ApiError:

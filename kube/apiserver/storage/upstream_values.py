@@ -40,7 +40,7 @@ def as_served(value: bytes) -> bytes:
 
 
 def _convert_crd_spec(spec: dict[str, Any]) -> None:
-    shared = {name: spec.pop(name) for name in _OF_ALL_VERSIONS if name in spec}
+    shared: dict[str, Any] = {name: spec.pop(name) for name in _OF_ALL_VERSIONS if name in spec}
     if "validation" in spec:
         shared["schema"] = spec.pop("validation")
     versions = spec.get("versions") or [{"name": spec["version"], "served": True, "storage": True}]
