@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+import kube
 from tests.integration.bombs import READERS
 
 pytestmark = [pytest.mark.long, pytest.mark.skipif(sys.platform != "linux", reason="the limits are Linux's")]
@@ -27,3 +28,16 @@ def test_an_input_that_expands_is_read_or_refused_within_limits(reader: str) -> 
         check=False,
     )
     assert (ended.returncode, ended.stdout) == (0, ""), ended.stderr[-2000:]
+
+
+@pytest.mark.long
+async def test_a_snapshot_that_compresses_a_thousandfold_is_no_bomb(tmp_path):
+    async with kube.Cluster(nodes=0, controllers=(), scheduler=False) as cluster:
+        for number in range(70):
+            metadata, data = {"name": f"a{number}"}, {"a": " " * 1_000_000}
+            await cluster.client.create(
+                {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
+            )
+        snapshot = await cluster.snapshot()
+    snapshot.save(tmp_path / "file")
+    assert kube.Snapshot.load(tmp_path / "file").contents == snapshot.contents

@@ -23,6 +23,9 @@ OF_PROCESSES: Final = (
     b"/registry/leases/kube-system/kube-scheduler",
 )
 """The prefixes of keys that name the original's processes. A copy would wait until their leases have expired."""
+_MAX_VALUE_BYTES: Final = 16 << 20
+_MAX_BYTES: Final = 12 << 30
+"""The 8 GiB that etcd recommends as its largest size, in base64."""
 
 
 class Settings(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -58,27 +61,21 @@ class Contents(Struct, frozen=True, kw_only=True):
 
 
 def encode(contents: Contents) -> bytes:
-    text = serializer.encode(contents)
-    packed = gzip.compress(text, 3, mtime=0)
-    if len(text) > _most_bytes(packed):
-        packed = gzip.compress(text, 0, mtime=0)
-    return b"%s%d\n%s" % (MAGIC, FORMAT, packed)
-
-
-def _most_bytes(packed: bytes) -> int:
-    """The limit of the unpacked size, so that a small file can't take all memory. gzip can expand a thousandfold."""
-    return (64 << 20) + 100 * len(packed)
+    return b"%s%d\n%s" % (MAGIC, FORMAT, gzip.compress(serializer.encode(contents), 3, mtime=0))
 
 
 def _unpack(packed: bytes, name: str) -> bytearray:
+    """Gzip can expand a thousandfold, and so can a valid snapshot. So the limits are those of a store."""
     text = bytearray()
     with gzip.GzipFile(fileobj=io.BytesIO(packed)) as file:
-        while chunk := file.read(1 << 20):
-            text += chunk
-            if len(text) > _most_bytes(packed):
+        while chunk := file.read(_MAX_VALUE_BYTES):
+            if len(chunk) == _MAX_VALUE_BYTES and b'"' not in chunk:
                 raise ValueError(
-                    f"{name} is damaged: it unpacks to more than {_most_bytes(packed) >> 20} MiB"
+                    f"{name} is damaged: it has a value of more than {_MAX_VALUE_BYTES >> 20} MiB"
                 )
+            text += chunk
+            if len(text) > _MAX_BYTES:
+                raise ValueError(f"{name} is damaged: it unpacks to more than {_MAX_BYTES >> 30} GiB")
     return text
 
 
