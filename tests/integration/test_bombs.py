@@ -40,4 +40,4 @@ async def test_a_snapshot_that_compresses_a_thousandfold_is_no_bomb(tmp_path):
             )
         snapshot = await cluster.snapshot()
     snapshot.save(tmp_path / "file")
-    assert kube.Snapshot.load(tmp_path / "file").contents == snapshot.contents
+    assert bytes(kube.Snapshot.load(tmp_path / "file")) == bytes(snapshot)
