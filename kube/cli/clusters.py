@@ -29,6 +29,7 @@ FOLDER: Final = Path("~/.kube/kube-actors")
 DEFAULT: Final = "default"
 FACTS: Final = "cluster.json"
 STOP_SECONDS: Final = 30
+GUARD_SECONDS: Final = 10
 COLUMNS: Final = ("name", "status", "server", "nodes", "store", "kubeconfig")
 
 Facts = dict[str, Any]
@@ -49,14 +50,37 @@ class NamedCluster:
     def folder(self) -> Path:
         return self.log.parent.expanduser()
 
+    @property
+    def is_taken(self) -> bool:
+        return self._lock is not None
+
     def take(self) -> None:
         """Reserve the name until this process ends or calls ``leave``. Raises DirectoryLockedError with the
         id of the process that has it.
         """
         disk = OsDisk(self.folder)
-        disk.lock()
-        self._lock = disk
-        self.forget()
+        with self._guarded():
+            disk.lock()
+            self._lock = disk
+            self.forget()
+
+    @contextlib.contextmanager
+    def _guarded(self) -> Iterator[None]:
+        """Hold a second, short-lived lock. ``runs`` tests the name's lock by taking it, which a cluster that starts at
+        that moment must not mistake for another cluster. Raises CommandError.
+        """
+        with contextlib.closing(OsDisk(self.folder / "guard")) as guard:
+            for attempts_left in reversed(range(GUARD_SECONDS * 100)):
+                try:
+                    guard.lock()
+                    break
+                except DirectoryLockedError as error:
+                    if not attempts_left:
+                        raise CommandError(
+                            f'process {error.pid} blocks the name "{self.name}": let it continue, or end it'
+                        ) from None
+                    time.sleep(0.01)
+            yield
 
     def leave(self) -> None:
         """Let another process take the name."""
@@ -93,13 +117,18 @@ class NamedCluster:
 
     def runs(self, facts: Facts) -> bool:
         """Whether the process that wrote the facts still holds the name's lock."""
-        disk = OsDisk(self.folder)
-        try:
-            disk.lock()
-        except DirectoryLockedError as error:
-            return bool(error.pid == facts["pid"])
-        disk.close()
+        with self._guarded(), contextlib.closing(OsDisk(self.folder)) as disk:
+            try:
+                disk.lock()
+            except DirectoryLockedError as error:
+                return bool(error.pid == facts["pid"])
         return False
+
+    def forget_ended(self, facts: Facts) -> None:
+        """Remove an ended cluster from ``kube list``, unless a new one has taken its name."""
+        with self._guarded():
+            if self.facts() == facts:
+                self.forget()
 
 
 def take(name: str | None) -> NamedCluster:
@@ -131,11 +160,6 @@ def check_name(_context: click.Context, _parameter: click.Parameter, value: Any)
                 f"{name!r}: use up to 50 of a-z, 0-9, '-' and '.', with a letter or digit at both ends"
             )
     return value
-
-
-name_option: Final = click.option(
-    "--name", default=DEFAULT, show_default=True, callback=check_name, help="The cluster, as in kube list."
-)
 
 
 def _known() -> list[tuple[NamedCluster, Facts]]:
@@ -186,10 +210,12 @@ def _stop(cluster: NamedCluster) -> None:
     """Raises CommandError."""
     facts = cluster.facts()
     if facts is None:
-        click.echo(f'No cluster with the name "{cluster.name}" is running.', err=True)
+        others = ", ".join(each["name"] for each in running())
+        hint = f" These are: {others}" if others else ""
+        click.echo(f'No cluster with the name "{cluster.name}" is running.{hint}', err=True)
         return
     if not cluster.runs(facts):
-        cluster.forget()
+        cluster.forget_ended(facts)
         log = f" Its log is {cluster.log}" if cluster.log.expanduser().exists() else ""
         click.echo(f'The cluster "{cluster.name}" had already stopped.{log}')
         return
@@ -202,7 +228,7 @@ def _stop(cluster: NamedCluster) -> None:
             os.kill(pid, signal.SIGTERM)
     for _ in range(STOP_SECONDS * 20):
         if not cluster.runs(facts):
-            cluster.forget()
+            cluster.forget_ended(facts)
             click.echo(f'Stopped the cluster "{cluster.name}".')
             return
         time.sleep(0.05)

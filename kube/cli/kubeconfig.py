@@ -5,8 +5,9 @@ from pathlib import Path
 import click
 
 from kube.base import text
-from kube.cli.clusters import OWN_KUBECONFIG, NamedCluster, name_option
+from kube.cli.clusters import OWN_KUBECONFIG
 from kube.cli.errors import CommandError
+from kube.cli.target import find_own_kubeconfig, name_option
 from kube.client import errors
 from kube.client.kubeconfig import kubeconfig as files
 
@@ -27,12 +28,9 @@ from kube.client.kubeconfig import kubeconfig as files
     type=click.Path(path_type=Path, dir_okay=False),
     help="The file that --merge changes.",
 )
-def kubeconfig(name: str, source: Path | None, merge: bool, into: Path) -> None:
+def kubeconfig(name: str | None, source: Path | None, merge: bool, into: Path) -> None:
     """Print a running cluster's kubeconfig, or merge it into your own."""
-    if source is None:
-        cluster = NamedCluster(name)
-        source = Path((cluster.facts() or {}).get("kubeconfig", cluster.kubeconfig))
-    source = source.expanduser()
+    source = find_own_kubeconfig(source, name)
     try:
         config = files.load(source)
         if not merge:

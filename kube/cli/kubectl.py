@@ -7,6 +7,7 @@ from typing import Final
 
 from kube.cli.clusters import running
 from kube.cli.errors import CommandError
+from kube.cli.target import find_kubeconfig
 
 VERBS: Final = frozenset((
     "annotate", "api-resources", "api-versions", "apply", "attach", "auth", "autoscale", "certificate", "cluster-info",
@@ -27,9 +28,10 @@ def refuse_kubectl(arguments: Sequence[str]) -> None:
         raise CommandError(f"{arguments[0]} {arguments[1]} is a command of kind. Here it is: kube {own}")
     lines = [f"{verb} is a command of kubectl. Run:"]
     if not any(each.startswith("--kubeconfig") for each in arguments):
-        if clusters := running():
-            arguments = ["--kubeconfig", clusters[0]["kubeconfig"], *arguments]
-        else:
+        path = find_kubeconfig(None)
+        if path and running():
+            arguments = ["--kubeconfig", str(path), *arguments]
+        elif path:
             lines.append("  kube up --detach --merge")
     lines.append(f"  kubectl {shlex.join(arguments)}")
     where = (

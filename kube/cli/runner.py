@@ -2,9 +2,11 @@
 
 import asyncio
 import os
+import select
 import signal
 import stat
 import sys
+import threading
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any, TypeVar
@@ -37,7 +39,16 @@ def at_signals(stop: Callable[[], object]) -> None:
         for number in (signal.SIGINT, signal.SIGTERM):
             loop.add_signal_handler(number, stop)
         if stat.S_ISFIFO(os.fstat(1).st_mode):
-            loop.add_reader(1, stop)  # the writing end becomes readable only when the reading end is closed
+
+            def wait_for_closed_pipe() -> None:
+                pipe = select.poll()
+                pipe.register(1, select.POLLHUP)
+                pipe.poll()
+                with suppress(RuntimeError):  # the loop has ended
+                    loop.call_soon_threadsafe(stop)
+
+            # uvloop's add_reader would make the pipe non-blocking, also for the other programs that write to it.
+            threading.Thread(target=wait_for_closed_pipe, name="stdout", daemon=True).start()
 
 
 def run(main: Coroutine[Any, Any, T]) -> T:

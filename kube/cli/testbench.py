@@ -1,7 +1,6 @@
 """The routes of the test bench as commands: ``kube fault``, ``requests``, ``settled``, ``advance`` and ``snapshot``."""
 
 import json
-import os
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -10,11 +9,11 @@ import click
 
 from kube.apimachinery.errors import ApiError
 from kube.base.private_files import write_private
-from kube.cli.clusters import NamedCluster
 from kube.cli.errors import CommandError, in_file
 from kube.cli.flags.options import output_option
 from kube.cli.runner import run
 from kube.cli.table import table
+from kube.cli.target import DEFAULT_HELP, find_kubeconfig
 from kube.client.errors import ConfigNotFoundError, KubeconfigError
 from kube.client.http.codec import JSON, HTTPRequest
 from kube.client.http.transport import HTTPTransport
@@ -23,7 +22,7 @@ from kube.client.kubeconfig import kubeconfig
 kubeconfig_option = click.option(
     "--kubeconfig",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="An administrator's kubeconfig.  [default: $KUBECONFIG, or else the cluster of kube up]",
+    help=f"An administrator's kubeconfig.  [default: {DEFAULT_HELP}]",
 )
 _user_option = click.option("--user", help="Only requests of this user.")
 _agent_option = click.option("--agent", help="Only requests of this program, as its User-Agent names it.")
@@ -147,13 +146,11 @@ def call(
     path: Path | None, method: str, route: str, query: Mapping[str, object] | None = None, body: bytes = b""
 ) -> bytes:
     """Call a route of the test bench and return its response. None parameters are omitted. Raises CommandError."""
-    if path is None and not os.environ.get("KUBECONFIG"):
-        cluster = NamedCluster()
-        path = Path((cluster.facts() or {}).get("kubeconfig", cluster.kubeconfig))
+    path = find_kubeconfig(path)
     given = tuple((name, str(value)) for name, value in (query or {}).items() if value is not None)
 
     async def send() -> tuple[int, bytes]:
-        transport = HTTPTransport(kubeconfig.load(path and path.expanduser()).checked_connection())
+        transport = HTTPTransport(kubeconfig.load(path).checked_connection())
         try:
             return await transport.send_raw(HTTPRequest(method, f"/testbench/{route}", given, body, JSON))
         finally:

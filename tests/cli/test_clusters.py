@@ -1,5 +1,6 @@
 """Named clusters: ``kube up --name --detach``, ``kube list`` and ``kube down``, as a user meets them."""
 
+import asyncio
 import json
 import os
 import shlex
@@ -7,8 +8,10 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -19,7 +22,10 @@ import pytest
 from kube import Client
 from kube.api.types.core_v1 import Namespace
 from kube.base.processes import process_mark
-from tests.e2e.harness import interrupt, kube, said
+from kube.cli.clusters import NamedCluster, take
+from kube.cli.up import process as up_process
+from kube.client.kubeconfig import kubeconfig
+from tests.e2e.harness import READY, interrupt, kube, said
 from tests.store.servers import free_port
 
 pytestmark = pytest.mark.long
@@ -39,7 +45,7 @@ def run(tmp_path: Path) -> Iterator[Run]:
             text=True,
             timeout=60,
             check=False,
-            env={**os.environ, "HOME": str(tmp_path)},
+            env={**os.environ, "HOME": str(tmp_path), "KUBECONFIG": ""},
         )
 
     yield run
@@ -225,3 +231,86 @@ def test_up_runs_without_a_standard_output(run: Run, tmp_path: Path) -> None:
     while listed(run) != {"default": "running"}:
         assert process.poll() is None
     assert run("down").returncode == process.wait(60) == 0
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="a shell's pipe")
+def test_a_pipe_that_other_programs_share_stays_blocking(tmp_path: Path) -> None:
+    reading, writing = os.pipe()
+    command = [sys.executable, "-m", "kube", "up", "--port", "0", *SMALL]
+    with open(reading, "rb") as output, open(writing, "wb") as shared:  # noqa: PTH123  # descriptors
+        environment = {**os.environ, "HOME": str(tmp_path)}
+        process = subprocess.Popen(command, stdout=shared, stderr=shared, env=environment)
+        try:
+            assert b"is ready" in output.readline()
+            assert os.get_blocking(writing)
+        finally:
+            process.terminate()
+            process.wait(READY)
+
+
+def test_clusters_that_start_together_each_get_a_name_and_a_context(run: Run, tmp_path: Path) -> None:
+    with ThreadPoolExecutor() as pool:
+        started = list(pool.map(lambda _: up(run, "--port", "0", "--merge"), range(3)))
+    assert {each["name"] for each in started} == listed(run).keys() == {"default", "default-2", "default-3"}
+    merged = kubeconfig.load(tmp_path / ".kube/config").clusters.values()
+    assert {each["server"] for each in merged} == {each["server"] for each in started}
+
+
+def test_a_name_can_be_taken_while_another_command_checks_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("HOME", str(tmp_path))
+    done = threading.Event()
+
+    def check() -> None:
+        while not done.wait(0.0001):
+            NamedCluster("dev").runs({"pid": 0})
+
+    with ThreadPoolExecutor() as pool:
+        checking = pool.submit(check)
+        try:
+            for _ in range(300):
+                take("dev").leave()
+        finally:
+            done.set()
+        checking.result()
+
+
+async def test_without_a_chosen_port_a_busy_one_is_avoided(monkeypatch: pytest.MonkeyPatch) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as busy:
+        monkeypatch.setattr(up_process, "USUAL_PORT", busy.getsockname()[1])
+        cluster = await up_process._start({"nodes": 0, "listen": ("127.0.0.1", None)}, asyncio.Event())
+        assert cluster is not None
+        url = cluster.url
+        await cluster.stop()
+        assert not url.endswith(f":{up_process.USUAL_PORT}")
+
+
+@pytest.mark.parametrize(
+    ("server", "is_locked", "why"),
+    [
+        ("https://127.0.0.1:1", True, "is locked by another"),
+        ("https://127.0.0.1:2", False, "another address"),
+    ],
+)
+def test_a_merged_entry_that_is_not_renewed_is_reported(
+    server: str,
+    is_locked: bool,
+    why: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setattr("kube.client.kubeconfig.writer.LOCK_SECONDS", 0.1)
+    kubeconfig.write(tmp_path / ".kube/config", kubeconfig.for_cluster("kube-actors", server, ca=b"old"))
+    if is_locked:
+        (tmp_path / ".kube/config.lock").touch()
+    cluster = take("default")
+    new = kubeconfig.for_cluster("kube-actors", "https://127.0.0.1:1", ca=b"new")
+    up_process._write_kubeconfigs(new, tmp_path / "own", cluster, merge=False)
+    cluster.leave()
+    warning = capsys.readouterr().err
+    assert warning.startswith("Warning: the context kube-actors in ~/.kube/config is out of date")
+    assert why in warning
+    assert warning.endswith(f"kube kubeconfig --from {tmp_path / 'own'} --merge\n")

@@ -14,6 +14,7 @@ from kube.cli.main import kube
 def _empty_machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("HOME", "USERPROFILE", "PATH"):
         monkeypatch.setenv(name, str(tmp_path))
+    monkeypatch.delenv("KUBECONFIG", raising=False)
 
 
 def answer(*arguments: str) -> list[str]:

@@ -16,6 +16,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.http.address import NOWHERE, advertised
 from kube.apiserver.registry.services.allocation import ServiceRange
 from kube.base.chance import Chance
+from kube.base.private_files import write_private
 from kube.cli.errors import CommandError
 from kube.cli.token.discovery import is_loopback
 from kube.cli.token.join_objects import RBAC, cluster_objects, token_secret
@@ -79,7 +80,7 @@ async def access(client: TypedClient, connection: Connection, role: str, authori
     asked = TokenRequest(spec=TokenRequestSpec(expiration_seconds=ACCESS_SECONDS))
     answer = await client.create_subresource(ServiceAccount, name, "token", asked, namespace=NAMESPACE)
     try:
-        authority.write_bytes(connection.ca)  # noqa: ASYNC240  # the command's loop has no other work
+        write_private(authority, connection.ca)  # atomically, because other jobs may be reading it
     except OSError as error:
         raise CommandError(f"cannot write the CA certificate beside the kubeconfig: {error}") from None
     return {"KUBE_URL": connection.server, "KUBE_CA": str(authority), "KUBE_TOKEN": answer.status.token}

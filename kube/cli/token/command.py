@@ -10,12 +10,12 @@ import click
 
 from kube.apimachinery.errors import ApiError
 from kube.base.clock import SystemClock
-from kube.cli.clusters import NamedCluster, name_option
 from kube.cli.errors import CommandError, in_file
 from kube.cli.flags.leader_election import DURATION
 from kube.cli.flags.options import output_option
 from kube.cli.runner import run
 from kube.cli.table import table
+from kube.cli.target import find_own_kubeconfig, name_option
 from kube.cli.token import calls
 from kube.client.errors import ConfigNotFoundError, KubeconfigError
 from kube.client.http.transport import HTTPTransport
@@ -37,7 +37,7 @@ def _cluster_options(function: C) -> C:
     function = click.option(
         "--kubeconfig",
         type=click.Path(path_type=Path, dir_okay=False),
-        help="The administrator's kubeconfig, for a cluster without a name.",
+        help="The administrator's kubeconfig, for any cluster.",
     )(function)
     return name_option(function)
 
@@ -52,7 +52,7 @@ def _cluster_options(function: C) -> C:
     help="The time until the token expires, as in 2h30m. With 0s it never does.",
 )
 @click.option("--description", default="", help="What the token is for. kube token list shows it.")
-def create(name: str, kubeconfig: Path | None, ttl: float, description: str) -> None:
+def create(name: str | None, kubeconfig: Path | None, ttl: float, description: str) -> None:
     """Make a token, and print the command that joins a machine with it."""
     if ttl < 0:
         raise click.BadParameter("a token can't have expired before it is made", param_hint="--ttl")
@@ -70,7 +70,7 @@ def create(name: str, kubeconfig: Path | None, ttl: float, description: str) -> 
 @token.command("list")
 @_cluster_options
 @output_option
-def list_(name: str, kubeconfig: Path | None, output: str) -> None:
+def list_(name: str | None, kubeconfig: Path | None, output: str) -> None:
     """List a cluster's tokens by the part before the dot. The rest is secret."""
     rows = _call(name, kubeconfig, lambda client, _, now: calls.listed(client, now))
     if output == "json":
@@ -84,7 +84,7 @@ def list_(name: str, kubeconfig: Path | None, output: str) -> None:
 @token.command()
 @_cluster_options
 @click.argument("tokens", metavar="TOKEN...", nargs=-1, required=True)
-def delete(name: str, kubeconfig: Path | None, tokens: tuple[str, ...]) -> None:
+def delete(name: str | None, kubeconfig: Path | None, tokens: tuple[str, ...]) -> None:
     """Delete tokens, so that no more machines can join with them. Nodes that have joined stay.
 
     A TOKEN is the whole token or the part before the dot.
@@ -101,7 +101,7 @@ def delete(name: str, kubeconfig: Path | None, tokens: tuple[str, ...]) -> None:
     "--role", default="cluster-admin", show_default=True, help="The token's ClusterRole. view only reads."
 )
 @output_option
-def env(name: str, kubeconfig: Path | None, role: str, output: str) -> None:
+def env(name: str | None, kubeconfig: Path | None, role: str, output: str) -> None:
     """Print a running cluster's address and a token, as commands for the shell. This watches all pods:
 
     \b
@@ -112,11 +112,11 @@ def env(name: str, kubeconfig: Path | None, role: str, output: str) -> None:
     The token lasts a day. It belongs to the service account kube-env-ROLE in kube-system, which the command
     creates and binds to the role. Deleting the account revokes its tokens.
     """  # noqa: D301  # click needs the \b as a character
-    path = _kubeconfig(name, kubeconfig).expanduser().absolute()
+    path = find_own_kubeconfig(kubeconfig, name).absolute()
     authority = path.with_name(f"{path.name}.ca.crt")
     variables = _call(
         name,
-        kubeconfig,
+        path,
         lambda client, connection, _: calls.access(client, connection, role, authority),
     )
     variables["KUBECONFIG"] = str(path)
@@ -126,17 +126,14 @@ def env(name: str, kubeconfig: Path | None, role: str, output: str) -> None:
         click.echo("\n".join(f"export {key}={shlex.quote(value)}" for key, value in variables.items()))
 
 
-def _kubeconfig(name: str, given: Path | None) -> Path:
-    cluster = NamedCluster(name)
-    return given or Path((cluster.facts() or {}).get("kubeconfig", cluster.kubeconfig))
-
-
-def _call(name: str, path: Path | None, work: Callable[[TypedClient, Connection, float], Awaitable[T]]) -> T:
+def _call(
+    name: str | None, path: Path | None, work: Callable[[TypedClient, Connection, float], Awaitable[T]]
+) -> T:
     """Run the work with a client, its connection, and the time. Raises CommandError."""
-    path = _kubeconfig(name, path)
+    path = find_own_kubeconfig(path, name)
 
     async def call() -> T:
-        connection = files.load(path.expanduser()).checked_connection()
+        connection = files.load(path).checked_connection()
         transport = HTTPTransport(connection)
         try:
             return await work(TypedClient(transport), connection, SystemClock().now())

@@ -99,11 +99,9 @@ GROUPS: Final = {
 )
 @click.option(
     "--port",
-    default=6443,
-    show_default=True,
     type=click.IntRange(0, 65535),
     metavar="PORT",
-    help="The port to serve the API at. 0 picks a free one.",
+    help="The port to serve the API at. 0 picks a free one.  [default: 6443, or a free one if that is in use]",
 )
 @click.option(
     "--name",
@@ -116,6 +114,7 @@ GROUPS: Final = {
     help="Serve a live page of the cluster, and print its link.",
 )
 @click.option("--detach", is_flag=True, help="Return when it is ready. It runs until kube down.")
+@click.option("--is-detached", is_flag=True, hidden=True)
 @click.option(
     "--kubeconfig",
     "path",
@@ -208,10 +207,11 @@ def up(  # noqa: PLR0917  # click passes them by name
     original: Path | None,
     etcd_port: int | None,
     host: str,
-    port: int,
+    port: int | None,
     name: str | None,
     dashboard: bool,
     detach: bool,
+    is_detached: bool,
     path: Path | None,
     merge: bool,
     runtime: str,
@@ -238,7 +238,7 @@ def up(  # noqa: PLR0917  # click passes them by name
     if detach:
         from kube.cli.up.detached import start  # noqa: PLC0415  # most starts need none of it
 
-        start(name, path, as_json=output == "json")
+        start(path, as_json=output == "json")
         return
     settings: dict[str, Any] = {
         "nodes": nodes,
@@ -301,7 +301,12 @@ def up(  # noqa: PLR0917  # click passes them by name
         if data_dir is not None or store is not None:
             raise click.UsageError("--from starts a copy in memory: leave out --data-dir and --store")
         settings = _as_copy(original, settings)
-    cluster = NamedCluster() if path and not name else take(name)
+    # A merged context needs a name that no other running cluster has.
+    cluster = take(name) if name or merge or is_detached or not path else NamedCluster()
+    if is_detached:
+        from kube.cli.up.detached import switch_to_log  # noqa: PLC0415  # most starts need none of it
+
+        switch_to_log(cluster)
     path = path or cluster.kubeconfig
     _check_writable(path.expanduser())
     end_at_ctrl_c()
@@ -424,7 +429,7 @@ def _check_writable(path: Path) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
         probe = path.with_name(f".{path.name}.probe")
         probe.touch()
-        probe.unlink()
+        probe.unlink(missing_ok=True)  # another start may have removed it
     except OSError as error:
         raise CommandError(
             f"cannot write the kubeconfig {path}: {error.strerror}; name another file with --kubeconfig"

@@ -1,5 +1,6 @@
 """``kube up --detach``: the same command again, in a process that outlives this one."""
 
+import os
 import subprocess
 import sys
 import time
@@ -9,8 +10,12 @@ from typing import Any, Final
 
 import click
 
-from kube.cli.clusters import take
+from kube.cli.clusters import NamedCluster
 from kube.cli.up.announcement import announce
+
+FLAG: Final = "--is-detached"
+"""Replaces --detach in the arguments of the new process."""
+_NAMED: Final = "cluster name: "
 
 if sys.platform == "win32":
     OUTLIVES: Final[dict[str, Any]] = {
@@ -20,26 +25,26 @@ else:
     OUTLIVES: Final[dict[str, Any]] = {"start_new_session": True}
 
 
-def start(name: str | None, path: Path | None, *, as_json: bool) -> None:
+def start(path: Path | None, *, as_json: bool) -> None:
     """Return when the cluster is ready. If it fails, print its messages and exit with its exit code."""
-    cluster = take(name)
-    cluster.leave()  # the new process takes the name
-    arguments = [each for each in sys.orig_argv[1:] if each != "--detach"]
-    log_path = cluster.log.expanduser()
-    with log_path.open("wb") as log:
-        process = subprocess.Popen(  # noqa: S603  # this command itself
-            [sys.executable, *arguments, "--name", cluster.name],
-            stdin=subprocess.DEVNULL,
-            stdout=log,
-            stderr=subprocess.STDOUT,
-            **OUTLIVES,
-        )
+    arguments = [FLAG if each == "--detach" else each for each in sys.orig_argv[1:]]
+    process = subprocess.Popen(  # noqa: S603  # this command itself
+        [sys.executable, *arguments],
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        errors="replace",
+        **OUTLIVES,
+    )
     try:
-        while (facts := cluster.facts()) is None:
-            if process.poll() is not None:
-                click.echo(log_path.read_text(errors="replace"), nl=False, err=True)
-                sys.exit(process.returncode or 1)
+        cluster = _read_name(process)
+        log_path = cluster.log.expanduser()
+        while process.poll() is None and (facts := cluster.facts()) is None:
             time.sleep(0.05)
+        if process.returncode is not None:
+            click.echo(log_path.read_text(errors="replace"), nl=False, err=True)
+            sys.exit(process.returncode or 1)
     except BaseException:
         process.terminate()
         process.wait()
@@ -48,7 +53,30 @@ def start(name: str | None, path: Path | None, *, as_json: bool) -> None:
     lines = log_path.read_text(errors="replace").splitlines()
     for line in takewhile(lambda each: not each.startswith(("Kubernetes ", "{")), lines):
         click.echo(line, err=True)
+    assert facts is not None
     announce(facts, path or cluster.kubeconfig, as_json=as_json, detached=True)
     if not as_json:
         click.echo(f"Stop: kube down {cluster.name}")
         click.echo(f"Log:  {cluster.log}")
+
+
+def _read_name(process: subprocess.Popen[str]) -> NamedCluster:
+    """Pass on the output of the new process until it has a name. Exits if the process ends before that.
+
+    The new process takes the name itself, because another start could take it while it is handed over.
+    """
+    assert process.stdout is not None
+    with process.stdout:
+        for line in process.stdout:
+            if line.startswith(_NAMED):
+                return NamedCluster(line.removeprefix(_NAMED).strip())
+            click.echo(line, nl=False, err=True)
+    sys.exit(process.wait() or 1)
+
+
+def switch_to_log(cluster: NamedCluster) -> None:
+    """In the new process: report the name to ``start``, and write all further output to the cluster's log."""
+    with cluster.log.expanduser().open("wb") as log:
+        click.echo(f"{_NAMED}{cluster.name}")
+        for descriptor in (1, 2):
+            os.dup2(log.fileno(), descriptor)

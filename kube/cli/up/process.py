@@ -1,6 +1,7 @@
 """What ``kube up`` runs in its process: a cluster until Ctrl-C."""
 
 import asyncio
+import errno
 import gc
 import os
 import sys
@@ -14,7 +15,7 @@ from kube.apiserver.server import ListenError
 from kube.base.logging import get_logger
 from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.cli.clusters import OWN_KUBECONFIG, Facts, NamedCluster
-from kube.cli.errors import CommandError
+from kube.cli.errors import CommandError, warn
 from kube.cli.runner import at_signals, until
 from kube.cli.up.announcement import announce
 from kube.client.errors import KubeconfigError
@@ -27,6 +28,7 @@ from kube.store.wal.disk import DataDirectoryError
 if TYPE_CHECKING:
     from kube.dashboard.server import Dashboard
 
+USUAL_PORT: Final = 6443
 GC_THRESHOLDS: Final = (20_000, 125, 100)
 """A server with many long-lived objects pays for each collection, and all requests wait for it: 5 ms for 20,000 young
 objects.
@@ -47,14 +49,49 @@ async def serve(
     """
     stopped = asyncio.Event()
     at_signals(stopped.set)
+    running, page = await _start(settings, stopped), None
+    if running is None:
+        return
     try:
-        running, page = Cluster(**settings), None
+        written = running.kubeconfig(cluster.context)
+        await asyncio.to_thread(_write_kubeconfigs, written, path, cluster, merge=merge)
+        facts = _facts(running, settings, cluster, path)
+        if dashboard:
+            page = await _dashboard(running)
+            facts["dashboard"] = page.link
+        # The objects of the start are long-lived, so the garbage collector can skip them.
+        gc.freeze()
+        gc.set_threshold(*GC_THRESHOLDS)
+        gc.enable()
+        beside = [_renew_kubeconfig(running, written, path)]
+        if _owns_terminal() and not as_json:
+            from kube.cli.up.live import follow  # noqa: PLC0415  # only terminals need rich
+
+            beside.append(follow(running))
+        with cluster.listed(facts):
+            announce(facts, path, as_json=as_json)
+            await until(stopped, running.wait(), *beside)
+    finally:
+        if page is not None:
+            await page.stop()
+        await running.stop()
+
+
+async def _start(settings: dict[str, Any], stopped: asyncio.Event) -> Cluster | None:
+    """Returns None if the start was interrupted. The port in ``listen`` is None unless the user chose one. Raises
+    CommandError.
+    """
+    host, port = settings["listen"]
+    try:
+        running = Cluster(**{**settings, "listen": (host, USUAL_PORT if port is None else port)})
     except ValueError as error:
         raise CommandError(str(error)) from None
     try:
-        if not await until(stopped, running.start()):
-            return
+        return running if await until(stopped, running.start()) else None
     except ListenError as error:
+        is_in_use = getattr(error.__cause__, "errno", None) == errno.EADDRINUSE
+        if port is None and error.port == USUAL_PORT and is_in_use:
+            return await _start({**settings, "listen": (host, 0)}, stopped)
         is_published = any(each.startswith(f"{error.port}:") for each in running.config.publish)
         flag = "--publish" if is_published else "--port (or --etcd-port)"
         raise CommandError(f"{error}; choose another port with {flag}, or 0 for a free one") from None
@@ -68,29 +105,14 @@ async def serve(
         RuntimeUnavailableError,
     ) as error:
         raise CommandError(str(error)) from None
-    try:
-        written = running.kubeconfig(cluster.context)
-        _write_kubeconfig(written, path, merge=merge)
-        facts = _facts(running, settings, cluster, path)
-        if dashboard:
-            page = await _dashboard(running)
-            facts["dashboard"] = page.link
-        # The objects of the start are long-lived, so the garbage collector can skip them.
-        gc.freeze()
-        gc.set_threshold(*GC_THRESHOLDS)
-        gc.enable()
-        beside = [_renew_kubeconfig(running, written, path)]
-        if sys.stdout.isatty() and not as_json:
-            from kube.cli.up.live import follow  # noqa: PLC0415  # only terminals need rich
 
-            beside.append(follow(running))
-        with cluster.listed(facts):
-            announce(facts, path, as_json=as_json)
-            await until(stopped, running.wait(), *beside)
-    finally:
-        if page is not None:
-            await page.stop()
-        await running.stop()
+
+def _owns_terminal() -> bool:
+    """A background job must not redraw the line in which the user types."""
+    try:
+        return sys.stdout.isatty() and (sys.platform == "win32" or os.tcgetpgrp(1) == os.getpgrp())
+    except OSError:  # it is not the controlling terminal, so there is no job control
+        return True
 
 
 async def _dashboard(running: Cluster) -> "Dashboard":
@@ -111,30 +133,54 @@ async def _renew_kubeconfig(running: Cluster, written: kubeconfig.Kubeconfig, pa
         await running.system.clock.sleep(CHECK_SECONDS)
         if running.url and (current := running.kubeconfig(written.current_context)).users != written.users:
             try:
-                _write_kubeconfig(current, path, merge=False)
+                await asyncio.to_thread(kubeconfig.write, path.expanduser(), current)
+                await asyncio.to_thread(_renew_merged, current)
                 written = current
-            except CommandError as error:
+            except KubeconfigError as error:
                 get_logger(__name__).warning("kubeconfig not renewed", error=str(error))
 
 
-def _write_kubeconfig(config: kubeconfig.Kubeconfig, path: Path, *, merge: bool) -> None:
-    """Write the cluster's file, and renew the entry that an earlier run has in ~/.kube/config.
-
-    A cluster in memory has a new certificate authority after each start, so clients would refuse to connect
-    with the old entry. ``merge`` adds the entry and makes it current. Raises CommandError.
+def _write_kubeconfigs(
+    config: kubeconfig.Kubeconfig, path: Path, cluster: NamedCluster, *, merge: bool
+) -> None:
+    """Write the cluster's file, and its entry in ~/.kube/config. ``merge`` adds that entry and makes it current. Raises
+    CommandError.
     """
     try:
         kubeconfig.write(path.expanduser(), config)
     except KubeconfigError as error:
         raise CommandError(f"{error}; name another file with --kubeconfig") from None
+    outdated = f"the context {cluster.context} in {OWN_KUBECONFIG} is out of date"
+    remedy = f"kube kubeconfig --from {path} --merge"
+    try:
+        if merge:
+            kubeconfig.merge_into(OWN_KUBECONFIG.expanduser(), config)
+        elif not _renew_merged(config) and cluster.is_taken:
+            warn([f"{outdated}: it has another address. Replace it with: {remedy}"])
+    except KubeconfigError as error:
+        if merge:
+            raise CommandError(str(error)) from None
+        warn([f"{outdated}: {error}. Then run: {remedy}"])
+
+
+def _renew_merged(config: kubeconfig.Kubeconfig) -> bool:
+    """Renew the entry that an earlier run has in ~/.kube/config, because a cluster in memory has a new CA after each start.
+
+    Returns False if the entry has another address: it may belong to a cluster on another machine. Raises KubeconfigError.
+    """
     name = config.current_context
     try:
         own = OWN_KUBECONFIG.expanduser()
-        if merge or kubeconfig.load(own).clusters[name]["server"] == config.clusters[name]["server"]:
-            kubeconfig.merge_into(own, config, make_current=merge)
-    except (KubeconfigError, KeyError, RuntimeError) as error:  # RuntimeError: there is no home
-        if merge:
-            raise CommandError(str(error)) from None
+        if name.encode() not in own.read_bytes():
+            return True
+    except (OSError, RuntimeError):  # RuntimeError: there is no home directory
+        return True
+    entry = kubeconfig.load(own).clusters.get(name)
+    if entry is not None:
+        if entry.get("server") != config.clusters[name]["server"]:
+            return False
+        kubeconfig.merge_into(own, config, make_current=False)
+    return True
 
 
 def _facts(running: Cluster, settings: dict[str, Any], cluster: NamedCluster, path: Path) -> Facts:

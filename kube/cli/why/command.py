@@ -1,6 +1,5 @@
 """``kube why``: why a pod is on its node, or why it does not run."""
 
-import os
 import shutil
 from pathlib import Path
 from typing import Any, Final
@@ -11,11 +10,12 @@ import msgspec
 from kube.api.resources import builtin_table
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError
-from kube.cli.clusters import NamedCluster
+from kube.cli.clusters import running
 from kube.cli.errors import CommandError, in_file
 from kube.cli.flags.options import output_option
 from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.runner import run
+from kube.cli.target import DEFAULT_HELP, find_kubeconfig
 from kube.cli.why.text import lines
 from kube.client.errors import ConfigNotFoundError, KubeconfigError
 from kube.client.http.transport import HTTPTransport
@@ -38,8 +38,7 @@ WIDEST: Final = 110
 @click.option(
     "--kubeconfig",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="The kubeconfig of any Kubernetes cluster.  [default: $KUBECONFIG, or else the cluster of kube up, or else "
-    "~/.kube/config]",
+    help=f"The kubeconfig of any Kubernetes cluster.  [default: {DEFAULT_HELP}, or else ~/.kube/config]",
 )
 @click.option("--context", help="The kubeconfig's context to use.")
 @click.option(
@@ -70,21 +69,14 @@ def why(  # noqa: PLR0917  # click passes them by name
     options: dict[str, Any] = {"namespace": namespace}
     if scheduler_config is not None:
         options["configuration"] = read_scheduler_config(scheduler_config)
-    answer = run(_ask("/".join(words), _path(kubeconfig), context, options))
+    # This command only reads, so without a cluster of kube up it may take kubectl's.
+    path = find_kubeconfig(kubeconfig) if kubeconfig or running() else None
+    answer = run(_ask("/".join(words), path, context, options))
     if output == "json":
         click.echo(msgspec.json.encode(answer))
         return
     for line in lines(answer, min(shutil.get_terminal_size((WIDEST, 0)).columns, WIDEST), node):
         click.echo(line)
-
-
-def _path(given: Path | None) -> Path | None:
-    """None stands for the files that kubectl would take."""
-    if given is not None or os.environ.get("KUBECONFIG"):
-        return given
-    cluster = NamedCluster()
-    facts = cluster.facts()
-    return Path(facts["kubeconfig"]) if facts is not None and cluster.runs(facts) else None
 
 
 async def _ask(name: str, path: Path | None, context: str | None, options: dict[str, Any]) -> Answer:

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import re
+import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -12,6 +13,9 @@ from kube.client.errors import KubeconfigError
 
 _AMBIGUOUS: Final = re.compile(r"[-+.0-9].*|[yYnN=]")
 """Text that go-yaml reads as a number or a boolean, and PyYAML does not."""
+LOCK_SECONDS: Final = 10.0
+"""How long to wait for another process that is changing the file."""
+_RETRY_SECONDS: Final = 0.02
 
 
 def write_tree(path: Path, tree: Mapping[str, Any]) -> None:
@@ -40,15 +44,20 @@ def write_text(path: Path, text: str) -> None:
 
 @contextlib.contextmanager
 def locked(path: Path) -> Iterator[None]:
-    """The lock of kubectl: a second file, which only one process can create. Raises KubeconfigError."""
+    """The lock of kubectl: a second file, which only one process can create. Blocks while another process has it.
+
+    Raises KubeconfigError.
+    """
     lock = path.with_name(f"{path.name}.lock")
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        os.close(os.open(lock, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600))
-    except FileExistsError:
-        raise KubeconfigError(
-            f"{path} is locked by another process; if it is not, remove {lock}", path
-        ) from None
+        for _ in range(round(LOCK_SECONDS / _RETRY_SECONDS)):
+            with contextlib.suppress(FileExistsError):
+                os.close(os.open(lock, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600))
+                break
+            time.sleep(_RETRY_SECONDS)
+        else:
+            raise KubeconfigError(f"{path} is locked by another process; if it is not, remove {lock}", path)
     except OSError as error:
         raise KubeconfigError(f"cannot write {path}: {error.strerror}", path) from error
     try:

@@ -440,7 +440,8 @@ def test_a_link_stays_a_link(full, tmp_path):
     assert kubeconfig.load(full).current_context == "kube"
 
 
-def test_a_file_that_someone_else_is_changing_is_left_alone(full):
+def test_a_file_that_someone_else_is_changing_is_left_alone(full, monkeypatch):
+    monkeypatch.setattr("kube.client.kubeconfig.writer.LOCK_SECONDS", 0.1)
     lock = full.with_name("config.lock")
     lock.touch()
     with pytest.raises(KubeconfigError, match="is locked by another process"):

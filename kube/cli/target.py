@@ -1,0 +1,71 @@
+"""The rule by which commands find their cluster.
+
+The first of these that is there counts: ``--kubeconfig``, ``--name``, ``$KUBECONFIG``, the running cluster with the name
+default, and the only running cluster.
+"""
+
+import os
+from pathlib import Path
+from typing import Final
+
+import click
+
+from kube.cli.clusters import DEFAULT, NamedCluster, check_name, running
+from kube.cli.errors import CommandError, warn
+from kube.client.errors import KubeconfigError
+from kube.client.kubeconfig import kubeconfig
+
+DEFAULT_HELP: Final = "$KUBECONFIG, or else the cluster of kube up"
+
+name_option: Final = click.option(
+    "--name", callback=check_name, help=f"The cluster, as in kube list.  [default: {DEFAULT_HELP}]"
+)
+
+
+def find_kubeconfig(given: Path | None) -> Path | None:
+    """Return the kubeconfig of any cluster, or None for the files of $KUBECONFIG. Raises CommandError."""
+    return None if given is None and os.environ.get("KUBECONFIG") else find_own_kubeconfig(given, None)
+
+
+def find_own_kubeconfig(given: Path | None, name: str | None) -> Path:
+    """The same rule for commands that create or print credentials. $KUBECONFIG often names a production cluster, so it
+    counts only for a cluster of ``kube up``. The file may not exist. Raises CommandError.
+    """
+    if given is not None:
+        return given.expanduser()
+    if name is None and (path := _from_environment()):
+        return path
+    cluster = NamedCluster(name or _running_name())
+    return Path((cluster.facts() or {}).get("kubeconfig", cluster.kubeconfig)).expanduser()
+
+
+def _running_name() -> str:
+    names = [facts["name"] for facts in running()] or [DEFAULT]
+    if len(names) > 1 and DEFAULT not in names:
+        raise CommandError(
+            f"several clusters are running ({', '.join(names)}): set $KUBECONFIG to the file that kube list shows for "
+            "one of them"
+        )
+    return str(names[0])
+
+
+def _from_environment() -> Path | None:
+    """Return the file that ``kube up`` wrote for the cluster that $KUBECONFIG selects."""
+    if not os.environ.get("KUBECONFIG"):
+        return None
+    try:
+        config = kubeconfig.load()
+        server = config.connection().server
+    except KubeconfigError as error:
+        warn([f"$KUBECONFIG is not used: {error}"])
+        return None
+    for facts in running():
+        if facts["server"] == server:
+            return Path(facts["kubeconfig"])
+    is_own = config.current_context.startswith(NamedCluster().context)
+    if is_own and len(config.files) == len(config.contexts) == 1:  # kube list omits clusters without a name
+        return config.files[0]
+    warn(
+        [f"$KUBECONFIG is not used, because its context {config.current_context} is not a cluster of kube up"]
+    )
+    return None
