@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from kube.actors.cluster.cluster import Cluster
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
+from kube.api.types.core_v1 import Secret
 from kube.apimachinery.errors import ApiError, NotFoundError
 from kube.apiserver.authentication.interface import ALL_AUTHENTICATED, MASTERS
 from kube.apiserver.endpoints.resources import status_of
@@ -26,6 +27,7 @@ from kube.shake.core.masks import SUFFIX_LENGTH, TOUCH, Fields, Masks, plain, sp
 from kube.shake.core.names import Names, Points
 from kube.shake.core.plan import Fault
 from kube.shake.core.records import Ref, Write, Writer
+from kube.why.secrets import spellings
 
 T = TypeVar("T")
 
@@ -44,6 +46,7 @@ class Tap:
     ) -> None:
         self.writes: list[Write] = []
         self.suffixes: set[str] = set()
+        self.secrets: set[str] = set()
         self.changes = 0
         """The number of writes that have changed something."""
         self.unanswered = 0
@@ -83,6 +86,10 @@ class Tap:
 
     def ref(self, kind: str, namespace: str, name: str) -> Ref:
         return Ref(kind, plain(namespace, self.suffixes), plain(name, self.suffixes))
+
+    def note_secret(self, obj: object) -> None:
+        if isinstance(obj, Secret):
+            self.secrets.update(spellings([obj]))
 
     async def disturb(self, call: Call, send: Callable[[], Awaitable[T]], watch: OpenWatch | None) -> T:
         request, by = call.request, _WRITERS.get(call.user, "cluster")
@@ -131,6 +138,7 @@ class Tap:
         )
         if by == "operator" and request.resource.kind == "Lease":
             self.leases.add((namespace, call.name))
+        self.note_secret(request.body)  # the writer may log it even if the write fails
         first_action = self._action_at(write)
         try:
             await self._before(first_action, call, by)
@@ -201,6 +209,8 @@ class Tap:
         result, kind = call.result, write.ref.kind
         status = 200 if result is None else status_of(result)  # exec and proxy requests have no result
         logged = call.logged(status)
+        if isinstance(result, ObjectResult):
+            self.note_secret(result.object)
         if not logged.changed or self._masks.hides(kind):
             return replace(write, status=status, changed=False)
         if is_generated:

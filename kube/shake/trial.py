@@ -17,6 +17,7 @@ import msgspec
 
 from kube.actors.cluster.cluster import Cluster
 from kube.api.types.authentication_v1 import UserInfo
+from kube.api.types.core_v1 import Secret
 from kube.apimachinery.errors import NotFoundError
 from kube.apiserver.request_log import LIMIT
 from kube.base.clock import LoopClock, SystemClock
@@ -31,6 +32,7 @@ from kube.shake.programs import CommandProgram, FunctionProgram, Program
 from kube.shake.settings import Code, Settings, ShakeSetupError
 from kube.shake.tap import OPERATOR, TEST, Tap, touch
 from kube.store.kv import prefix_end
+from kube.why.secrets import redact, spellings
 
 LOG_LINES: Final = 8
 _TICKS: Final = 10
@@ -147,6 +149,7 @@ class Trial:
         """
         for _ in range(number):
             await touch(self.cluster, self.cluster.reader.resource("namespaces"), "", "default")
+        self._tap.secrets |= spellings(await self.cluster.reader.list(Secret))
         self.cluster.loopback.interceptor.faults = self._tap
         try:
             await self._start_operator()
@@ -333,19 +336,23 @@ class Trial:
             checkpoints=tuple(self._checkpoints),
             is_complete=self._has_passed,
             suffixes=frozenset(tap.suffixes),
+            secrets=frozenset(tap.secrets),
             first_watches=self._first_watches,
             watches=frozenset(tap.watches),
             accepts_stale_lists=tap.accepts_stale_lists,
             fault_at=tap.fault_at,
             failure=failure,
-            failure_detail=detail,
-            log=self._operator.log(),
+            failure_detail=self._redacted(detail),
+            log=self._redacted(self._operator.log()),
         )
+
+    def _redacted(self, text: str) -> str:
+        return redact(text, self._tap.secrets.union(*(run.secrets for run in self._learned)))
 
     def setup_error(self, run: Run) -> ShakeSetupError:
         """For a run without faults that has failed."""
         return ShakeSetupError(
             f"{run.failure}, even without faults: {run.failure_detail}"
-            + section("The test's output", self.test.log().splitlines()[-LOG_LINES:])
+            + section("The test's output", self._redacted(self.test.log()).splitlines()[-LOG_LINES:])
             + section("The operator's log", run.log.splitlines()[-LOG_LINES:])
         )

@@ -7,12 +7,13 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kube.api.helpers.pods import MIRROR_POD_ANNOTATION
-from kube.api.helpers.references import volume_claims_of
+from kube.api.helpers.references import secrets_of, volume_claims_of
 from kube.api.printers.pods import POD as POD_COLUMNS
 from kube.api.resources import Resource
-from kube.api.types.core_v1 import Event, Node, PersistentVolumeClaim, Pod
+from kube.api.types.core_v1 import Event, Node, PersistentVolumeClaim, Pod, Secret
 from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError, bad_request, is_not_found
@@ -23,6 +24,7 @@ from kube.why.decision import Decision, decision
 from kube.why.deleted import deleted
 from kube.why.evidence import Evidence, Finding, last_seen
 from kube.why.findings import findings
+from kube.why.secrets import redact, spellings
 from kube.why.workloads import KINDS, Workload, find, workload
 
 if TYPE_CHECKING:
@@ -187,10 +189,20 @@ async def _about(
         restarts=cells[3],
         age=cells[4],
         node=pod.spec.node_name,
-        findings=findings(evidence),
+        findings=await _redacted(client, pod, findings(evidence)),
         decision=made,
         notes=tuple(notes),
     )
+
+
+async def _redacted(client: TypedClient, pod: Pod, found: tuple[Finding, ...]) -> tuple[Finding, ...]:
+    """Hide the values of the pod's Secrets. Findings quote what containers and their probes have printed."""
+    secrets = []
+    for name in sorted(set(secrets_of(pod))) if found else ():
+        with suppress(ApiError):  # the user may read logs, but not Secrets
+            secrets.append(await client.get(Secret, name, namespace=pod.metadata.namespace))
+    hide = partial(redact, secrets=spellings(secrets))
+    return tuple(replace(each, text=hide(each.text), lines=tuple(map(hide, each.lines))) for each in found)
 
 
 async def _events(

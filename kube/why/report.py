@@ -1,8 +1,6 @@
 """What is wrong, on one screen: for a wait that has timed out, and for a test that has failed."""
 
 import asyncio
-import re
-from base64 import b64encode
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
@@ -21,6 +19,7 @@ from kube.apimachinery.errors import ApiError
 from kube.client.typed import TypedClient
 from kube.why.answer import Answer, why
 from kube.why.evidence import Finding, last_seen
+from kube.why.secrets import redact, spellings
 from kube.why.workloads import KINDS
 
 HEIGHT: Final = 24
@@ -197,11 +196,11 @@ class _Report:
 
     def text(self) -> str:
         """As much of each block as fits, with room for the first lines of some later ones."""
-        hide = partial(_values(self._secrets).sub, "***")
+        secrets = spellings(self._secrets)
         lines: list[str] = []
         for number, block in enumerate(self.blocks):
             later = len(self.blocks) - number - 1 + self.omitted
-            shown = [_printable(hide(line)) for line in block]
+            shown = [_printable(redact(line, secrets)) for line in block]
             if _rows([*lines, shown[0]]) > HEIGHT - bool(later):
                 return "\n".join((*lines, f"and {later + 1} more"))
             while len(shown) > 1 and _rows([*lines, *shown]) > HEIGHT - min(later, _SOME):
@@ -293,20 +292,6 @@ def _owners(obj: Any) -> set[str]:
 
 def _title(kind: str, namespace: str, name: str) -> str:
     return f"{kind} {namespace}/{name}".replace(" /", " ").strip()
-
-
-def _values(secrets: Iterable[Secret]) -> re.Pattern[str]:
-    """Matches each line of each value as it is, in base64 and in JSON. Very short values match only as whole words."""
-    texts = set()
-    for secret in secrets:
-        for value in secret.data.values() if secret.type != "helm.sh/release.v1" else ():  # large archives
-            for line in (*value.decode(errors="replace").splitlines(), b64encode(value).decode()):
-                texts |= {line.strip(), msgspec.json.encode(line.strip()).decode()[1:-1]}
-    longest_first = sorted(filter(None, texts), key=len, reverse=True)
-    patterns = (
-        re.escape(text) if len(text) > 3 else rf"(?<!\w){re.escape(text)}(?!\w)" for text in longest_first
-    )
-    return re.compile("|".join(patterns) or "(?!)")
 
 
 def _printable(line: str) -> str:

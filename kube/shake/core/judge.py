@@ -1,7 +1,7 @@
 """Compares a trial with the runs without faults. Whatever differs among those runs is not compared."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
 from msgspec import Struct
@@ -9,9 +9,12 @@ from msgspec import Struct
 from kube.shake.core.masks import Fields, Masks, Path, spelled
 from kube.shake.core.names import Names
 from kube.shake.core.records import Ref, Run
+from kube.why.secrets import HIDDEN, redact
 
 _DELETING: Final = (".metadata", ".deletionTimestamp")
 _FINALIZERS: Final = (".metadata", ".finalizers", "[]")
+_SECRET_FIELDS: Final = ("data.", "metadata.annotations.")
+"""kubectl, kopf and other tools keep a copy of a Secret's values in its annotations."""
 
 State = dict[Ref, list[Fields]]
 
@@ -49,6 +52,7 @@ def state_differences(learned: Sequence[Run], trial: Run, masks: Masks) -> list[
         return state
 
     states, state = [state_of(run) for run in learned], state_of(trial)
+    secrets = trial.secrets.union(*(run.secrets for run in learned))
     of_objects: list[Difference] = []
     of_fields: list[Difference] = []
     for ref in sorted({*state, *states[0]}):
@@ -64,7 +68,9 @@ def state_differences(learned: Sequence[Run], trial: Run, masks: Masks) -> list[
         elif len(found) > most:
             of_objects.append(Difference(f"{ref} is left over", counts))
         elif fewest == most:
-            of_fields += _field_differences(ref, [_merged(each) for each in expected], _merged(found))
+            of_fields += _field_differences(
+                ref, [_merged(each) for each in expected], _merged(found), secrets
+            )
     return of_objects + of_fields
 
 
@@ -74,7 +80,9 @@ def _merged(objects: Sequence[Fields]) -> Fields:
     return {path: sorted(value for fields in objects for value in fields.get(path, ())) for path in paths}
 
 
-def _field_differences(ref: Ref, expected: Sequence[Fields], found: Fields) -> Iterator[Difference]:
+def _field_differences(
+    ref: Ref, expected: Sequence[Fields], found: Fields, secrets: Collection[str]
+) -> Iterator[Difference]:
     branches = [{path[:end] for path in fields for end in range(len(path) + 1)} for fields in expected]
     common = set.intersection(*branches)
 
@@ -88,13 +96,15 @@ def _field_differences(ref: Ref, expected: Sequence[Fields], found: Fields) -> I
         if value in values or (not any(values) and parent(path) in random):
             continue
         if all(each == values[0] for each in values) or (all(values) and not value):
-            yield Difference(
-                f"{ref} differs in {spelled(path)}", f"{_shown(value)} instead of {_shown(values[0])}"
+            is_secret = ref.kind == "Secret" and spelled(path).startswith(_SECRET_FIELDS)
+            actual, usual = (
+                HIDDEN if is_secret and each else _shown(each, secrets) for each in (value, values[0])
             )
+            yield Difference(f"{ref} differs in {spelled(path)}", f"{actual} instead of {usual}")
 
 
-def _shown(values: Sequence[str]) -> str:
-    text = ", ".join(values) or "nothing"
+def _shown(values: Sequence[str], secrets: Collection[str]) -> str:
+    text = redact(", ".join(values), secrets) or "nothing"
     return text if len(text) <= 60 else f"{text[:57]}..."
 
 

@@ -57,6 +57,8 @@ class Run(Struct, frozen=True, kw_only=True):
     """False if it ended before the test did: with a failure, or with differences at the next checkpoint."""
     suffixes: frozenset[str] = frozenset()
     """The random parts of the names that the server has generated."""
+    secrets: frozenset[str] = frozenset()
+    """The values of all Secrets that have existed, which no report may show."""
     first_watches: frozenset[str] = frozenset()
     """The kinds that the operator watched when the test began."""
     watches: frozenset[str] = frozenset()
