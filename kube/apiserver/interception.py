@@ -11,6 +11,7 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.endpoints.filters import Exchange, Inner
 from kube.apiserver.endpoints.resources import status_of
+from kube.apiserver.further_permissions import CHECKED_GROUPS, rules_for_path, rules_for_write
 from kube.apiserver.http.messages import Answer, ConnectionDroppedError, HttpUpgrade, Upgradable
 from kube.apiserver.registry.rest import ObjectResult, Result
 from kube.apiserver.request_log import IN_PROCESS, WRITES, LoggedRequest, RequestLog
@@ -26,6 +27,7 @@ Routes = dict[tuple[str, str], Route]
 
 _LONGEST: Final = 253
 """Clients choose the texts of the log, so they are cut to the length of the longest valid name."""
+_STORING: Final = ("create", "update", "patch")
 
 
 class Call:
@@ -140,7 +142,10 @@ class Interceptor:
 
     def _log_unseen(self, exchange: Exchange, status: int) -> None:
         info = exchange.info
-        if not exchange.observation.is_logged and info.is_resource_request:
+        if not info.is_resource_request:
+            for rule in rules_for_path(info.verb, info.path[:_LONGEST]):
+                self.requests.add_rule(exchange.user.username, exchange.observation.agent, "", rule)
+        elif not exchange.observation.is_logged:
             logged = LoggedRequest(
                 user=exchange.user.username,
                 agent=exchange.observation.agent,
@@ -185,6 +190,8 @@ class InterceptedBackend:
         try:
             result: Result = await self._backend.call(request, user, warnings, manager, **more)
             call.result, status = result, status_of(result)
+            if request.resource.group in CHECKED_GROUPS:
+                self._add_rules(call)
         except ApiError as error:
             status = error.code
             raise
@@ -195,7 +202,17 @@ class InterceptedBackend:
     async def _send(self, call: Call, *arguments: Any, **more: Any) -> Result:
         result: Result = await self._backend.call(*arguments, **more)
         call.result = result
+        if call.request.resource.group in CHECKED_GROUPS:
+            self._add_rules(call)
         return result
+
+    def _add_rules(self, call: Call) -> None:
+        request, result = call.request, call.result
+        if call.agent is not None and request.verb in _STORING and isinstance(result, ObjectResult):
+            for rule in rules_for_write(result.object, request.subresource):
+                self._interceptor.requests.add_rule(
+                    call.user, call.agent, result.object.metadata.namespace, rule
+                )
 
     async def watch(self, request: Request, user: UserInfo, sink: EventSink, **more: Any) -> WatchHandle:
         call, watches = self._begin(request, user, more), self._interceptor.watches

@@ -4,13 +4,19 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, overload
 
-from msgspec import Struct
+from msgspec import Struct, to_builtins
+
+from kube.api.types.rbac_v1 import PolicyRule
 
 LIMIT: Final = 10_000
 WRITES: Final = ("create", "update", "patch", "delete", "deletecollection")
 IN_PROCESS: Final = "cluster.client"
 """The agent of the requests of ``Cluster.client``."""
 _SEVERAL: Final = ""
+_STREAMS: Final = ("pods/exec", "pods/attach", "pods/portforward")
+"""A WebSocket begins with GET and SPDY with POST, and clients fall back from one to the other. Since Kubernetes 1.35, a
+WebSocket needs both verbs.
+"""
 
 
 class LoggedRequest(Struct, frozen=True, kw_only=True, gc=False, rename="camel"):
@@ -55,6 +61,8 @@ class RequestLog:
         self._requests: deque[LoggedRequest] = deque(maxlen=LIMIT)
         self._needs: dict[tuple[str, str, str, str, str], str] = {}
         """By user, agent, group, resource and verb: the only namespace in which that was used, or _SEVERAL."""
+        self._rules: dict[tuple[str, str, str, PolicyRule], None] = {}
+        """User, agent, namespace and rule of the permissions that don't follow from a verb and a resource."""
 
     def __iter__(self) -> Iterator[LoggedRequest]:
         return iter(tuple(self._requests))
@@ -80,6 +88,16 @@ class RequestLog:
         self._need(request, request.verb)
         if request.status == 201 and request.verb != "create":  # an apply has created the object
             self._need(request, "create")
+        elif request.verb == "watch":  # clients list first if the server has no streaming lists
+            self._need(request, "list")
+        elif request.resource in _STREAMS:
+            self._need(request, "get")
+            self._need(request, "create")
+
+    def add_rule(self, user: str, agent: str, namespace: str, rule: PolicyRule) -> None:
+        """Include the rule in ``role``. An empty namespace stands for the ClusterRole."""
+        if len(self._rules) < LIMIT:
+            self._rules[user, agent, namespace, rule] = None
 
     def _need(self, request: LoggedRequest, verb: str) -> None:
         key = (request.user, request.agent, request.group, request.resource, verb)
@@ -93,6 +111,7 @@ class RequestLog:
         """Forget all requests so far, also for ``role``."""
         self._requests.clear()
         self._needs.clear()
+        self._rules.clear()
         self.dropped = 0
 
     def select(self, *, user: str = "", agent: str = "") -> list[LoggedRequest]:
@@ -111,26 +130,36 @@ class RequestLog:
         """
         from kube.apimachinery.yaml import writer  # noqa: PLC0415  # PyYAML takes 20 ms to import
 
-        known = self._needs.copy()
-        if len(known) == LIMIT:
+        known, rules = self._needs.copy(), tuple(self._rules)
+        if LIMIT in (len(known), len(rules)):
             raise ValueError("there were too many different users and resources: clear the requests earlier")
-        needs = {key: space for key, space in known.items() if user in ("", key[0]) and agent in ("", key[1])}
-        if not needs:
-            clients = ", ".join(sorted({f"{key[0]} ({key[1]})" for key in known})) or "none"
-            raise ValueError(
-                f"there is no request to make a role from; the users and agents so far: {clients}"
-            )
-        needs = {key: space for key, space in needs.items() if key[1] != IN_PROCESS} or needs
+        clients = {key[:2] for key in (*known, *rules)}
+        chosen = {each for each in clients if user in ("", each[0]) and agent in ("", each[1])}
+        if not chosen:
+            names = ", ".join(sorted(f"{each[0]} ({each[1]})" for each in clients)) or "none"
+            raise ValueError(f"there is no request to make a role from; the users and agents so far: {names}")
+        chosen = {each for each in chosen if each[1] != IN_PROCESS} or chosen
         places: dict[tuple[str, ...], str] = {}
-        for key, space in needs.items():
-            places[key[2:]] = space if places.get(key[2:], space) == space else _SEVERAL
+        for key, space in known.items():
+            if key[:2] in chosen:
+                places[key[2:]] = space if places.get(key[2:], space) == space else _SEVERAL
+        others = dict.fromkeys(key[2:] for key in rules if key[:2] in chosen)
         return "---\n".join(
-            writer.write(_role(name, space, sorted(key for key in places if places[key] == space)))
-            for space in sorted(set(places.values()))
+            writer.write(
+                _role(
+                    name,
+                    space,
+                    sorted(key for key in places if places[key] == space),
+                    [rule for where, rule in others if where == space],
+                )
+            )
+            for space in sorted({*places.values(), *(where for where, _ in others)})
         )
 
 
-def _role(name: str, namespace: str, permissions: Sequence[tuple[str, ...]]) -> dict[str, Any]:
+def _role(
+    name: str, namespace: str, permissions: Sequence[tuple[str, ...]], others: Sequence[PolicyRule]
+) -> dict[str, Any]:
     """Resources of one group that need the same verbs share a rule."""
     verbs: dict[tuple[str, str], tuple[str, ...]] = {}
     for group, resource, verb in permissions:
@@ -145,5 +174,6 @@ def _role(name: str, namespace: str, permissions: Sequence[tuple[str, ...]]) -> 
         "rules": [
             {"apiGroups": [group], "resources": resources, "verbs": list(used)}
             for (group, used), resources in rules.items()
-        ],
+        ]
+        + to_builtins([*others]),
     }

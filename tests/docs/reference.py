@@ -24,6 +24,7 @@ INTERNAL = {
     "NodeInfo": {"__init__"},
     "PodProgram": {"__init__"},
     "Ref": {"__init__"},
+    "RequestLog": {"add_rule"},
     "Reply": {"__init__"},
     "ClusterScript": {"images_of", "node_configs", "script"},
     "ControllerManager": ...,

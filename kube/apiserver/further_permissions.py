@@ -1,0 +1,41 @@
+"""The permissions that a request needs besides its verb on its resource, for the role that the request log prints."""
+
+from collections.abc import Iterator
+from typing import Any, Final
+
+from kube.api.types.rbac_v1 import PolicyRule
+from kube.apiserver.authorization.policy import RULES, rule
+from kube.apiserver.authorization.rbac import GROUP
+
+CERTIFICATES: Final = "certificates.k8s.io"
+CHECKED_GROUPS: Final = (GROUP, CERTIFICATES)
+"""The API groups for which ``rules_for_write`` has rules."""
+_DISCOVERY: Final = RULES["system:discovery"][0].non_resource_urls
+"""Every authenticated user may get these paths."""
+
+
+def rules_for_path(verb: str, path: str) -> Iterator[PolicyRule]:
+    """The rule for a non-resource URL. No real server has the test bench, or a path that a rule can't name exactly."""
+    is_public = any(path == each or (each[-1] == "*" and path.startswith(each[:-1])) for each in _DISCOVERY)
+    is_real = path.isascii() and not path.endswith("*") and not path.startswith("/testbench/")
+    if is_real and not (is_public and verb == "get"):
+        yield PolicyRule(verbs=(verb,), non_resource_urls=(path,))
+
+
+def rules_for_write(obj: Any, subresource: str) -> Iterator[PolicyRule]:
+    """The rules that the server checks before it stores ``obj``. They apply in the object's namespace."""
+    match obj.kind, subresource:
+        case "ClusterRole", _ if obj.aggregation_rule is not None:
+            yield rule("escalate", GROUP, "clusterroles")
+        case "Role" | "ClusterRole", _:
+            yield from obj.rules  # a user may grant only what it has; escalate would allow much more
+        case "RoleBinding" | "ClusterRoleBinding", _:
+            yield _named("bind", GROUP, f"{obj.role_ref.kind.lower()}s", obj.role_ref.name)
+        case "CertificateSigningRequest", "approval":
+            yield _named("approve", CERTIFICATES, "signers", obj.spec.signer_name)
+        case "CertificateSigningRequest", "status":
+            yield _named("sign", CERTIFICATES, "signers", obj.spec.signer_name)
+
+
+def _named(verb: str, group: str, resource: str, name: str) -> PolicyRule:
+    return PolicyRule(verbs=(verb,), api_groups=(group,), resources=(resource,), resource_names=(name,))
