@@ -1,5 +1,6 @@
 """``kube controller-manager``: the controllers alone, against any API server."""
 
+from collections.abc import Sequence
 from contextlib import AsyncExitStack
 from functools import partial
 from pathlib import Path
@@ -12,19 +13,27 @@ from kube.actors.elected import part
 from kube.actors.node.external_nodes import ExternalNodes
 from kube.actors.runtime.system import ActorSystem
 from kube.api.resources import ResourceTable
+from kube.apimachinery.errors import ApiError
 from kube.apiserver.authentication.jwt import SigningKey
 from kube.apiserver.authentication.legacy_tokens import legacy_token
 from kube.apiserver.pki import CertificateAuthority, KeyPair
 from kube.base.chance import Chance
 from kube.base.wire import pem
 from kube.cli.components.component import Say, component_options, connection_of, run_component
+from kube.cli.components.controller_accounts import (
+    NAMESPACE,
+    AccountTransport,
+    is_controller_manager,
+    without_role,
+)
 from kube.cli.components.election import elected
-from kube.cli.errors import CommandError
-from kube.cli.flags.leader_election import election_options, lease_options
+from kube.cli.errors import CommandError, warn
+from kube.cli.flags.leader_election import election, election_options, lease_options
 from kube.cli.flags.options import controllers_option
 from kube.cli.flags.serving import serving_options
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import Transport
+from kube.client.typed import TypedClient
 from kube.controllers.initializers import Settings, initializers
 from kube.controllers.names import enabled
 
@@ -66,6 +75,8 @@ def controller_manager(  # noqa: PLR0917  # click passes them by name
     token_key: Path | None,
     ca_file: Path | None,
     ca_key: Path | None,
+    lease_name: str | None,
+    lease_namespace: str,
     **leader_election: Any,
 ) -> None:
     """Run the controllers alone against an API server."""
@@ -79,17 +90,44 @@ def controller_manager(  # noqa: PLR0917  # click passes them by name
     )
     table = initializers(settings)
 
-    def make(transport: Transport, resources: ResourceTable) -> ControllerManager:
-        return ControllerManager(transport, table, controllers=controllers, resources=resources)
-
     names = enabled(table, controllers)
-    run = elected("controller-manager", make, part=part(names, table), **leader_election)
+    election(**leader_election)  # refuse wrong flags before connecting
 
     async def start(system: ActorSystem, transport: HTTPTransport, stack: AsyncExitStack, say: Say) -> None:
         stack.push_async_callback(machines.aclose)
+        chosen, own_part = names, part(names, table)
+        if (permitted := await _permitted(TypedClient(transport), names)) is not None:
+            chosen, own_part = permitted, ""  # this user may update only the Lease kube-controller-manager
+            transport = AccountTransport(transport, system.clock, system.metrics)
+            stack.push_async_callback(transport.aclose)
+
+        def make(own: Transport, resources: ResourceTable) -> ControllerManager:
+            return ControllerManager(own, table, controllers=chosen, resources=resources)
+
+        run = elected("controller-manager", make, lease_name, lease_namespace, own_part, **leader_election)
         await run(system, transport, stack, say)
 
     run_component("controller manager", kubeconfig, log_level, start)
+
+
+async def _permitted(client: TypedClient, names: Sequence[str]) -> tuple[str, ...] | None:
+    """Return the controllers that can run as their service accounts, or None if all act as the kubeconfig's user. Raises
+    CommandError.
+    """
+    try:
+        if not await is_controller_manager(client):
+            return None
+        unbound = await without_role(client, names)
+    except ApiError as error:
+        raise CommandError(f"cannot find out what the controllers may do: {error.message}") from None
+    if unbound:
+        listed = ", ".join(f"{name} ({account})" for name, account in unbound.items())
+        warn(
+            [
+                f"these controllers do not run, because their service accounts in {NAMESPACE} have no role: {listed}"
+            ]
+        )
+    return tuple(name for name in names if name not in unbound)
 
 
 def _root_ca(kubeconfig: Path | None, file: Path | None) -> str:

@@ -19,6 +19,8 @@ from kube.actors.node.kubelet_api import KubeletApi
 from kube.actors.node.machine import KubeletNode, SimulatedNodes
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Node
+from kube.api.types.discovery_v1 import EndpointSlice
+from kube.api.types.networking_v1 import NetworkPolicy
 from kube.apimachinery.errors import ApiError, is_already_exists
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.http.address import Entrance
@@ -64,6 +66,7 @@ async def real_node(
             await api.serve(each.dup())
 
     client = TypedClient(transport)
+    await _check_rights(client)
     cidrs = await _pod_cidrs(client, config.node_name)
     others = await client.list(Node)
     known = [cidr for node in others for cidr in node.spec.pod_cidrs]
@@ -107,6 +110,21 @@ def range_around(cidr: str, others: Iterable[str]) -> str:
     while not all(other[0] in own for other in ranges):
         own = own.supernet()
     return str(own)
+
+
+async def _check_rights(client: TypedClient) -> None:
+    """Such a node also does the work of kube-proxy and of a network plugin, for which kubeadm gives nodes no rights.
+    Raises CommandError.
+    """
+    try:
+        for kind in (Node, EndpointSlice, NetworkPolicy):
+            await client.list(kind, limit=1)
+    except ApiError as error:
+        remedy = (
+            "; a node with real containers needs the roles that kube token create binds to all nodes. Without them, use "
+            "--runtime simulated"
+        )
+        raise CommandError(error.message + (remedy if error.code == 403 else "")) from None
 
 
 async def _pod_cidrs(client: TypedClient, name: str) -> tuple[str, ...]:

@@ -95,8 +95,12 @@ async def _ensure(client: TypedClient, obj: Any) -> None:
     except ApiError as error:
         if not is_already_exists(error):
             raise
-        if isinstance(obj, ConfigMap):
-            meta, patch = obj.metadata, {"data": dict(obj.data)}
+        if not isinstance(obj, ConfigMap):
+            return
+        meta, patch = obj.metadata, {"data": dict(obj.data)}
+        stored = await client.get(ConfigMap, meta.name, namespace=meta.namespace)
+        # kubeadm writes YAML, and its settings must stay.
+        if all(stored.data.get(key, "{").startswith("{") for key in obj.data):
             await client.patch(ConfigMap, meta.name, patch, type="merge", namespace=meta.namespace)
 
 

@@ -63,7 +63,7 @@ async def serve(
         gc.freeze()
         gc.set_threshold(*GC_THRESHOLDS)
         gc.enable()
-        beside = [_renew_kubeconfig(running, written, path)]
+        beside = [_renew_kubeconfig(running, written, Path(facts["kubeconfig"]))]
         if _owns_terminal() and not as_json:
             from kube.cli.up.live import follow  # noqa: PLC0415  # only terminals need rich
 
@@ -133,7 +133,7 @@ async def _renew_kubeconfig(running: Cluster, written: kubeconfig.Kubeconfig, pa
         await running.system.clock.sleep(CHECK_SECONDS)
         if running.url and (current := running.kubeconfig(written.current_context)).users != written.users:
             try:
-                await asyncio.to_thread(kubeconfig.write, path.expanduser(), current)
+                await asyncio.to_thread(kubeconfig.write, path, current)
                 await asyncio.to_thread(_renew_merged, current)
                 written = current
             except KubeconfigError as error:

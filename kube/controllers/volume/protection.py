@@ -19,6 +19,7 @@ from kube.api.types.core_v1 import (
     Pod,
 )
 from kube.api.types.storage_v1 import VolumeAttributesClass
+from kube.apimachinery.errors import ignoring, is_forbidden
 from kube.apimachinery.meta.accessor import find_condition, is_controlled_by, set_condition
 from kube.apimachinery.time import from_seconds
 from kube.client.cache.lister import Lister
@@ -114,9 +115,12 @@ class ClaimProtection:
         held = find_condition(claim.status.conditions, wanted.type)
         if held is None or held.status != wanted.status:
             conditions = set_condition(claim.status.conditions, wanted, from_seconds(self._environment.now()))
-            await self._client.update_status(
-                replace(claim, status=replace(claim.status, conditions=conditions))
-            )
+            with ignoring(
+                is_forbidden
+            ):  # a cluster that does not have this condition gives no right to write it
+                await self._client.update_status(
+                    replace(claim, status=replace(claim.status, conditions=conditions))
+                )
 
 
 def _refers_to(pod: Pod, claim: PersistentVolumeClaim) -> bool:
