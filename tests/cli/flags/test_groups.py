@@ -23,6 +23,6 @@ def test_every_flag_is_in_one_group() -> None:
     text = help_of("--help")
     assert re.findall(r"^(\w.*):$", text, re.MULTILINE) == list(GROUPS)
     flags = re.findall(r"^  (?:-o, )?(--[a-z-]+)", text, re.MULTILINE)
-    assert sorted(flags) == sorted(["--help", *(each.opts[0] for each in up.params if each.opts != ["-h"])])
+    assert sorted(flags) == sorted(["--help", *(each.opts[0] for each in up.params if not each.hidden)])
     assert flags[-3:] == ["--output", "--log-level", "--help"]
     assert text.partition("\nOutput:")[2].count("\n  -") == 3  # a new flag needs a group
