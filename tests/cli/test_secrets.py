@@ -107,6 +107,8 @@ class Machine:
         async def work() -> None:
             async with Client.from_kubeconfig(kubeconfig or self.kubeconfig) as client:
                 await client.apply({**SECRET, "stringData": {name: CANARY}}, field_manager=name)
+                if node:  # it ends with its row, so the pods of later rows must not be scheduled there
+                    await client.patch("node", node, {"spec": {"unschedulable": True}})
                 metadata, spec = {"name": name, "annotations": SCRIPT}, {**POD_SPEC, "nodeName": node}
                 await client.create({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
                 await client.wait_for("pod", name, "Failed", timeout=READY)
