@@ -75,8 +75,8 @@ class Request(Struct, frozen=True, kw_only=True, gc=False):
     body: Any = None
     options: Options = NO_OPTIONS
     service_account: str = ""
-    """The account in ``kube-system`` as which a controller of the API server's process acts. Over HTTP the user of the
-    connection counts.
+    """The account in ``kube-system`` as which a controller acts. Over HTTP, only the transport of
+    ``kube controller-manager`` honours it.
     """
     warnings: list[str] | None = None
     """A list to which ``Transport.call`` adds the server's warnings."""

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import os
 import subprocess
 import sys
 import time
@@ -68,7 +69,7 @@ def start(server: RealAPIServer) -> Iterator[Callable[..., None]]:
             [sys.executable, "-m", "kube", command, *map(str, arguments)],
             stdout=stack.enter_context((home / command).open("w")),
             stderr=subprocess.STDOUT,
-            env={"HOME": str(home), "PYTHONPATH": str(REPOSITORY)},
+            env={"HOME": str(home), "PATH": os.environ["PATH"], "PYTHONPATH": str(REPOSITORY)},
         )
         stack.callback(process.wait, READY)
         stack.callback(process.terminate)
@@ -151,3 +152,26 @@ async def test_the_components_run_workloads_without_a_refused_request(
         await admin.wait_for_deletion("namespace", "shop", timeout=None)
     assert refusals(server) == set()
     assert "have no role: kubelet-serving-approver" in (home / "controller-manager").read_text()
+
+
+@pytest.mark.usefixtures("real_node")
+async def test_a_real_node_runs_its_pods_and_names_what_it_may_not_do(
+    server: RealAPIServer, start: Callable[..., None]
+) -> None:
+    start("controller-manager", "--kubeconfig", server.kubeconfig, "--secure-port=0")
+    node = server.kubeconfig_of("system:node:one", "system:nodes")
+    runtime = "--runtime=process", "--program=host:///bin/true"
+    start("kubelet", "--kubeconfig", node, "--node-name=one", "--port=0", *runtime)
+    spec = {
+        "nodeName": "one",
+        "restartPolicy": "Never",
+        "containers": [{"name": "a", "image": "host:///bin/true"}],
+    }
+    async with Client.from_kubeconfig(server.kubeconfig) as admin:
+        await admin.wait_for("node", "one", "Ready", timeout=READY)
+        await admin.wait_for("configmap", "kube-root-ca.crt", lambda _: True, timeout=READY)
+        await admin.wait_for("serviceaccount", "default", lambda _: True, timeout=READY)
+        pod = await admin.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": spec})
+        await admin.wait_for(pod, "Succeeded", timeout=READY)
+    assert "this node runs only a kubelet" in (server.directory / "kubelet").read_text()
+    assert refusals(server) == {"system:node:one: list /api/v1/nodes?limit=1"}

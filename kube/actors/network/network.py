@@ -28,7 +28,8 @@ API_PORT: Final = 6443
 
 
 class ClusterNetwork:
-    """Starts before the first real node. The DNS server and the routes to other hosts use ``transport``.
+    """Starts before the first real node. The DNS server and the routes to other hosts use ``transport``, and
+    don't run without one.
 
     ``enter`` makes the API server serve on open sockets. ``service_ip`` is the address of the Service ``kube-dns``,
     which then points to the DNS server; without it, pods ask the server directly. The DNS server asks ``upstreams`` for
@@ -41,7 +42,7 @@ class ClusterNetwork:
     def __init__(
         self,
         system: ActorSystem,
-        transport: Transport,
+        transport: Transport | None,
         enter: Callable[[Entrance], Awaitable[None]],
         *,
         service_ip: str = "",
@@ -89,17 +90,18 @@ class ClusterNetwork:
                 await self._enter(
                     Entrance(await network.listen(API_PORT), network.addresses[0], network.dial)
                 )
-                await self._start_dns(network)
-                if self._host is not None:
-                    tunnels = Tunnels(network.router, self._host)
-                    self._system.spawn(lambda: HostRoutes(self._transport, tunnels), name="host-routes")
+                if self._transport is not None:
+                    await self._start_dns_and_routes(network, self._transport)
             return self._network
 
-    async def _start_dns(self, network: NodeNetwork) -> None:
+    async def _start_dns_and_routes(self, network: NodeNetwork, transport: Transport) -> None:
         settings = dns.Settings(upstreams=dns.upstreams(self._upstreams), service_ip=self._service_ip)
         listen = partial(network.listen, 53)
-        await self._system.start(lambda: dns.ClusterDns(self._transport, listen, settings), name=dns.NAME)
+        await self._system.start(lambda: dns.ClusterDns(transport, listen, settings), name=dns.NAME)
         self.dns_ips = (self._service_ip or network.addresses[0],)
+        if self._host is not None:
+            tunnels = Tunnels(network.router, self._host)
+            self._system.spawn(lambda: HostRoutes(transport, tunnels), name="host-routes")
 
     async def aclose(self) -> None:
         if self._network is not None:

@@ -72,8 +72,9 @@ _VOLUMES: Final = "persistent_volumes"
 
 class ContainerNodes:
     """Makes the real nodes of a cluster. ``folder`` keeps their files for the next start; None means a
-    temporary one. ``proxy`` is the transport of the nodes' kube-proxies, and ``make_api`` makes the servers of their
-    kubelets. With ``lasting``, containers run on after the end of the process.
+    temporary one. ``proxy`` is the transport of the nodes' kube-proxies. With None, a node runs nothing that needs more
+    rights than its kubelet. ``make_api`` makes the servers of the kubelets. With ``lasting``, containers run on after the
+    end of the process.
     """
 
     def __init__(
@@ -85,7 +86,7 @@ class ContainerNodes:
         *,
         registries: "RegistrySettings | None" = None,
         network: ClusterNetwork,
-        proxy: Transport,
+        proxy: Transport | None,
         make_api: Callable[[], KubeletApi],
         lasting: bool = False,
     ) -> None:
@@ -156,9 +157,10 @@ class ContainerNodes:
     def _provisioned_volumes(self, router: "Machine", transport: Transport) -> ProvisionedVolumes:
         if self._volumes is None:
             volumes = self._volumes = ProvisionedVolumes(self._folder.path(_VOLUMES), router.remove)
-            self._system.spawn(
-                lambda: volume_reclaimer.VolumeReclaimer(transport, volumes), name=volume_reclaimer.NAME
-            )
+            if self._proxy is not None:
+                self._system.spawn(
+                    lambda: volume_reclaimer.VolumeReclaimer(transport, volumes), name=volume_reclaimer.NAME
+                )
         return self._volumes
 
     async def aclose(self) -> None:
@@ -192,7 +194,7 @@ class ContainerNode(KubeletNode):
         nodes: SimulatedNodes,
         machine: NodeRuntime,
         root: Path,
-        proxy: Transport,
+        proxy: Transport | None,
         *,
         volumes: ProvisionedVolumes | None = None,
     ) -> None:
@@ -207,11 +209,13 @@ class ContainerNode(KubeletNode):
 
     async def prepare(self, system: ActorSystem, families: tuple[Family, ...], api: Address) -> None:
         """Start what Services and NetworkPolicies need. Pods reach the API server at ``api``. Raises ProxierError."""
-        name, machine = self.config.node_name, self.machine.machine
+        name, machine, proxy = self.config.node_name, self.machine.machine, self._proxy
+        if proxy is None:
+            return
         mode, make = await proxiers(machine, system.clock, self.nodes.chance.fork(f"proxy of {name}"))
         health = ProxyHealth(mode, system.clock, machine)
         self._proxy_ref = system.spawn(
-            lambda: KubeProxy(self._proxy, name, make, health, (PRIMARY,), api=api), name=f"kube-proxy-{name}"
+            lambda: KubeProxy(proxy, name, make, health, (PRIMARY,), api=api), name=f"kube-proxy-{name}"
         )
         client = self.nodes.client
         recorder = self.nodes.broadcaster.recorder("network-policies", name)

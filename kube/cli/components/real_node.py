@@ -21,10 +21,10 @@ from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Node
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.types.networking_v1 import NetworkPolicy
-from kube.apimachinery.errors import ApiError, is_already_exists
+from kube.apimachinery.errors import ApiError, ForbiddenError, is_already_exists
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.http.address import Entrance
-from kube.cli.errors import CommandError
+from kube.cli.errors import CommandError, warn
 from kube.cli.flags.options import image_directory
 from kube.client.http.transport import HTTPTransport
 from kube.client.typed import TypedClient
@@ -66,17 +66,17 @@ async def real_node(
             await api.serve(each.dup())
 
     client = TypedClient(transport)
-    await _check_rights(client)
+    for_network = transport if await _may_run_network(client) else None
     cidrs = await _pod_cidrs(client, config.node_name)
-    others = await client.list(Node)
+    others = await client.list(Node) if for_network else ()
     known = [cidr for node in others for cidr in node.spec.pod_cidrs]
     own = tuple(str(ip_network(cidr)[1]) for cidr in cidrs)
     number = int.from_bytes(sha256(os.fsencode(folder)).digest()[:3]) if folder is not None else 0
     network = ClusterNetwork(
         system,
-        transport,
+        for_network,
         enter,
-        host=config.node_ip,
+        host=config.node_ip if for_network else "",
         node_ips=own,
         number=number,
         lasting=lasting,
@@ -88,7 +88,7 @@ async def real_node(
         folder,
         shared.programs,
         network=network,
-        proxy=transport,
+        proxy=for_network,
         make_api=lambda: kubelet_api,
         lasting=lasting,
         registries=registries,
@@ -112,19 +112,21 @@ def range_around(cidr: str, others: Iterable[str]) -> str:
     return str(own)
 
 
-async def _check_rights(client: TypedClient) -> None:
-    """Such a node also does the work of kube-proxy and of a network plugin, for which kubeadm gives nodes no rights.
-    Raises CommandError.
+async def _may_run_network(client: TypedClient) -> bool:
+    """Whether the node may also do the work of kube-proxy, DNS and a network plugin. kubeadm gives nodes no rights for
+    that. Raises CommandError.
     """
     try:
         for kind in (Node, EndpointSlice, NetworkPolicy):
             await client.list(kind, limit=1)
+    except ForbiddenError as error:
+        lacks = "its pods reach no Services, cluster DNS or pods of other machines, and no NetworkPolicy is enforced"
+        remedy = "kube token create binds the roles for that"
+        warn([f"this node runs only a kubelet: {lacks}, because {error.message}; {remedy}"])
+        return False
     except ApiError as error:
-        remedy = (
-            "; a node with real containers needs the roles that kube token create binds to all nodes. Without them, use "
-            "--runtime simulated"
-        )
-        raise CommandError(error.message + (remedy if error.code == 403 else "")) from None
+        raise CommandError(error.message) from None
+    return True
 
 
 async def _pod_cidrs(client: TypedClient, name: str) -> tuple[str, ...]:
