@@ -89,6 +89,8 @@ class Settings(Struct, frozen=True, kw_only=True):
     node_mask: int = 24
     node_monitor_period: float = 5.0
     node_monitor_grace_period: float = 50.0
+    steady_nodes: frozenset[str] = frozenset()
+    """See ``NodeLifecycleConfig``. Kubernetes has no such flag."""
     node_eviction_rate: float = 0.1
     """Nodes per second in each zone."""
     namespace_deletion_delay: float = 5.0
@@ -111,6 +113,7 @@ def _node_lifecycle(module: Any, settings: Settings) -> Any:
         monitor_grace_period=settings.node_monitor_grace_period,
         startup_grace_period=max(60.0, settings.node_monitor_grace_period),
         rates=module.Rates(normal=settings.node_eviction_rate),
+        steady_nodes=settings.steady_nodes,
     )
 
 

@@ -134,6 +134,14 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
                 yield f"pod_cidr: {error}"
 
 
+class SteadyNodeConfig(KubeletConfig, frozen=True, kw_only=True):
+    """A node of a scenario that never fails. It sends a heartbeat only if its status has changed, and a cluster that
+    has it in its argument ``nodes`` does not monitor it.
+
+    This is a type and not a field, so that no file, snapshot or API object can switch off the node monitor.
+    """
+
+
 def node_number(name: str) -> int | None:
     """The number in the name of a node that a cluster has made; None for other names."""
     digits = name.removeprefix(NODE_PREFIX)

@@ -1,6 +1,6 @@
 """The scheduler and the controller manager of a cluster, with or without leader election."""
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -24,6 +24,7 @@ from kube.client.cache.mutation_detector import MutationDetector
 from kube.client.interface import Transport
 from kube.controllers.framework.interface import Controller, Environment
 from kube.controllers.initializers import Settings, initializers
+from kube.kubelet.config import SteadyNodeConfig
 
 if TYPE_CHECKING:
     from kube.controllers.kwok.controller import Machines
@@ -108,6 +109,7 @@ class ClusterComponents:
     def _controller_manager(self, clock: Clock, transport: Transport) -> ControllerManager:
         config, authority = self._config, self._api.authority
         now = without_jumps(clock).now  # TLS checks certificates with the host's time
+        nodes = config.nodes if isinstance(config.nodes, Sequence) else ()
         table = initializers(
             Settings(
                 root_ca=authority.certificate.decode(),
@@ -119,6 +121,9 @@ class ClusterComponents:
                 node_mask=config.node_mask,
                 node_monitor_period=config.node_monitor_period,
                 node_monitor_grace_period=config.node_monitor_grace_period,
+                steady_nodes=frozenset(
+                    each.node_name for each in nodes if isinstance(each, SteadyNodeConfig)
+                ),
                 namespace_deletion_delay=config.deletion_delay(),
                 machines=self._machines,
             )

@@ -23,8 +23,6 @@ TTL_ANNOTATION: Final = "node.alpha.kubernetes.io/ttl"
 """For how many seconds the kubelet may use a Secret or ConfigMap before it reads it again."""
 ATTACH_DETACH_ANNOTATION: Final = "volumes.kubernetes.io/controller-managed-attach-detach"
 """A kubelet that leaves it to the controller attachdetach to attach volumes gives its node this annotation."""
-STEADY_ANNOTATION: Final = "simulate.kube-actors.dev/steady"
-"""Marks a simulated node that never fails. It sends a heartbeat only if its status has changed, and is not monitored."""
 REGION_LABEL: Final = "topology.kubernetes.io/region"
 KUBELET_PORT: Final = 10250
 """The port of a kubelet's server, unless it says otherwise."""

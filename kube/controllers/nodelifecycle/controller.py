@@ -45,6 +45,8 @@ class NodeLifecycleConfig(Struct, frozen=True, kw_only=True):
     monitor_grace_period: float = 50.0
     startup_grace_period: float = 60.0
     rates: Rates = field(default_factory=Rates)
+    steady_nodes: frozenset[str] = frozenset()
+    """The nodes of a scenario that skip heartbeats. They are not monitored."""
 
 
 class NodeLifecycleController:
@@ -63,7 +65,7 @@ class NodeLifecycleController:
         self._nodes = environment.listers.lister(Node)
         self._pods = environment.listers.lister(Pod)
         self._leases = environment.listers.lister(Lease)
-        self._roster = Roster()
+        self._roster = Roster(self._config.steady_nodes)
         self._known = self._roster.nodes
         self._zones: dict[str, Zone] = {}
         self._to_mark: dict[str, None] = {}

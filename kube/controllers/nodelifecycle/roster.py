@@ -5,14 +5,14 @@ and the totals of the zones are updated incrementally.
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from itertools import compress
 from operator import attrgetter, is_not
 from typing import Final, Self, TypeVar
 
 from msgspec import Struct
 
-from kube.api.helpers.nodes import NODE_READY, STEADY_ANNOTATION, zone_key
+from kube.api.helpers.nodes import NODE_READY, zone_key
 from kube.api.types.coordination_v1 import Lease
 from kube.api.types.core_v1 import Node, NodeCondition
 from kube.apimachinery.meta.accessor import find_condition
@@ -49,7 +49,8 @@ class Known(Struct):
 
 
 class Roster:
-    def __init__(self) -> None:
+    def __init__(self, unmonitored: Container[str] = ()) -> None:
+        self._unmonitored = unmonitored
         self.nodes: dict[str, Known] = {}
         self.unsettled: dict[str, None] = {}
         """The nodes that are not ready, or may not have the right taints."""
@@ -67,7 +68,7 @@ class Roster:
         if name in self.nodes:
             self.remove(name)
         self.nodes[name] = known
-        if STEADY_ANNOTATION not in known.node.metadata.annotations:
+        if name not in self._unmonitored:
             self._monitored[name] = known
         self.shares[known.share] += 1
         self.unsettled[name] = None

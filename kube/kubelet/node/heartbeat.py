@@ -11,7 +11,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.nodes import STEADY_ANNOTATION
 from kube.api.types.coordination_v1 import Lease
 from kube.api.types.core_v1 import Node
 from kube.apimachinery import errors
@@ -21,6 +20,7 @@ from kube.base.chance import Chance
 from kube.client.typed import TypedClient
 from kube.cri.interface import Image, RuntimeServiceError
 from kube.kubelet import events
+from kube.kubelet.config import SteadyNodeConfig
 from kube.kubelet.host import Host
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.node.status import (
@@ -162,7 +162,7 @@ class Heartbeat:
             else:
                 self._complaint = ""
                 self._failures = 0
-                if STEADY_ANNOTATION in self._state.config.annotations:
+                if isinstance(self._state.config, SteadyNodeConfig):
                     now = max(now, await self._rest())
                 next_ = now + self._interval - (now - self._first) % self._interval
             self._pause = pause = self._timers.turn(next_, self._period)

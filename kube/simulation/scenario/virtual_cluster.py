@@ -3,16 +3,15 @@
 from collections.abc import Iterator
 from typing import Any, Final
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from kube.actors.cluster.cluster import Cluster
 from kube.actors.cluster.config import node_config
 from kube.actors.cluster.store import ClusterStore
-from kube.api.helpers.nodes import STEADY_ANNOTATION
 from kube.api.types.authentication_v1 import UserInfo
 from kube.client.event_broadcaster import UnwantedError
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
-from kube.kubelet.config import KubeletConfig
+from kube.kubelet.config import KubeletConfig, SteadyNodeConfig
 from kube.kubelet.node.status import LEASE_NAMESPACE
 from kube.simulation.scenario.files import LoadedScenario
 
@@ -75,7 +74,7 @@ def machines(loaded: LoadedScenario) -> Iterator[KubeletConfig]:
         if is_observed or any(failure.concerns(node.node_name, node.labels) for failure in scenario.failures):
             yield node
         else:
-            yield replace(node, annotations={**node.annotations, STEADY_ANNOTATION: "true"})
+            yield SteadyNodeConfig(**asdict(node))
 
 
 def _may_notice_heartbeats(obj: Any) -> bool:

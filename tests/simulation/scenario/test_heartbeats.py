@@ -1,5 +1,6 @@
 """Nodes that never fail skip their heartbeats, and no result may depend on that."""
 
+import asyncio
 from collections import Counter
 from pathlib import Path
 from typing import Any
@@ -7,8 +8,11 @@ from typing import Any
 import msgspec
 import pytest
 
+from kube import Cluster, KubeletConfig
 from kube.actors.cluster.config import node_config
+from kube.api.helpers.nodes import is_node_ready
 from kube.apiserver.local import LocalTransport
+from kube.simulation import LoopClock, loop
 from kube.simulation.scenario import run
 
 SCENARIO = """\
@@ -94,3 +98,16 @@ def test_the_result_is_that_with_every_heartbeat(
     assert few["nodes"] > 0
     assert any(0 in node["readiness"] for node in result["nodes"]) == bool(more)
     assert every["leases"] - few["leases"] == pytest.approx(steady * 60, abs=steady * 12)
+
+
+def test_no_annotation_stops_heartbeats_or_the_node_monitor() -> None:
+    annotations = {"simulate.kube-actors.dev/steady": "true"}
+    nodes = [KubeletConfig(node_name=name, annotations=annotations) for name in ("alive", "dead")]
+
+    async def main() -> dict[str, bool]:
+        async with Cluster(nodes=nodes, clock=LoopClock(1_800_000_000)) as cluster:
+            await cluster.kill_node("dead")
+            await asyncio.sleep(120)
+            return {node.metadata.name: is_node_ready(node) for node in await cluster.client.list("nodes")}
+
+    assert loop.run(main()) == {"alive": True, "dead": False}
