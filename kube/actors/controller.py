@@ -13,10 +13,12 @@ from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec, Overflow
 from kube.actors.runtime.ref import Ref
 from kube.apimachinery.errors import CAUSE_NAMESPACE_TERMINATING, ApiError, is_conflict, is_not_found
+from kube.apimachinery.labels import SelectorError
 from kube.base.cause import CURRENT, Cause, Tracer
 from kube.base.time_slice import TimeSlice
 from kube.base.timers import Timer
 from kube.client.workqueue import NotYetError, RateLimiter, Reconciler, Result, WorkQueue
+from kube.controllers.framework.interface import InvalidObjectError
 
 TIME_SLICE: Final = 0.003
 """The seconds that reconciles may take in one turn of the loop. Their writes cause several times as much work elsewhere."""
@@ -216,7 +218,7 @@ class Controller(Actor[Message]):
             return
         self._quiet[key] = now + max(seconds, QUIET)
         line = self.context.log.bind(key=key, retries=self._queue.num_requeues(key) - 1)
-        if isinstance(error, (ApiError, OSError, NotYetError)):
+        if isinstance(error, (ApiError, OSError, NotYetError, InvalidObjectError, SelectorError)):
             line.warning("reconcile failed", error=str(error))
         else:
             line.error("reconcile failed", exc_info=error)

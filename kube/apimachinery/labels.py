@@ -235,6 +235,14 @@ def from_label_selector(selector: LabelSelector | None) -> Selector:
     return Selector(terms) if terms else EVERYTHING
 
 
+def from_stored_selector(selector: LabelSelector | None) -> Selector:
+    """Like `from_label_selector`, but a malformed selector matches nothing. Older releases accepted some of them."""
+    try:
+        return from_label_selector(selector)
+    except SelectorError:
+        return NOTHING
+
+
 def format_label_selector(selector: LabelSelector | None) -> str:
     """The text in a table: `<none>` without requirements, and `<error>` for a malformed selector."""
     try:

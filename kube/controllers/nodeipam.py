@@ -71,7 +71,7 @@ class CidrSet:
         return f"{address}/{self._mask}"
 
     def occupy(self, cidr: str) -> None:
-        """Mark all ranges that overlap the CIDR as used. A CIDR outside of the cluster's changes nothing."""
+        """Mark all ranges that overlap the CIDR as used. One that is invalid or outside of the cluster's changes nothing."""
         before = len(self._used)
         self._used.update(self._indexes(cidr))
         self.allocations += len(self._used) - before
@@ -82,7 +82,10 @@ class CidrSet:
         self.releases += before - len(self._used)
 
     def _indexes(self, cidr: str) -> range:
-        network = ip_network(cidr, strict=False)
+        try:
+            network = ip_network(cidr, strict=False)
+        except ValueError:
+            return range(0)
         if network.version != self.cluster.version:
             return range(0)
         first = (int(network.network_address) - self._base) >> self._shift

@@ -1,7 +1,5 @@
 """The simulated machines for the Nodes of a dump. Pure."""
 
-from contextlib import suppress
-
 from msgspec.structs import replace
 
 from kube.actors.node.fake_nodes import described_config
@@ -18,8 +16,7 @@ def simulate(inventory: Inventory) -> tuple[tuple[KubeletConfig, ...], tuple[Kub
     killed: list[KubeletConfig] = []
     ranges, nodes = CidrSet("", 24), inventory.of(Node)
     for node in nodes:
-        with suppress(ValueError):  # it has none, or an invalid one that is reported below
-            ranges.occupy(node.spec.pod_cidr)
+        ranges.occupy(node.spec.pod_cidr)
     for node in nodes:
         # Many network plugins need no range, but a simulated node is not Ready without one.
         cidrs = node.spec.pod_cidrs or (node.spec.pod_cidr or ranges.allocate() or "",)

@@ -37,7 +37,8 @@ def validate_pod_status_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
             at.forbidden("may not be set on pods that are already bound to a node")
     if status.observed_generation < 0:
         field.child("status", "observedGeneration").invalid(status.observed_generation, _NEGATIVE)
-    field.child("status", "qosClass").immutable(status.qos_class, before.qos_class)
+    if before.qos_class:  # a pod from a dump may lack it, and its kubelet could never write a status
+        field.child("status", "qosClass").immutable(status.qos_class, before.qos_class)
     _validate_transitions(new, old, field.child("status"))
     if status.resource_claim_statuses:
         at = field.child("status", "resourceClaimStatuses")

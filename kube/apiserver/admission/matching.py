@@ -11,7 +11,9 @@ from msgspec import Struct
 from kube.api.helpers.reviews import REVIEWS
 from kube.api.resources import Resource
 from kube.api.types.admissionregistration_v1 import NamedRuleWithOperations, RuleWithOperations
-from kube.apimachinery.labels import Selector
+from kube.apimachinery.errors import internal_error
+from kube.apimachinery.labels import EVERYTHING, Selector, SelectorError, from_label_selector
+from kube.apimachinery.meta.v1 import LabelSelector
 from kube.apiserver.admission.attributes import Attributes
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import Lookup
@@ -39,6 +41,25 @@ class Criteria(Struct, frozen=True):
     object_selector: Selector
     excluded: Sequence[Rule] = ()
     """Requests that match one of these don't count."""
+    error: str = ""
+    """Why a selector is malformed. Only the requests that match everything else fail with it."""
+
+
+def criteria_of(
+    rules: Sequence[Rule],
+    match_policy: str | None,
+    namespaces: LabelSelector | None,
+    objects: LabelSelector | None,
+    excluded: Sequence[Rule] = (),
+) -> Criteria:
+    """An absent selector matches everything."""
+    selectors, error = [EVERYTHING, EVERYTHING], ""
+    for index, selector in enumerate((namespaces, objects)):
+        try:
+            selectors[index] = from_label_selector(selector or LabelSelector())
+        except SelectorError as found:
+            error = error or str(found)
+    return Criteria(rules, match_policy != "Exact", selectors[0], selectors[1], excluded, error)
 
 
 def is_exempt(attributes: Attributes) -> bool:
@@ -101,12 +122,16 @@ class Matcher:
     async def row(self, criteria: Criteria, ctx: AdmissionContext, attributes: Attributes) -> Resource | None:
         """Returns the version in which the webhook or policy gets the request, or None if it does not match.
 
-        Raises ApiError (404) if the namespace does not exist.
+        Raises ApiError (404) if the namespace does not exist, and (500) for a malformed selector.
         """
         row = matching_row(criteria, attributes, self._versions.equivalents)
         if row is None or not matches_objects(criteria.object_selector, ctx.object, ctx.old_object):
             return None
-        return row if await self._matches_namespace(criteria.namespace_selector, ctx, attributes) else None
+        if not await self._matches_namespace(criteria.namespace_selector, ctx, attributes):
+            return None
+        if criteria.error:
+            raise internal_error(criteria.error)
+        return row
 
     async def namespace(self, name: str) -> Any:
         """The Namespace. Raises ApiError (404)."""

@@ -24,7 +24,7 @@ from kube.controllers.daemonset.status import new_status
 from kube.controllers.framework import history
 from kube.controllers.framework.dependents import DependentObserver
 from kube.controllers.framework.interface import Environment, Result, Watch, delete, left_behind, own_key
-from kube.controllers.framework.ownership import INDEXES, RefManager, selector_of
+from kube.controllers.framework.ownership import INDEXES, RefManager, check_selector, selector_of
 from kube.controllers.framework.pacing import Pacing
 from kube.controllers.framework.pod_control import BURST, PodControl, pod_from_template
 from kube.controllers.framework.replacement import Replacements, soonest
@@ -82,12 +82,14 @@ class DaemonSetController:
             self._pacing.forget(key)
             self._replacements.forget(key)
             return Result()
-        if selector_of(daemon_set).empty:
+        selector = selector_of(daemon_set)
+        if selector.empty:
             message = "This daemon set is selecting all pods. A non-empty selector is required."
             self._environment.recorder.event(daemon_set, WARNING, "SelectingAll", message)
             return Result()
         if daemon_set.metadata.deletion_timestamp is not None:
             return Result()
+        check_selector(daemon_set, selector)
         if (early := self._pacing.pause(key, daemon_set.metadata.generation)) is not None:
             return early
         return Result(await self._sync(key, daemon_set))

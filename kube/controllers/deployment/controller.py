@@ -14,7 +14,14 @@ from kube.controllers.deployment import sync
 from kube.controllers.deployment.arithmetic import is_rolling
 from kube.controllers.framework.dependents import DependentObserver
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
-from kube.controllers.framework.ownership import BY_CONTROLLER, INDEXES, RefManager, owner_of, selector_of
+from kube.controllers.framework.ownership import (
+    BY_CONTROLLER,
+    INDEXES,
+    RefManager,
+    check_selector,
+    owner_of,
+    selector_of,
+)
 
 
 class DeploymentController:
@@ -56,6 +63,7 @@ class DeploymentController:
         if selector.empty:
             await self._refuse(deployment)
             return Result()
+        check_selector(deployment, selector)
         sets = await self._refs.claim(deployment, selector, self._sets, ReplicaSet)
         return Result(await sync.DeploymentSync(self._environment, deployment, sets, self._pods_of).run())
 

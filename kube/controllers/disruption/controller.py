@@ -12,14 +12,21 @@ from kube.api.helpers.pods import DISRUPTION_TARGET, is_pod_terminal, with_condi
 from kube.api.types.core_v1 import Pod, PodCondition
 from kube.api.types.policy_v1 import PodDisruptionBudget, PodDisruptionBudgetStatus
 from kube.apimachinery.errors import ApiError, is_conflict
-from kube.apimachinery.labels import from_label_selector
+from kube.apimachinery.labels import SelectorError, from_label_selector, from_stored_selector
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import from_seconds, to_seconds
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
 from kube.controllers.disruption.budget import disrupted, failed_status, go_text, needs_scale, new_status
 from kube.controllers.disruption.scale import OWNERS, ExpectedScale, NoScaleError
-from kube.controllers.framework.interface import Environment, Result, Watch, left_behind, own_key
+from kube.controllers.framework.interface import (
+    Environment,
+    InvalidObjectError,
+    Result,
+    Watch,
+    left_behind,
+    own_key,
+)
 from kube.controllers.framework.pacing import Pacing
 
 STALE: Final = "~"
@@ -68,7 +75,7 @@ class DisruptionController:
         return [
             budget
             for budget in self._budgets.list(namespace=metadata.namespace)
-            if from_label_selector(budget.spec.selector).matches(metadata.labels)
+            if from_stored_selector(budget.spec.selector).matches(metadata.labels)
         ]
 
     def _say_many(self, pod: Pod, first: PodDisruptionBudget) -> None:
@@ -93,7 +100,7 @@ class DisruptionController:
         self._pacing.walked(key, generation, len(self._pods.of_namespace(budget.metadata.namespace)))
         try:
             return Result(await self._sync(budget))
-        except NoScaleError as error:
+        except (NoScaleError, SelectorError, InvalidObjectError) as error:
             await self._write(budget, failed_status(budget, error, self._now()))
             return Result()
         except ApiError as error:
@@ -102,9 +109,13 @@ class DisruptionController:
             raise  # upstream tries again only when a pod or the budget changes, or hours later
 
     async def _sync(self, budget: PodDisruptionBudget) -> float | None:
-        """Returns the seconds until the key is requeued. Raises ApiError, NoScaleError."""
+        """Returns the seconds until the key is requeued. Raises ApiError, NoScaleError, SelectorError, InvalidObjectError."""
         now, say = self._now(), self._recorder.event
-        selector = from_label_selector(budget.spec.selector)
+        try:
+            selector = from_label_selector(budget.spec.selector)
+        except SelectorError as error:
+            say(budget, WARNING, "NoPods", f"Failed to get pods: {error}")
+            raise
         pods = self._pods.list(selector, namespace=budget.metadata.namespace)
         if not pods:
             say(budget, NORMAL, "NoPods", "No matching pods found")

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable
 from typing import Generic, TypeVar
 
-from kube.apimachinery.labels import Selector
+from kube.apimachinery.labels import Selector, SelectorError
 from kube.apimachinery.meta.accessor import controller_of
 from kube.client.cache.lister import Lister
 from kube.client.keys import HasMetadata, meta_namespace_key
@@ -53,8 +53,12 @@ class DependentObserver(Generic[T]):
         if obj.metadata.deletion_timestamp is not None:
             return ()
         owners = self._lister.list(namespace=obj.metadata.namespace)
-        return tuple(
-            meta_namespace_key(owner)
-            for owner in owners
-            if not (selector := self._selector(owner)).empty and selector.matches(obj.metadata.labels)
-        )
+        keys = []
+        for owner in owners:
+            try:
+                selector = self._selector(owner)
+            except SelectorError:
+                continue  # the owner's own reconcile reports it
+            if not selector.empty and selector.matches(obj.metadata.labels):
+                keys.append(meta_namespace_key(owner))
+        return tuple(keys)

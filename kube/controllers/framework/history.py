@@ -8,6 +8,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from kube.api.defaults import default
 from kube.api.types.apps_v1 import ControllerRevision
 from kube.api.types.core_v1 import PodTemplateSpec
 from kube.apimachinery import serializer
@@ -17,7 +18,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.lister import Lister
 from kube.client.typed import TypedClient
 from kube.controllers.framework.dependents import DependentObserver
-from kube.controllers.framework.interface import Keys
+from kube.controllers.framework.interface import InvalidObjectError, Keys
 from kube.controllers.framework.ownership import RefManager, selector_of
 from kube.controllers.framework.template_hash import template_hash
 
@@ -32,14 +33,25 @@ def template_patch(owner: Any) -> bytes:
 
 
 def template_of(revision: ControllerRevision) -> PodTemplateSpec:
-    template = msgspec.json.decode(bytes(revision.data))["spec"]["template"]
-    template.pop("$patch", None)
-    return serializer.decode(PodTemplateSpec, msgspec.json.encode(template))
+    """Raises InvalidObjectError. The API server accepts any data in a revision."""
+    try:
+        template = msgspec.json.decode(bytes(revision.data))["spec"]["template"]
+        return serializer.decode(PodTemplateSpec, msgspec.json.encode(template))
+    except (LookupError, TypeError, msgspec.DecodeError, serializer.DecodeError):
+        raise InvalidObjectError(f"ControllerRevision {revision.metadata.name} has no pod template") from None
 
 
-def is_of(revision: ControllerRevision, patch: bytes) -> bool:
-    data = bytes(revision.data)
-    return data == patch or msgspec.json.decode(data) == msgspec.json.decode(patch)
+def is_of(revision: ControllerRevision, owner: Any, patch: bytes) -> bool:
+    """Whether the revision has the owner's template, whose ``template_patch`` is ``patch``. Another release may
+    have encoded the same template differently, or with fewer defaults.
+    """
+    if bytes(revision.data) == patch:
+        return True
+    try:
+        restored = replace(owner, spec=replace(owner.spec, template=template_of(revision)))
+    except InvalidObjectError:
+        return False
+    return bool(default(restored).spec.template == owner.spec.template)
 
 
 def new_revision(owner: Any, patch: bytes, number: int, hash_label: str = HASH_LABEL) -> ControllerRevision:
@@ -102,8 +114,10 @@ class RevisionHistory(msgspec.Struct, frozen=True):
         """
         patch = template_patch(owner)
         known = await self.refs.claim(owner, selector_of(owner), self.revisions, ControllerRevision)
-        same = [each for each in known if is_of(each, patch)]
-        old = [each for each in known if not is_of(each, patch)]
+        same: list[ControllerRevision] = []
+        old: list[ControllerRevision] = []
+        for each in known:
+            (same if is_of(each, owner, patch) else old).append(each)
         number = max((each.revision for each in old), default=0) + 1
         if not same:
             return await self._create(owner, patch, number), [], old
@@ -123,7 +137,7 @@ class RevisionHistory(msgspec.Struct, frozen=True):
             found = await self.client.get(
                 ControllerRevision, wanted.metadata.name, namespace=wanted.metadata.namespace
             )
-            if is_controlled_by(found, owner) and is_of(found, patch):
+            if is_controlled_by(found, owner) and is_of(found, owner, patch):
                 return found
             count = (owner.status.collision_count or 0) + 1
             await self.client.update_status(

@@ -25,6 +25,7 @@ __all__ = [
     "Controller",
     "Environment",
     "Gather",
+    "InvalidObjectError",
     "Keys",
     "Result",
     "Watch",
@@ -47,6 +48,10 @@ Keys = Callable[[T | None, T | None], Iterable[str]]
 
 Now = Callable[[], float]
 """Seconds since the epoch for ``Environment.now``, and of a monotonic clock for ``Environment.monotonic``."""
+
+
+class InvalidObjectError(ValueError):
+    """A stored object has a value that validation would refuse. The log gets one line without a traceback."""
 
 
 class Gather(Protocol):

@@ -16,7 +16,7 @@ from kube.client.cache.lister import Lister
 from kube.client.keys import HasMetadata
 from kube.client.typed import TypedClient
 from kube.client.workqueue import NotYetError
-from kube.controllers.framework.interface import Gather
+from kube.controllers.framework.interface import Gather, InvalidObjectError
 
 BY_CONTROLLER: Final = "controller"
 ORPHANS: Final = "orphans"
@@ -185,7 +185,19 @@ def by_age(obj: HasMetadata) -> tuple[str, str]:
 
 
 def selector_of(owner: Any) -> Selector:
+    """Raises SelectorError."""
     return from_label_selector(owner.spec.selector)
+
+
+def check_selector(owner: Any, selector: Selector, *, may_be_empty: bool = False) -> None:
+    """Raises InvalidObjectError for a selector with which the owner would create and release dependents without
+    end, or adopt all orphans of its namespace.
+    """
+    template = owner.spec.template
+    if template is None or not selector.matches(template.metadata.labels):
+        raise InvalidObjectError("`selector` does not match template `labels`")
+    if not (selector.requirements or may_be_empty):
+        raise InvalidObjectError(f"empty selector is invalid for {owner.kind}")
 
 
 def owner_of(obj: HasMetadata, kind: str, group: str, lister: Lister[T]) -> T | None:

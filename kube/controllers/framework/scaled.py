@@ -1,9 +1,16 @@
 """A number, or a percentage of one. Semantics: GetScaledValueFromIntOrPercent of apimachinery's util/intstr."""
 
+from kube.controllers.framework.interface import InvalidObjectError
+
 
 def scaled_value(value: int | str, whole: int, *, round_up: bool) -> int:
-    """``value`` itself, or its percentage of ``whole``. Raises ValueError for an invalid percentage."""
+    """``value`` itself, or its percentage of ``whole``. Raises InvalidObjectError."""
     if isinstance(value, int):
         return value
-    percent = int(value.removesuffix("%"))
+    if not value.endswith("%"):
+        raise InvalidObjectError("invalid value for IntOrString: invalid type: string is not a percentage")
+    try:
+        percent = int(value[:-1])
+    except ValueError:
+        raise InvalidObjectError(f'invalid value for IntOrString: invalid value "{value}"') from None
     return -(-whole * percent // 100) if round_up else whole * percent // 100

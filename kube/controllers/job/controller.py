@@ -17,7 +17,14 @@ from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
 from kube.controllers.framework.dependents import DependentObserver
 from kube.controllers.framework.interface import Environment, Result, Watch, left_behind
-from kube.controllers.framework.ownership import BY_CONTROLLER, INDEXES, RefManager, owner_of, selector_of
+from kube.controllers.framework.ownership import (
+    BY_CONTROLLER,
+    INDEXES,
+    RefManager,
+    check_selector,
+    owner_of,
+    selector_of,
+)
 from kube.controllers.framework.pacing import Pacing
 from kube.controllers.framework.pod_control import BURST, Outcome, PodControl
 from kube.controllers.framework.replacement import soonest
@@ -139,7 +146,9 @@ class JobController:
 
     async def _sync(self, key: str, job: Job, sync: Sync) -> float | None:
         """Returns the seconds until the Job is requeued."""
-        pods = await self._refs.claim(job, selector_of(job), self._pods, Pod)
+        selector = selector_of(job)
+        check_selector(job, selector, may_be_empty=True)
+        pods = await self._refs.claim(job, selector, self._pods, Pod)
         now = self._environment.now()
         seen = observe(job, pods, self._backoff.get(key, BackoffRecord()), now)
         if seen.verdict is not None:

@@ -13,7 +13,7 @@ from kube.controllers.framework import pod_ranking
 from kube.controllers.framework.dependents import DependentObserver
 from kube.controllers.framework.interface import Environment, Result, Watch, left_behind, own_key
 from kube.controllers.framework.metrics import Meter
-from kube.controllers.framework.ownership import BY_CONTROLLER, INDEXES, RefManager
+from kube.controllers.framework.ownership import BY_CONTROLLER, INDEXES, RefManager, check_selector
 from kube.controllers.framework.pacing import Pacing
 from kube.controllers.framework.pod_control import BURST, PodControl, pod_from_template
 from kube.controllers.framework.replacement import Replacements, recently_rejected, soonest
@@ -60,9 +60,9 @@ class ReplicaSetController:
         return await self._sync(key, owner)
 
     async def _sync(self, key: str, owner: Any) -> Result:
-        pods = await self._refs.claim(
-            owner, self._kind.selector(owner), self._pods, Pod, may_change=is_pod_active
-        )
+        selector = self._kind.selector(owner)
+        check_selector(owner, selector)
+        pods = await self._refs.claim(owner, selector, self._pods, Pod, may_change=is_pod_active)
         active = active_pods(pods)
         terminating = 0 if len(active) == len(pods) else sum(map(is_pod_terminating, pods))
         error: Exception | None = None

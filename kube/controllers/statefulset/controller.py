@@ -17,7 +17,7 @@ from kube.client.workqueue import NotYetError
 from kube.controllers.framework.dependents import DependentObserver
 from kube.controllers.framework.history import RevisionHistory, revision_keys, template_of
 from kube.controllers.framework.interface import Environment, Result, Watch, delete, left_behind, own_key
-from kube.controllers.framework.ownership import INDEXES, RefManager, selector_of
+from kube.controllers.framework.ownership import INDEXES, RefManager, check_selector, selector_of
 from kube.controllers.framework.pacing import Pacing
 from kube.controllers.framework.pod_control import BURST, slow_start
 from kube.controllers.framework.replacement import Replacements, is_rejected, soonest
@@ -122,12 +122,14 @@ class StatefulSetController:
 
     async def _sync(self, key: str, stateful_set: StatefulSet) -> float | None:
         """Returns the seconds until the StatefulSet is requeued."""
+        selector = selector_of(stateful_set)
+        check_selector(stateful_set, selector)
         update, surplus, old = await self._history.of(stateful_set)
         revisions = {each.metadata.name: each for each in (*old, *surplus, update)}
         current = revisions.get(stateful_set.status.current_revision, update)
         pods = await self._refs.claim(
             stateful_set,
-            selector_of(stateful_set),
+            selector,
             self._pods,
             Pod,
             is_member=lambda pod: ordinal_of(stateful_set, pod) is not None,

@@ -13,7 +13,7 @@ import msgspec
 
 from kube.api.types.core_v1 import Pod
 from kube.api.types.networking_v1 import IPBlock, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort
-from kube.apimachinery.labels import Selector, from_label_selector
+from kube.apimachinery.labels import Selector, from_stored_selector
 
 Direction = Literal["ingress", "egress"]
 Family = Literal["ip", "ip6"]
@@ -142,7 +142,7 @@ def compile_policy(policy: NetworkPolicy, families: tuple[Family, ...]) -> Compi
                         texts.append(" ".join(filter(None, (peer.text, port.text, "accept"))))
                         sets.update(dict.fromkeys((*peer.sets, *port.sets)))
         rules[direction] = tuple(texts)
-    return CompiledPolicy(from_label_selector(spec.pod_selector), rules, tuple(sets))
+    return CompiledPolicy(from_stored_selector(spec.pod_selector), rules, tuple(sets))
 
 
 def _peers(
@@ -152,10 +152,10 @@ def _peers(
         if peer.ip_block is not None:
             yield _ip_block(peer.ip_block, side)
             continue
-        pods = Selector() if peer.pod_selector is None else from_label_selector(peer.pod_selector)
+        pods = Selector() if peer.pod_selector is None else from_stored_selector(peer.pod_selector)
         within, namespaces = namespace, _EVERY_NAMESPACE
         if peer.namespace_selector is not None:
-            within, namespaces = "", from_label_selector(peer.namespace_selector)
+            within, namespaces = "", from_stored_selector(peer.namespace_selector)
         for family in families:
             selected = PeerSet(family, within, namespaces, pods)
             yield Match(f"{family} {side} @{selected.name}", family, (selected,))

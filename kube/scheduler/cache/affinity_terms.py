@@ -12,7 +12,7 @@ import msgspec
 from msgspec import Struct
 
 from kube.api.types.core_v1 import Affinity, Namespace, Pod, PodAffinity, PodAffinityTerm, PodAntiAffinity
-from kube.apimachinery.labels import EQUALS, IN, NOTHING, Selector, from_label_selector
+from kube.apimachinery.labels import EQUALS, IN, NOTHING, Selector, SelectorError, from_label_selector
 from kube.base.cache import LruCache
 from kube.client.cache.lister import Lister
 
@@ -40,6 +40,8 @@ class PodTerms(Struct, frozen=True):
     affinity: tuple[Term, ...]
     anti_affinity: tuple[Term, ...]
     preferred: tuple[Term, ...]
+    error: str = ""
+    """Why terms were left out. Such a pod is not scheduled, but counts on its node if it has one."""
 
     def __iter__(self) -> Iterator[Term]:
         return chain(self.affinity, self.anti_affinity, self.preferred)
@@ -59,16 +61,24 @@ def _parsed(term: PodAffinityTerm, namespace: str, weight: int = 0) -> Term:
 
 
 def _split(
-    affinity: PodAffinity | PodAntiAffinity | None, namespace: str, sign: int
+    affinity: PodAffinity | PodAntiAffinity | None, namespace: str, sign: int, errors: list[str]
 ) -> tuple[tuple[Term, ...], tuple[Term, ...]]:
-    """The required and the preferred terms."""
+    """The required and the preferred terms. A list with a malformed selector is left out, and noted in ``errors``."""
     if affinity is None:
         return (), ()
+
+    def parse(name: str, terms: Iterable[tuple[PodAffinityTerm, int]]) -> tuple[Term, ...]:
+        try:
+            return tuple(_parsed(term, namespace, weight) for term, weight in terms)
+        except SelectorError as error:
+            errors.append(f"{name}{'Anti' if sign < 0 else ''}AffinityTerms: {error}")
+            return ()
+
     required = affinity.required_during_scheduling_ignored_during_execution
     preferred = affinity.preferred_during_scheduling_ignored_during_execution
     return (
-        tuple(_parsed(each, namespace) for each in required),
-        tuple(_parsed(each.pod_affinity_term, namespace, sign * each.weight) for each in preferred),
+        parse("required", [(each, 0) for each in required]),
+        parse("preferred", [(each.pod_affinity_term, sign * each.weight) for each in preferred]),
     )
 
 
@@ -98,7 +108,7 @@ class AffinityTerms:
         self._watch_namespaces = watch_namespaces
 
     def of(self, pod: Pod) -> PodTerms | None:
-        """None for a pod without terms. Raises SelectorError."""
+        """None for a pod without terms."""
         affinity = pod.spec.affinity
         if affinity is None or (affinity.pod_affinity is None and affinity.pod_anti_affinity is None):
             return None
@@ -116,11 +126,14 @@ class AffinityTerms:
         if terms is not None:
             self._parsed.move_to_end(key)
             return terms
-        required, preferred = _split(affinity.pod_affinity, namespace, 1)
-        forbidden, disliked = _split(affinity.pod_anti_affinity, namespace, -1)
+        errors: list[str] = []
+        required, preferred = _split(affinity.pod_affinity, namespace, 1, errors)
+        forbidden, disliked = _split(affinity.pod_anti_affinity, namespace, -1, errors)
         every = (*required, *forbidden, *preferred, *disliked)
         means_own = any(each.means_own_namespace for each in every)
-        terms = PodTerms(key if means_own else ("", key[1]), required, forbidden, preferred + disliked)
+        terms = PodTerms(
+            key if means_own else ("", key[1]), required, forbidden, preferred + disliked, ", ".join(errors)
+        )
         self._parsed[key] = terms
         if self._namespaces is None and any(each.namespace_selector.requirements for each in every):
             self._namespaces = self._watch_namespaces()

@@ -77,7 +77,10 @@ class InterPodAffinity(VectorPlugin):
         return terms.key, known.select_all(terms.affinity, pod.pod), names, known.namespaces_version
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[frozenset[str] | None, Status]:
-        if self._terms.of(pod.pod) is None and not self._terms.that_select(pod.pod):
+        terms = self._terms.of(pod.pod)
+        if terms is not None and terms.error:
+            return None, unresolvable(f"parsing pod: {terms.error}")
+        if terms is None and not self._terms.that_select(pod.pod):
             return None, SKIP
         neighbours = Neighbours(
             self._columns,

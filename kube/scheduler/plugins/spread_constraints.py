@@ -12,7 +12,7 @@ from msgspec import Struct
 from kube.api.helpers.nodes import HOSTNAME_LABEL, ZONE_LABEL
 from kube.api.types.apps_v1 import ReplicaSet, StatefulSet
 from kube.api.types.core_v1 import Pod, ReplicationController, Service, TopologySpreadConstraint
-from kube.apimachinery.labels import Selector, from_label_selector, from_set
+from kube.apimachinery.labels import Selector, from_label_selector, from_set, from_stored_selector
 from kube.apimachinery.meta.accessor import controller_of
 from kube.base.cache import LruCache
 from kube.client.cache.lister import Lister
@@ -128,7 +128,7 @@ class ConstraintReader:
             return from_set(wanted)
         if isinstance(workload, ReplicationController):
             return from_set({**wanted, **workload.spec.selector})
-        return from_set(wanted).add(*from_label_selector(workload.spec.selector).requirements)
+        return from_set(wanted).add(*from_stored_selector(workload.spec.selector).requirements)
 
 
 def _parsed(constraint: TopologySpreadConstraint, selector: Selector, pod: Pod) -> Constraint:

@@ -6,8 +6,7 @@ from typing import Any, Final, Generic, TypeVar
 from msgspec import Struct
 
 from kube.api.types import admissionregistration_v1 as admission
-from kube.apimachinery.labels import Selector, from_label_selector
-from kube.apiserver.admission.matching import Criteria
+from kube.apiserver.admission.matching import Criteria, criteria_of
 
 Policy = admission.ValidatingAdmissionPolicy | admission.MutatingAdmissionPolicy
 Binding = admission.ValidatingAdmissionPolicyBinding | admission.MutatingAdmissionPolicyBinding
@@ -23,17 +22,13 @@ _EVERYTHING: Final = (
 def constraints_of(match: admission.MatchResources | None) -> Criteria:
     """Returns the constraints of a policy or binding. Without rules it matches all requests."""
     match = match or admission.MatchResources()
-    return Criteria(
-        rules=match.resource_rules or _EVERYTHING,
-        excluded=match.exclude_resource_rules,
-        any_version=match.match_policy != "Exact",
-        namespace_selector=_selector(match.namespace_selector),
-        object_selector=_selector(match.object_selector),
+    return criteria_of(
+        match.resource_rules or _EVERYTHING,
+        match.match_policy,
+        match.namespace_selector,
+        match.object_selector,
+        match.exclude_resource_rules,
     )
-
-
-def _selector(selector: Any) -> Selector:
-    return Selector() if selector is None else from_label_selector(selector)
 
 
 class Hook(Struct, Generic[Compiled], frozen=True):

@@ -7,9 +7,8 @@ from msgspec import Struct
 
 from kube.api.types import admissionregistration_v1 as admission
 from kube.apimachinery.errors import forbidden
-from kube.apimachinery.labels import from_label_selector
 from kube.apiserver.admission.evaluation import CONDITIONS_BUDGET, Activation, ExpressionError, meets
-from kube.apiserver.admission.matching import Criteria
+from kube.apiserver.admission.matching import Criteria, criteria_of
 from kube.apiserver.admission.versions import Versioned
 from kube.apiserver.webhook.target import Target, target_of
 
@@ -81,15 +80,13 @@ def _parse(configuration: Configuration) -> Iterator[Hook]:
         number = numbers.get(webhook.name, 0)
         numbers[webhook.name] = number + 1
         conditions, asks = _conditions(webhook.match_conditions)
-        selectors = (
-            from_label_selector(webhook.namespace_selector),
-            from_label_selector(webhook.object_selector),
-        )
         yield Hook(
             uid=f"{name}/{webhook.name}/{number}",
             configuration=name,
             webhook=webhook,
-            criteria=Criteria(webhook.rules, webhook.match_policy != "Exact", *selectors),
+            criteria=criteria_of(
+                webhook.rules, webhook.match_policy, webhook.namespace_selector, webhook.object_selector
+            ),
             target=target_of(webhook.client_config),
             conditions=conditions,
             asks=asks,

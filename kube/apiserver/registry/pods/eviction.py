@@ -170,10 +170,7 @@ def _may_go_unhealthy(pod: Pod, budget: PodDisruptionBudget) -> bool:
 
 
 def _covers(budget: PodDisruptionBudget, pod_labels: Mapping[str, str]) -> bool:
-    try:
-        selector = labels.from_label_selector(budget.spec.selector)
-    except labels.SelectorError:
-        return False
+    selector = labels.from_stored_selector(budget.spec.selector)
     return not selector.empty and selector.matches(pod_labels)
 
 

@@ -4,7 +4,7 @@ Source of the semantics: pkg/registry/core/service/ipallocator (cidrallocator.go
 KEP-3070 (the lower part of a range is used automatically only when the upper part is full).
 """
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network
 from typing import Final
@@ -111,7 +111,7 @@ class IPAllocator:
             self._default,
             *(cidr for entry in self.ranges.peek_all() for cidr in entry.object.spec.cidrs),
         }
-        return _contains(tuple(addresses_in(cidr) for cidr in cidrs if ":" not in cidr), ip)
+        return _contains(_spans_of(cidrs), ip)
 
     async def _spans(self) -> tuple[Span, ...]:
         """The addresses of the usable ranges, the default one first. Raises ApiError."""
@@ -122,11 +122,18 @@ class IPAllocator:
             stored = [entry.object for entry in self.ranges.peek_all()]
             for found in sorted(stored, key=_is_usable):
                 usable.update(dict.fromkeys(found.spec.cidrs, _is_usable(found)))
-            memo[IPAllocator] = tuple(
-                addresses_in(cidr) for cidr, is_usable in usable.items() if is_usable and ":" not in cidr
-            )
+            memo[IPAllocator] = _spans_of(cidr for cidr, is_usable in usable.items() if is_usable)
         spans: tuple[Span, ...] = memo[IPAllocator]
         return spans
+
+
+def _spans_of(cidrs: Iterable[str]) -> tuple[Span, ...]:
+    """Leaves out IPv6 ranges and invalid ones."""
+    spans = []
+    for cidr in cidrs:
+        with suppress(ValueError):
+            spans.append(addresses_in(cidr))
+    return tuple(spans)
 
 
 def _contains(spans: tuple[Span, ...], ip: str) -> bool:
@@ -136,7 +143,7 @@ def _contains(spans: tuple[Span, ...], ip: str) -> bool:
 
 def addresses_in(cidr: str) -> Span:
     """The addresses of a network. Its lower part has a sixteenth of them, at least 16 and at most 256 (KEP-3070)."""
-    network = IPv4Network(cidr)
+    network = IPv4Network(cidr, strict=False)
     first, last = int(network.network_address) + 1, int(network.broadcast_address) - 1
     size = last - first + 1
     return Span(first, last, 0 if size < 16 else min(max(16, size // 16), 256))
