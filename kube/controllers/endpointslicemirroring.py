@@ -4,7 +4,6 @@ pkg/controller/endpointslicemirroring.
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
-from ipaddress import ip_address
 from typing import Any, Final
 
 from msgspec import Struct, field
@@ -12,6 +11,7 @@ from msgspec.structs import replace
 
 from kube.api.types.core_v1 import EndpointAddress, Endpoints, EndpointSubset, Service
 from kube.api.types.discovery_v1 import Endpoint, EndpointConditions, EndpointPort, EndpointSlice
+from kube.api.validation.checks import parse_ip
 from kube.apimachinery.errors import ignoring
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -57,9 +57,8 @@ def mirror(subsets: Iterable[EndpointSubset]) -> Mirror:
         addresses = [*ready, *((address, False) for address in subset.not_ready_addresses)]
         found.skipped += max(0, len(addresses) - MOST)
         for address, is_ready in addresses[:MOST]:
-            try:
-                ip = ip_address(address.ip)
-            except ValueError:
+            ip = parse_ip(address.ip)
+            if ip is None:
                 found.invalid += 1
                 continue
             group = found.endpoints.setdefault((f"IPv{ip.version}", ports), {})

@@ -5,6 +5,7 @@ from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Any, Final
 
 from kube.api.types.core_v1 import Node
+from kube.api.validation.checks import parse_cidr
 from kube.apimachinery.errors import ignoring, is_conflict, is_invalid, is_not_found
 from kube.base.metrics import Metrics
 from kube.client.events import NORMAL
@@ -82,11 +83,8 @@ class CidrSet:
         self.releases += before - len(self._used)
 
     def _indexes(self, cidr: str) -> range:
-        try:
-            network = ip_network(cidr, strict=False)
-        except ValueError:
-            return range(0)
-        if network.version != self.cluster.version:
+        network = parse_cidr(cidr)
+        if network is None or network.version != self.cluster.version:
             return range(0)
         first = (int(network.network_address) - self._base) >> self._shift
         last = (int(network.broadcast_address) - self._base) >> self._shift

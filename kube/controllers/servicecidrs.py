@@ -4,14 +4,14 @@ Source of the semantics: pkg/controller/servicecidrs; KEP-1880.
 """
 
 from collections.abc import Iterable, Sequence
-from ipaddress import ip_address, ip_network
 from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.services import CLUSTER_IP_NONE, RANGE_FINALIZER
+from kube.api.helpers.services import RANGE_FINALIZER
 from kube.api.types.core_v1 import Service
 from kube.api.types.networking_v1 import ServiceCIDR, ServiceCIDRStatus
+from kube.api.validation.checks import parse_cidr, parse_ip
 from kube.apimachinery.meta.accessor import set_condition, with_metadata
 from kube.apimachinery.meta.v1 import Condition
 from kube.apimachinery.time import elapsed, from_seconds, to_seconds
@@ -85,16 +85,14 @@ class ServiceCIDRController:
 
 def is_needed(own: ServiceCIDR, ranges: Iterable[ServiceCIDR], services: Iterable[Service]) -> bool:
     """Whether a Service has an address that no other range contains."""
-    networks = [ip_network(cidr) for cidr in own.spec.cidrs]
+    networks = list(filter(None, map(parse_cidr, own.spec.cidrs)))
     others = [
-        ip_network(cidr)
+        network
         for each in ranges
         if each.metadata.name != own.metadata.name
-        for cidr in each.spec.cidrs
+        for network in filter(None, map(parse_cidr, each.spec.cidrs))
     ]
-    addresses = (
-        ip_address(ip) for service in services for ip in service.spec.cluster_ips if ip != CLUSTER_IP_NONE
-    )
+    addresses = filter(None, (parse_ip(ip) for service in services for ip in service.spec.cluster_ips))
     return any(
         any(address in network for network in networks) and not any(address in other for other in others)
         for address in addresses

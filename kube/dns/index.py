@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from kube.api.types.core_v1 import Namespace, Pod, Service
 from kube.api.types.discovery_v1 import EndpointSlice
+from kube.api.validation.checks import valid_ips
 
 SERVICE_NAME: Final = "kubernetes.io/service-name"
 _MAX_PORT: Final = 65535
@@ -67,13 +68,13 @@ class Index:
         if old is not None:
             key = old.metadata.namespace, old.metadata.name
             del self.services[key]
-            for ip in old.spec.cluster_ips:
+            for ip in valid_ips(old.spec.cluster_ips):
                 if self._cluster_ips.get(ip) == key:  # a new Service may have the address already
                     del self._cluster_ips[ip]
         if new is not None:
             key = new.metadata.namespace, new.metadata.name
             self.services[key] = new
-            self._cluster_ips |= dict.fromkeys([ip for ip in new.spec.cluster_ips if ip != "None"], key)
+            self._cluster_ips |= dict.fromkeys(valid_ips(new.spec.cluster_ips), key)
 
     def endpoint_slice_changed(self, old: EndpointSlice | None, new: EndpointSlice | None) -> None:
         if old is not None and (service := _service_of(old)) in self._slices:
@@ -117,20 +118,19 @@ def _pod_keys(pod: Pod | None) -> list[Key]:
 
 
 def _endpoints(found: EndpointSlice) -> Endpoints:
-    """An endpoint whose readiness is unknown counts as ready. Slices of host names have no addresses, and a number that
-    no port can have counts as none.
-    """
+    """An endpoint whose readiness is unknown counts as ready. Slices of host names have no addresses."""
     hosts: dict[str, list[str]] = {}
     for endpoint in () if found.address_type == "FQDN" else found.endpoints:
         if endpoint.conditions.ready is not False:
-            for ip in dict.fromkeys(endpoint.addresses):
+            for ip in dict.fromkeys(valid_ips(endpoint.addresses)):
                 hosts.setdefault(endpoint.hostname or host_of(ip), []).append(ip)
-    ports = [
-        Port(each.name or "", (each.protocol or "").lower(), number if 0 < number <= _MAX_PORT else 0)
-        for each in found.ports
-        for number in (each.port or 0,)
-    ]
+    ports = [port_of(each.name, each.protocol, each.port) for each in found.ports]
     return Endpoints(hosts, ports or (_NO_PORT,))
+
+
+def port_of(name: str | None, protocol: str | None, number: int | None) -> Port:
+    """A number that no port can have counts as none."""
+    return Port(name or "", (protocol or "").lower(), number if number and 0 < number <= _MAX_PORT else 0)
 
 
 def host_of(ip: str) -> str:

@@ -47,7 +47,7 @@ class Responder:
         if problem is None:
             try:
                 await self._answer(query, response, size)
-            except (dns.name.LabelTooLong, dns.name.NameTooLong):  # the API accepts longer names than DNS
+            except (dns.exception.SyntaxError, dns.name.NameTooLong):  # the API has names that DNS lacks
                 problem = dns.rcode.SERVFAIL
         if problem is not None:
             response.set_rcode(problem)

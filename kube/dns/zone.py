@@ -8,7 +8,8 @@ from collections.abc import Sequence
 from ipaddress import ip_address
 from typing import Final, NamedTuple
 
-from kube.dns.index import Index, Key, Port
+from kube.api.validation.checks import valid_ips
+from kube.dns.index import Index, Key, Port, port_of
 
 VERSION: Final = "1.1.0"
 TTL: Final = 30
@@ -149,9 +150,11 @@ class Zone:
             return None
         spec, name = service.spec, f"{key[1]}.{key[0]}.svc.{self._domain}"
         if not host and spec.cluster_ip != "None":
-            ports = [Port(each.name, each.protocol.lower(), each.port) for each in spec.ports]
+            ports = [port_of(each.name, each.protocol, each.port) for each in spec.ports]
             return [
-                Target(name, ip, port.number) for port in _chosen(ports, wanted) for ip in spec.cluster_ips
+                Target(name, ip, port.number)
+                for port in _chosen(ports, wanted)
+                for ip in valid_ips(spec.cluster_ips)
             ] or None
         return [
             Target(f"{each}.{name}", ip, port.number)

@@ -4,13 +4,12 @@ pkg/proxy/endpointslicecache.go.
 
 from collections.abc import Iterable
 from operator import itemgetter
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from kube.api.types.discovery_v1 import Endpoint as SliceEndpoint
 from kube.api.types.discovery_v1 import EndpointSlice
-from kube.proxy.service_port import of_family
+from kube.proxy.service_port import MAX_PORT, of_family
 
-MAX_PORT: Final = 65535
 """The API accepts any number as the port of an EndpointSlice. Endpoints with other ports than 1 to this are left out."""
 
 Address = tuple[str, int]

@@ -1,7 +1,6 @@
 """What kube-proxy reads from a Service. Source of the semantics: pkg/proxy/serviceport.go."""
 
 from collections.abc import Iterable
-from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Final, NamedTuple
 
 import msgspec
@@ -9,10 +8,13 @@ from msgspec.structs import replace
 
 from kube.api.helpers.services import EXTERNAL_NAME, is_externally_accessible, is_headless, needs_health_check
 from kube.api.types.core_v1 import Service
-from kube.api.validation.checks import is_plain_ipv4, parse_ip
+from kube.api.types.core_v1 import ServicePort as ApiServicePort
+from kube.api.validation.checks import is_plain_ipv4, parse_cidr, parse_ip
+from kube.apimachinery.names import dns1123_label
 
 IPV4: Final = "IPv4"
 IPV6: Final = "IPv6"
+MAX_PORT: Final = 65535
 
 
 class ServicePortName(NamedTuple):
@@ -79,27 +81,38 @@ def service_ports(service: Service, family: str) -> dict[ServicePortName, Servic
         health_check_node_port=spec.health_check_node_port if needs_health_check(service) else 0,
     )
     found = {}
-    for port in spec.ports:
+    for port in filter(_can_be_served, spec.ports):
         name = ServicePortName(metadata.namespace, metadata.name, port.name, port.protocol or "TCP")
         found[name] = replace(shared, protocol=name.protocol, port=port.port, node_port=port.node_port)
     return found
+
+
+def _can_be_served(port: ApiServicePort) -> bool:
+    """One invalid port would make nftables refuse the rules of all Services."""
+    return (
+        0 < port.port <= MAX_PORT
+        and 0 <= port.node_port <= MAX_PORT
+        and port.protocol in ("", "TCP", "UDP", "SCTP")
+        and not (port.name and dns1123_label(port.name))
+    )
 
 
 def _affinity_seconds(service: Service) -> int:
     config = service.spec.session_affinity_config
     if service.spec.session_affinity != "ClientIP" or config is None or config.client_ip is None:
         return 0
-    return config.client_ip.timeout_seconds or 0
+    return max(config.client_ip.timeout_seconds or 0, 0)
 
 
 def _source_ranges(ranges: Iterable[str], family: str) -> tuple[str, ...]:
     """Validation lets spaces around a range pass. A range of all addresses is the same as no ranges."""
-    networks: list[IPv4Network | IPv6Network] = []
-    for text in ranges:
-        address, _, length = text.strip().partition("/")
-        if ip := of_family((address,), family):
-            networks.append(ip_network(f"{ip[0]}/{length}", strict=False))
-    return () if any(not each.prefixlen for each in networks) else tuple(map(str, networks))
+    found = ranges_of_family(map(str.strip, ranges), family)
+    return () if any(each.endswith("/0") for each in found) else found
+
+
+def ranges_of_family(cidrs: Iterable[str], family: str) -> tuple[str, ...]:
+    """Like ``of_family``, for CIDRs."""
+    return tuple(str(each) for each in map(parse_cidr, cidrs) if each and f"IPv{each.version}" == family)
 
 
 def of_family(addresses: Iterable[str], family: str) -> tuple[str, ...]:

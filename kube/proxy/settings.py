@@ -6,7 +6,7 @@ from typing import Final
 import msgspec
 
 from kube.api.types.core_v1 import Node
-from kube.proxy.service_port import IPV6, of_family
+from kube.proxy.service_port import IPV6, of_family, ranges_of_family
 
 PRIMARY: Final = "primary"
 
@@ -51,4 +51,4 @@ def settings(
 
 
 def _ranges(family: str, cidrs: Iterable[str]) -> tuple[str, ...]:
-    return tuple(cidr for cidr in sorted(cidrs) if of_family((cidr.partition("/")[0],), family))
+    return ranges_of_family(sorted(cidrs), family)

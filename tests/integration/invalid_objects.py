@@ -3,8 +3,10 @@
 A variant is a valid object in which one field is missing, repeated or has a bad value.
 """
 
+import re
 from collections.abc import Iterator
 from copy import deepcopy
+from itertools import pairwise
 from uuid import NAMESPACE_URL, uuid5
 
 from kube.api.resources import OPTIONAL_VERSIONS, builtin_table
@@ -29,6 +31,11 @@ BAD_VALUES = {
     "MicroTime": ("2026-01-02T03:04:05.000006Z",),
     "Raw": ({}, [BAD]),
 }
+LEGACY_VALUES = {
+    r"ip|.*IPs?|address(es)?": "010.096.000.020",
+    r"cidrs?|except|.*CIDRs?|.*Ranges": "010.200.000.1/24",
+}
+"""Values that older releases accepted, by the name of the field."""
 IDENTITY = {"apiVersion", "kind", "name", "namespace", "uid", "resourceVersion", "finalizers"}
 """The store needs these fields, and an unknown finalizer is meant to keep its object."""
 
@@ -56,17 +63,26 @@ RUNNING = {
     "phase": "Running",
     "qosClass": "Burstable",
     "startTime": WHEN,
-    "containerStatuses": [{"name": "c", "image": "app", "ready": True, "state": {"running": {"startedAt": WHEN}}}],
+    "containerStatuses": [
+        {"name": "c", "image": "app", "ready": True, "state": {"running": {"startedAt": WHEN}}}
+    ],
 }
 CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
 PODS = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["podtemplates"]}
-CPU = {"type": "Resource", "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}}}
+CPU = {
+    "type": "Resource",
+    "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}},
+}
 ADDITIONS = {
     "pods": (
         {"spec": RICH_POD, "status": {"phase": "Pending", "qosClass": "Burstable"}},
         {"spec": {**RICH_POD, "nodeName": "node-0"}, "status": RUNNING},
     ),
-    "services": ({"spec": {"selector": {"app": "web"}}},),
+    "services": (
+        {"spec": {"selector": {"app": "web"}}},
+        {"spec": {"type": "LoadBalancer", "clusterIP": "10.96.0.20", "clusterIPs": ["10.96.0.20"], "sessionAffinity": "ClientIP"},
+         "status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}},
+    ),
     "poddisruptionbudgets": (
         {"spec": {"selector": WEB}},
         {"spec": {"selector": WEB, "minAvailable": None, "maxUnavailable": 1}},
@@ -150,7 +166,10 @@ def changes(fields, tree, path, seen):
         if type_.name == "byte":
             yield here, wrapped("AA==", wrappers[:-1])
             continue
-        for value in ({},) if type_.is_struct else BAD_VALUES.get(type_.name, ()):
+        values = ({},) if type_.is_struct else BAD_VALUES.get(type_.name, ())
+        if type_.name == "string":
+            values += tuple(value for name, value in LEGACY_VALUES.items() if re.fullmatch(name, field.json))
+        for value in values:
             if here != ("metadata",) and (value != "" or wrappers or "*" in type_.wrappers):
                 yield here, wrapped(value, wrappers)
         is_new = (type_.package, type_.name) not in seen or known is not None
@@ -172,7 +191,7 @@ def wrapped(value, wrappers):
 
 
 def put(tree, path, value):
-    for key, following in zip(path, path[1:], strict=False):
+    for key, following in pairwise(path):
         if not step(tree, key):
             tree[key] = [None] if following == 0 else {}
         tree = tree[key]

@@ -82,6 +82,20 @@ def parse_ip(text: str) -> IPAddress | None:
         return None
 
 
+def parse_cidr(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:
+    """The network, or None if the text is not one. It may have leading zeros, and bits after its prefix."""
+    address, _, length = text.partition("/")
+    try:
+        return ipaddress.ip_network(f"{parse_ip(address)}/{length}", strict=False)
+    except ValueError:
+        return None
+
+
+def valid_ips(texts: Iterable[str]) -> tuple[str, ...]:
+    """The addresses of a stored object in their standard form, without the invalid ones."""
+    return tuple([str(ip) for text in texts if (ip := text if is_plain_ipv4(text) else parse_ip(text))])
+
+
 def is_ipv6(text: str) -> bool:
     address = parse_ip(text)
     return address is not None and address.version == 6 and address.ipv4_mapped is None

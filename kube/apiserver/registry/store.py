@@ -214,7 +214,7 @@ class Store:
         faults = strategy.validate_update(ctx, new, old)
         finalizers = new.metadata.finalizers
         if faults or (finalizers and finalizers != old.metadata.finalizers):
-            faults = strategy.with_metadata_errors(ctx, faults, new, old)
+            faults = strategy.blocking_errors(ctx, strategy.with_metadata_errors(ctx, faults, new, old), old)
         if faults:
             raise errors.invalid(self._group_kind, new.metadata.name, faults)
         if warnings := strategy.warnings_on_update(ctx, new, old):

@@ -156,6 +156,22 @@ class Strategy:
             faults = [fault for fault in faults if not _taken(compared, fault)]
         return [*self.metadata_errors(new, old), *faults]
 
+    def blocking_errors(self, ctx: Context, faults: list[FieldError], old: Any) -> list[FieldError]:
+        """The errors for which an update is refused.
+
+        An object from a dump may be invalid already. That must not keep controllers from writing its status or removing
+        its finalizers, or its namespace could never be deleted. Custom resources have their own ratcheting.
+        """
+        is_deleted = old.metadata.deletion_timestamp is not None
+        if not faults or self.resource.is_custom or not (is_deleted or ctx.subresource == "status"):
+            return faults
+        known = self.with_metadata_errors(ctx, self.validate_update(ctx, old, old), old, old)
+        return [
+            each
+            for each in faults
+            if each not in known or (each.field.startswith("status") and not is_deleted)
+        ]
+
     def metadata_errors(self, new: Any, old: Any) -> list[FieldError]:
         field = Field()
         validate_object_meta(

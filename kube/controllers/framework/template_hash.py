@@ -16,5 +16,5 @@ def template_hash(template: Any, collision_count: int | None) -> str:
     """Up to ten characters for names and labels. Kubernetes computes other values of the same form."""
     digest = hashlib.blake2b(serializer.encode(template), digest_size=4)
     if collision_count is not None:
-        digest.update(collision_count.to_bytes(8, "little"))
+        digest.update(collision_count.to_bytes(8, "little", signed=True))
     return safe_encode(str(int.from_bytes(digest.digest(), "big")))

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from ipaddress import ip_address, ip_network
 
 from kube.api.types.core_v1 import Node, Pod
+from kube.api.validation.checks import valid_ips
 from kube.client.cache.lister import Lister
 from kube.client.keys import meta_namespace_key
 from kube.cri.address_pool import AddressPool
@@ -51,11 +52,10 @@ class Addresses:
             nodes = {node.metadata.name for node in self._nodes.list() if _range_of(node) == cidr}
             pods = [pod for pod in self._pods.list() if pod.spec.node_name in nodes]
             taken = {
-                meta_namespace_key(pod): (cidr, pod.status.pod_ip)
+                meta_namespace_key(pod): (cidr, ip)
                 for pod in pods
-                if pod.status.pod_ip
-                and not pod.spec.host_network
-                and ip_address(pod.status.pod_ip) in network  # a template may name any address
+                for ip in valid_ips((pod.status.pod_ip,))
+                if not pod.spec.host_network and ip_address(ip) in network  # a template may name any address
             }
             pool.occupy([ip for _, ip in taken.values()])
             self._given.update(taken)

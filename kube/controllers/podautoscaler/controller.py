@@ -179,6 +179,8 @@ class HorizontalPodAutoscalerController:
         row = next((row for row in rows if row.subresource("scale") is not None), None)
         if row is None:
             raise NoScaleError("the server could not find the requested resource")
+        if not target.name:
+            raise NoScaleError("resource name may not be empty")
         namespace = autoscaler.metadata.namespace
         scale: Scale = await self._client.get_subresource(row, target.name, "scale", namespace=namespace)
         return row, scale

@@ -13,7 +13,9 @@ import msgspec
 
 from kube.api.types.core_v1 import Pod
 from kube.api.types.networking_v1 import IPBlock, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort
+from kube.api.validation.checks import parse_cidr, valid_ips
 from kube.apimachinery.labels import Selector, from_stored_selector
+from kube.apimachinery.names import port_name
 
 Direction = Literal["ingress", "egress"]
 Family = Literal["ip", "ip6"]
@@ -21,6 +23,7 @@ Family = Literal["ip", "ip6"]
 
 ADDRESS_TYPES: Final[Mapping[Family, str]] = {"ip": "ipv4_addr", "ip6": "ipv6_addr"}
 _EVERY_NAMESPACE: Final = Selector()
+_MAX_PORT: Final = 65535
 
 
 def family_of(address: str) -> Family:
@@ -41,7 +44,7 @@ def policy_pod(pod: Pod, ips: tuple[str, ...] = ()) -> PolicyPod | None:
 
     None if no policy applies to the pod, because it has ended, has no address yet, or uses its node's network.
     """
-    ips = ips or tuple(each.ip for each in pod.status.pod_ips)
+    ips = ips or valid_ips(each.ip for each in pod.status.pod_ips)
     if not ips or pod.spec.host_network or pod.status.phase in {"Succeeded", "Failed"}:
         return None
     sidecars = (each for each in pod.spec.init_containers if each.restart_policy == "Always")
@@ -49,7 +52,7 @@ def policy_pod(pod: Pod, ips: tuple[str, ...] = ()) -> PolicyPod | None:
         (port.protocol or "TCP", port.name, port.container_port)
         for container in (*pod.spec.containers, *sidecars)
         for port in container.ports
-        if port.name
+        if port.name and 0 < port.container_port <= _MAX_PORT
     )
     return PolicyPod(pod.metadata.namespace, pod.metadata.labels, ips, ports)
 
@@ -123,7 +126,10 @@ class CompiledPolicy(msgspec.Struct, frozen=True):
 
 
 def compile_policy(policy: NetworkPolicy, families: tuple[Family, ...]) -> CompiledPolicy:
-    """The rules accept what the policy allows. ``families`` are those of the cluster's pods."""
+    """The rules accept what the policy allows. ``families`` are those of the cluster's pods.
+
+    An invalid peer or port allows nothing, because nftables would refuse the rules of all policies for it.
+    """
     spec, namespace = policy.spec, policy.metadata.namespace
     allowed: dict[Direction, list[tuple[tuple[NetworkPolicyPeer, ...], tuple[NetworkPolicyPort, ...]]]] = {}
     if "Ingress" in spec.policy_types:
@@ -150,25 +156,28 @@ def _peers(
 ) -> Iterator[Match]:
     for peer in peers:
         if peer.ip_block is not None:
-            yield _ip_block(peer.ip_block, side)
+            yield from _ip_block(peer.ip_block, side)
             continue
         pods = Selector() if peer.pod_selector is None else from_stored_selector(peer.pod_selector)
         within, namespaces = namespace, _EVERY_NAMESPACE
         if peer.namespace_selector is not None:
             within, namespaces = "", from_stored_selector(peer.namespace_selector)
-        for family in families:
+        for family in families if pods.selectable and namespaces.selectable else ():
             selected = PeerSet(family, within, namespaces, pods)
             yield Match(f"{family} {side} @{selected.name}", family, (selected,))
 
 
-def _ip_block(block: IPBlock, side: str) -> Match:
+def _ip_block(block: IPBlock, side: str) -> Iterator[Match]:
+    network = parse_cidr(block.cidr)
+    networks: list[Any] = list(map(parse_cidr, block.except_))
+    if network is None or any(type(each) is not type(network) for each in networks):
+        return
     family = family_of(block.cidr)
-    text = f"{family} {side} {ipaddress.ip_network(block.cidr, strict=False)}"
-    if block.except_:
-        networks: list[Any] = [ipaddress.ip_network(each, strict=False) for each in block.except_]
+    text = f"{family} {side} {network}"
+    if networks:
         excluded = ipaddress.collapse_addresses(networks)
         text += f" {family} {side} != {{ {', '.join(map(str, excluded))} }}"
-    return Match(text, family)
+    yield Match(text, family)
 
 
 def _ports(ports: Iterable[NetworkPolicyPort], families: tuple[Family, ...]) -> Iterator[Match]:
@@ -176,15 +185,18 @@ def _ports(ports: Iterable[NetworkPolicyPort], families: tuple[Family, ...]) -> 
     ranges: dict[str, list[tuple[int, int]]] = {}
     for port in ports:
         protocol = port.protocol or "TCP"
+        if protocol not in ("TCP", "UDP", "SCTP"):
+            continue
         if isinstance(port.port, str):
-            for family in families:
+            for family in () if port_name(port.port) else families:
                 named = PortSet(family, protocol, port.port)
                 text = f"{family} daddr . {protocol.lower()} dport @{named.name}"
                 yield Match(text, family, (named,))
         else:
             first = port.port or 0
-            last = port.end_port or port.port or 65535
-            ranges.setdefault(protocol, []).append((first, last))
+            last = port.end_port or port.port or _MAX_PORT
+            if port.port != 0 and 0 <= first <= last <= _MAX_PORT:
+                ranges.setdefault(protocol, []).append((first, last))
     for protocol, numbers in ranges.items():
         merged = ", ".join(
             f"{first}-{last}" if first < last else str(first) for first, last in _merged(numbers)

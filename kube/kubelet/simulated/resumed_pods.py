@@ -6,6 +6,7 @@ from kube.api.helpers.pods import is_phase_terminal
 from kube.api.types.core_v1 import Container, Pod
 from kube.api.types.core_v1 import ContainerState as ApiState
 from kube.api.types.core_v1 import ContainerStatus as ApiStatus
+from kube.api.validation.checks import valid_ips
 from kube.apimachinery.time import Time, to_seconds
 from kube.cri.interface import (
     CONTAINER_TYPE,
@@ -32,7 +33,7 @@ def resume(runtime: SimulatedRuntime, pod: Pod, script: Mapping[str, str]) -> No
         for container, type_, status in containers_of(pod)
         for run in _runs(metadata.uid, container, status)
     ]
-    ips = () if pod.spec.host_network or has_ended else tuple(each.ip for each in pod.status.pod_ips)
+    ips = () if pod.spec.host_network or has_ended else valid_ips(each.ip for each in pod.status.pod_ips)
     if not containers and not ips:
         return
     state = SandboxState.NOT_READY if has_ended else SandboxState.READY

@@ -11,7 +11,7 @@ from typing import Final
 
 from kube.api.types.core_v1 import Service
 from kube.api.types.networking_v1 import ServiceCIDR
-from kube.api.validation.checks import parse_ip
+from kube.api.validation.checks import parse_cidr, parse_ip
 from kube.apimachinery.errors import ApiError, is_already_exists
 from kube.apimachinery.gofmt import quote
 from kube.apiserver.registry.context import Context
@@ -129,11 +129,7 @@ class IPAllocator:
 
 def _spans_of(cidrs: Iterable[str]) -> tuple[Span, ...]:
     """Leaves out IPv6 ranges and invalid ones."""
-    spans = []
-    for cidr in cidrs:
-        with suppress(ValueError):
-            spans.append(addresses_in(cidr))
-    return tuple(spans)
+    return tuple(addresses_in(str(each)) for each in map(parse_cidr, cidrs) if isinstance(each, IPv4Network))
 
 
 def _contains(spans: tuple[Span, ...], ip: str) -> bool:
@@ -143,7 +139,7 @@ def _contains(spans: tuple[Span, ...], ip: str) -> bool:
 
 def addresses_in(cidr: str) -> Span:
     """The addresses of a network. Its lower part has a sixteenth of them, at least 16 and at most 256 (KEP-3070)."""
-    network = IPv4Network(cidr, strict=False)
+    network = IPv4Network(cidr)
     first, last = int(network.network_address) + 1, int(network.broadcast_address) - 1
     size = last - first + 1
     return Span(first, last, 0 if size < 16 else min(max(16, size // 16), 256))
