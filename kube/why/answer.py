@@ -155,6 +155,7 @@ async def _about(
     claims = {
         name: await read(client.get(PersistentVolumeClaim, name, namespace=meta.namespace))
         for name in (volume_claims_of(pod) if not pod.spec.node_name else ())
+        if name
     }
     for container, is_previous in islice(_failed(pod), _LOGS):
         if read_log is not None:

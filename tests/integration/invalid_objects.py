@@ -6,12 +6,14 @@ A variant is a valid object in which one field is missing, repeated or has a bad
 import re
 from collections.abc import Iterator
 from copy import deepcopy
+from functools import cache
 from itertools import pairwise
+from typing import NamedTuple
 from uuid import NAMESPACE_URL, uuid5
 
-from kube.api.resources import OPTIONAL_VERSIONS, builtin_table
+from kube.api.resources import OPTIONAL_VERSIONS, Resource, builtin_table
 from kube.api.schema import fields_of
-from tests.apiserver.every_resource import ONCE, POD, WHEN
+from tests.apiserver.every_resource import HOOK, ONCE, POD, WHEN
 from tests.integration.extreme_objects import least, step
 
 RUNTIME_CONFIG = dict.fromkeys(OPTIONAL_VERSIONS, True)
@@ -36,8 +38,8 @@ LEGACY_VALUES = {
     r"cidrs?|except|.*CIDRs?|.*Ranges": "010.200.000.1/24",
 }
 """Values that older releases accepted, by the name of the field."""
-IDENTITY = {"apiVersion", "kind", "name", "namespace", "uid", "resourceVersion", "finalizers"}
-"""The store needs these fields, and an unknown finalizer is meant to keep its object."""
+IDENTITY = {"apiVersion", "kind", "name", "namespace", "uid", "resourceVersion", "generation", "finalizers"}
+"""The API server has always set or required these fields, and an unknown finalizer is meant to keep its object."""
 
 WEB = {"matchLabels": {"app": "web"}}
 TERM = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "other"}}}
@@ -69,6 +71,12 @@ RUNNING = {
 }
 CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
 PODS = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["podtemplates"]}
+WEBHOOK = {
+    **HOOK,
+    "clientConfig": {"service": {"namespace": "none", "name": "none"}},
+    "rules": [PODS],
+    "failurePolicy": "Ignore",
+}
 CPU = {
     "type": "Resource",
     "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}},
@@ -106,6 +114,10 @@ ADDITIONS = {
     "networkpolicies": ({"spec": {"ingress": [{"from": [{"ipBlock": {"cidr": "10.0.0.0/8"}}], "ports": [{"port": 80}]}]}},),
     "validatingadmissionpolicies": ({"spec": {"matchConstraints": {"resourceRules": [PODS]}}},),
     "mutatingadmissionpolicies": ({"spec": {"matchConstraints": {"resourceRules": [PODS]}}},),
+    "validatingadmissionpolicybindings": ({"spec": {"policyName": "healthy"}},),
+    "mutatingadmissionpolicybindings": ({"spec": {"policyName": "healthy"}},),
+    "validatingwebhookconfigurations": ({"webhooks": [WEBHOOK]},),
+    "mutatingwebhookconfigurations": ({"webhooks": [WEBHOOK]},),
     "podgroups": ({"spec": {"schedulingPolicy": {"gang": {"minCount": 1}}}},),
 }  # fmt: skip
 """Merge patches that make the minimal object of a resource concern other objects. Each gives one valid object."""
@@ -127,7 +139,6 @@ def stored(resource, name, tree):
         "namespace": namespace if resource.namespaced else "",
         "uid": str(uuid5(NAMESPACE_URL, f"{resource.plural}/{name}")),
         "creationTimestamp": WHEN,
-        "generation": 1,
     }
     return merged({"apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata}, tree)
 
@@ -137,8 +148,29 @@ def stored_resources():
     return [each for each in TABLE if TABLE.storage_of(each) is each and each.stored]
 
 
-def variants(resource) -> Iterator[tuple[str, dict]]:
-    """Yield a description of each change, and the changed object."""
+class Variant(NamedTuple):
+    resource: Resource
+    name: str
+    base: dict
+    path: tuple
+    value: object
+
+    def tree(self):
+        made = stored(self.resource, self.name, self.base)
+        put(made, self.path, self.value)
+        return made
+
+    def __str__(self):
+        change = "is missing" if self.value is MISSING else f"= {self.value}"
+        return f"{self.name}: {'.'.join(map(str, self.path))} {change}"
+
+
+@cache
+def all_variants() -> list[Variant]:
+    return [each for resource in stored_resources() for each in variants(resource)]
+
+
+def variants(resource) -> Iterator[Variant]:
     module, _, name = resource.type_reference.partition(":")
     fields = fields_of("/".join(module.rpartition(".")[2].rsplit("_", 1)), name)
     tree, status = least(resource) or ({}, None)
@@ -147,9 +179,7 @@ def variants(resource) -> Iterator[tuple[str, dict]]:
         base = merged(merged(tree, {"status": status}), addition)
         for path, value in changes(fields, stored(resource, "", base), (), set()):
             number += 1
-            made = stored(resource, f"{resource.singular}-x{number}", deepcopy(base))
-            put(made, path, value)
-            yield f"{'.'.join(map(str, path))} {'is missing' if value is MISSING else f'= {value}'}", made
+            yield Variant(resource, f"{resource.singular}-x{number}", base, path, value)
 
 
 def changes(fields, tree, path, seen):

@@ -22,6 +22,7 @@ from kube.actors.scheduler.writes import SchedulerWrites
 from kube.api.resources import ResourceTable
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import ApiError, is_conflict, is_not_found
+from kube.apimachinery.labels import SelectorError
 from kube.base.cause import Cause
 from kube.base.timers import Timer
 from kube.client.cache.lister import Lister
@@ -348,7 +349,7 @@ class SchedulerActor(Actor[Any]):
     def _report(self, failed: Failed, seconds: float, cause: Cause | None, is_leaving: bool = False) -> None:
         self._metrics.observe("error" if failed.is_error else "unschedulable", failed.scheduler_name, seconds)
         if failed.is_error and not is_leaving:
-            is_known = failed.queued.attempts > 1 or isinstance(failed.error, PluginError)
+            is_known = failed.queued.attempts > 1 or isinstance(failed.error, PluginError | SelectorError)
             self.context.log.error(
                 "pod could not be scheduled",
                 pod=meta_namespace_key(failed.pod),

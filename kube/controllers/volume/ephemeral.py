@@ -77,7 +77,8 @@ class EphemeralVolumeController:
             return
         assert volume.ephemeral is not None
         template = volume.ephemeral.volume_claim_template
-        assert template is not None
+        if template is None:
+            raise ClaimError("volumeClaimTemplate is missing")
         metadata = ObjectMeta(
             name=name,
             namespace=namespace,

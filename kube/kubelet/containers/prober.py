@@ -69,7 +69,7 @@ class Prober(Struct):
 
     def postpone(self, now: float) -> None:
         """Set the time of the next try."""
-        period = self.probe.period_seconds or DEFAULT_PERIOD
+        period = self.probe.period_seconds if self.probe.period_seconds > 0 else DEFAULT_PERIOD
         self.due += period
         if self.due <= now:
             self.due = now + period

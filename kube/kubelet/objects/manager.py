@@ -46,6 +46,8 @@ class ObjectReader:
 
     async def get(self, reference: Reference, namespace: str) -> Referable | None:
         """The current object, or None if it does not exist. Raises ApiError."""
+        if not reference.name:
+            return None
         with ignoring(errors.is_not_found):
             found: Referable = await self._client.get(reference.kind, reference.name, namespace=namespace)
             if reference.name == ROOT_CA and reference.kind is ConfigMap:
@@ -96,6 +98,8 @@ class ObjectManager:
         """Call ``changed`` for this pod, once, when the object differs from the version that was seen, and with
         ``deletion`` also when it is deleted.
         """
+        if not reference.name:  # no such object can ever exist
+            return
         key = reference.kind, namespace, reference.name
         wait = self._waits.get(key)
         if wait is None:
