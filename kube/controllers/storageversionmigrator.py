@@ -98,6 +98,10 @@ class StorageVersionMigratorController:
             if not migration.status.resource_version:
                 status = replace(migration.status, resource_version=found.resource_version)
                 migration = await self._client.update_status(replace(migration, status=status))
+            if not migration.status.resource_version.isdecimal():
+                raise MigrationError(
+                    f"invalid resourceVersion in the status: {migration.status.resource_version}"
+                )
             last = int(migration.status.resource_version)
         except MigrationError as refusal:
             await self._report(migration, FAILED, _FAILED_REASON, str(refusal))

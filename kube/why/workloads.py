@@ -14,8 +14,9 @@ from kube.api.types.batch_v1 import CronJob, Job
 from kube.api.types.core_v1 import Event, Pod, Service
 from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError, bad_request
-from kube.apimachinery.labels import Selector, from_set, from_stored_selector
+from kube.apimachinery.labels import Selector, from_stored_selector
 from kube.apimachinery.meta.accessor import find_condition, has_condition, is_controlled_by
+from kube.apimachinery.meta.v1 import LabelSelector
 from kube.client.typed import TypedClient
 from kube.why.evidence import Finding, last_seen
 from kube.why.load_balancers import without_address
@@ -121,7 +122,9 @@ async def _jobs_of(client: TypedClient, cron_job: CronJob) -> list[Job]:
 
 
 def _selector(selector: Any) -> Selector:
-    return from_set(selector) if isinstance(selector, Mapping) else from_stored_selector(selector)
+    return from_stored_selector(
+        LabelSelector(match_labels=selector) if isinstance(selector, Mapping) else selector
+    )
 
 
 def _succeeded(job: Job, pods: Iterable[Pod]) -> int:

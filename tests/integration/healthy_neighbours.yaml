@@ -74,6 +74,7 @@ spec: {hard: {pods: 1M, requests.storage: 1Pi, services.nodeports: 1k}}
 apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata: {name: gpu}
+spec: {selectors: [{cel: {expression: "device.driver == 'gpu.example.com'"}}]}
 ---
 apiVersion: resource.k8s.io/v1
 kind: ResourceSlice

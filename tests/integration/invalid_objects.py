@@ -58,7 +58,10 @@ CONTAINER = {
 RICH_POD = {
     "containers": [CONTAINER],
     "volumes": [{"name": "v", "emptyDir": {}}],
-    "affinity": {"podAntiAffinity": {REQUIRED: [TERM]}, "nodeAffinity": {REQUIRED: NODES}},
+    "affinity": {
+        "podAntiAffinity": {REQUIRED: [{**TERM, "namespaces": ["other"]}]},
+        "nodeAffinity": {REQUIRED: NODES},
+    },
     "topologySpreadConstraints": [SPREAD],
 }
 RUNNING = {

@@ -74,6 +74,9 @@ class Question(Struct, frozen=True):
 
     def target(self, wanted: MetricTarget, resource: str = "", container: str = "") -> Target:
         behavior, average = self.autoscaler.spec.behavior, wanted.average_value
+        amounts = (wanted.average_utilization, *(milli(each) for each in (average, wanted.value) if each))
+        if not any(amounts):
+            raise MetricError("invalid metric source: no target value was set")
         return Target(
             resource=resource,
             container=container,
@@ -161,6 +164,9 @@ _TYPES: Final[Mapping[str, tuple[str, str, Callable[[Question, Any], Awaitable[A
 
 async def ask(question: Question, metric: MetricSpec) -> Answer:
     """Raises Failure."""
+    if metric.type not in _TYPES or getattr(metric, _TYPES[metric.type][0]) is None:
+        unknown = MetricError(f'unknown metric source type "{metric.type}"')
+        raise Failure("InvalidMetricSourceType", "unknown", unknown)
     field, name, answer = _TYPES[metric.type]
     source = getattr(metric, field)
     try:

@@ -1,6 +1,6 @@
 """Applies one MutatingAdmissionPolicy to an object. Pure."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from kube.api.admission.expressions import Compiler, Expression
@@ -26,7 +26,7 @@ _APPLY: Final = "ApplyConfiguration"
 class Mutator(CompiledPolicy):
     def __init__(self, policy: MutatingAdmissionPolicy) -> None:
         super().__init__(policy.spec)
-        self.mutations = [_compile(self.compiler, each) for each in policy.spec.mutations]
+        self.mutations = list(_compile(self.compiler, policy.spec.mutations))
 
     def change(self, index: int, values: Mapping[str, Any], schema: Node) -> JsonTree:
         """The object after the mutation with this index. Raises ExpressionError."""
@@ -43,10 +43,12 @@ class Mutator(CompiledPolicy):
         return _applied(patch, live, schema) if kind == _APPLY else _patched(patch, live)
 
 
-def _compile(compiler: Compiler, mutation: Mutation) -> tuple[str, Expression]:
-    patch = mutation.apply_configuration if mutation.patch_type == _APPLY else mutation.json_patch
-    source = "" if patch is None else patch.expression
-    return mutation.patch_type, compiler.compile_patch(source, mutation.patch_type)
+def _compile(compiler: Compiler, mutations: Iterable[Mutation]) -> Iterator[tuple[str, Expression]]:
+    """As in Kubernetes, a mutation without a patch of its type is skipped."""
+    for each in mutations:
+        patch = each.apply_configuration if each.patch_type == _APPLY else each.json_patch
+        if patch is not None and each.patch_type in (_APPLY, "JSONPatch"):
+            yield each.patch_type, compiler.compile_patch(patch.expression, each.patch_type)
 
 
 def _patched(patch: JsonTree, live: JsonTree) -> JsonTree:
