@@ -85,12 +85,13 @@ class ServiceCIDRController:
 
 def is_needed(own: ServiceCIDR, ranges: Iterable[ServiceCIDR], services: Iterable[Service]) -> bool:
     """Whether a Service has an address that no other range contains."""
-    networks = list(filter(None, map(parse_cidr, own.spec.cidrs)))
+    networks = [network for cidr in own.spec.cidrs if (network := parse_cidr(cidr))]
     others = [
         network
         for each in ranges
         if each.metadata.name != own.metadata.name
-        for network in filter(None, map(parse_cidr, each.spec.cidrs))
+        for cidr in each.spec.cidrs
+        if (network := parse_cidr(cidr))
     ]
     addresses = filter(None, (parse_ip(ip) for service in services for ip in service.spec.cluster_ips))
     return any(
