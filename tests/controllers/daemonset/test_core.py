@@ -313,8 +313,9 @@ def test_a_revision_brings_its_template_back():
     one = daemon_set()
     patch = template_patch(one)
     revision = new_revision(one, patch, 4)
-    assert is_of(revision, patch)
-    assert not is_of(revision, template_patch(daemon_set(host_network=True)))
+    assert is_of(revision, one, patch)
+    other = daemon_set(host_network=True)
+    assert not is_of(revision, other, template_patch(other))
     assert b'"$patch":"replace"' in patch
     assert revision.metadata.name == f"web-{revision.metadata.labels[HASH_LABEL]}"
     assert renumbered(revision, 3) is revision

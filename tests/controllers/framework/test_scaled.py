@@ -19,6 +19,7 @@ def test_scaled_value(value, whole, up, down):
     assert scaled_value(value, whole, round_up=False) == down
 
 
-def test_a_text_that_is_no_percentage():
-    with pytest.raises(ValueError, match="abc"):
-        scaled_value("abc", 10, round_up=True)
+@pytest.mark.parametrize(("value", "message"), [("5", "not a percentage"), ("abc%", 'invalid value "abc%"')])
+def test_a_text_that_is_no_percentage(value, message):
+    with pytest.raises(ValueError, match=message):
+        scaled_value(value, 10, round_up=True)
