@@ -163,7 +163,9 @@ class ClusterNodes:
         if self._fakes is None:
             from kube.actors.node.fake_nodes import FakeNodes  # noqa: PLC0415  # few clusters have any
 
-            self._fakes = FakeNodes(self._system, self._nodes, self._played, lambda: self.shared, node_config)
+            self._fakes = FakeNodes(
+                self._system, self._nodes, self._played, lambda: self.shared, node_config, self.killed
+            )
         return self._fakes
 
     def plan_failures(self, names: Iterable[str]) -> None:

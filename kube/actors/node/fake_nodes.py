@@ -38,15 +38,17 @@ class FakeNodes:
         played: dict[str, KubeletServer],
         shared: Callable[[], SimulatedNodes],
         make: Callable[[int], KubeletConfig],
+        killed: Callable[[str], KubeletConfig | None],
     ) -> None:
         """``nodes`` are those of the cluster, by name, and ``played`` the servers of those without a kubelet. ``make``
-        returns the configuration of a usual node by its number.
+        returns the configuration of a usual node by its number, and ``killed`` that of a node without power by its name.
         """
         self._system = system
         self._nodes = nodes
         self._played = played
         self._shared = shared
         self._make = make
+        self._killed = killed
         self._numbers: dict[str, int] = {}
         self._free: list[int] = []
         """The numbers of nodes that are gone."""
@@ -62,7 +64,10 @@ class FakeNodes:
         name = node.metadata.name
         if self._running.get(name) != node.metadata.uid:
             await self._stop(name)  # it was made for an earlier Node of this name
-        if name in self._nodes:
+        killed = self._killed(
+            name
+        )  # an annotation must not bring one of the cluster's own nodes back to life
+        if name in self._nodes or (killed is not None and killed.register_node):
             return
         self._played.pop(name, None)
         machine = self._nodes[name] = self._shared().node(self._config(node))

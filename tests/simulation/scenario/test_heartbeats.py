@@ -101,7 +101,7 @@ def test_the_result_is_that_with_every_heartbeat(
 
 
 def test_no_annotation_stops_heartbeats_or_the_node_monitor() -> None:
-    annotations = {"simulate.kube-actors.dev/steady": "true"}
+    annotations = {"simulate.kube-actors.dev/steady": "true", "kwok.x-k8s.io/node": "fake"}
     nodes = [KubeletConfig(node_name=name, annotations=annotations) for name in ("alive", "dead")]
 
     async def main() -> dict[str, bool]:
