@@ -17,8 +17,7 @@ from kube.apimachinery.labels import SelectorError
 from kube.base.cause import CURRENT, Cause, Tracer
 from kube.base.time_slice import TimeSlice
 from kube.base.timers import Timer
-from kube.client.workqueue import NotYetError, RateLimiter, Reconciler, Result, WorkQueue
-from kube.controllers.framework.interface import InvalidObjectError
+from kube.client.workqueue import InvalidObjectError, NotYetError, RateLimiter, Reconciler, Result, WorkQueue
 
 TIME_SLICE: Final = 0.003
 """The seconds that reconciles may take in one turn of the loop. Their writes cause several times as much work elsewhere."""

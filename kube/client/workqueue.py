@@ -35,6 +35,10 @@ class Result(Struct, frozen=True):
     deferred: bool = False
 
 
+class InvalidObjectError(ValueError):
+    """A stored object has a value that validation would refuse. The log gets one line without a traceback."""
+
+
 class NotYetError(Exception):
     """A reconciler has to wait for something that it cannot influence. The log gets one line without a
     traceback.

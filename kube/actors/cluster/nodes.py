@@ -164,7 +164,7 @@ class ClusterNodes:
             from kube.actors.node.fake_nodes import FakeNodes  # noqa: PLC0415  # few clusters have any
 
             self._fakes = FakeNodes(
-                self._system, self._nodes, self._played, lambda: self.shared, node_config, self.killed
+                self._system, self._nodes, self._played, lambda: self.shared, node_config, killed=self.killed
             )
         return self._fakes
 

@@ -38,6 +38,7 @@ class FakeNodes:
         played: dict[str, KubeletServer],
         shared: Callable[[], SimulatedNodes],
         make: Callable[[int], KubeletConfig],
+        *,
         killed: Callable[[str], KubeletConfig | None],
     ) -> None:
         """``nodes`` are those of the cluster, by name, and ``played`` the servers of those without a kubelet. ``make``

@@ -18,7 +18,7 @@ from kube.client.cache.store import IndexFunction
 from kube.client.events import EventRecorder
 from kube.client.keys import HasMetadata
 from kube.client.typed import TypedClient
-from kube.client.workqueue import Result
+from kube.client.workqueue import InvalidObjectError, Result
 
 __all__ = [
     "NOT_CACHED",
@@ -48,10 +48,6 @@ Keys = Callable[[T | None, T | None], Iterable[str]]
 
 Now = Callable[[], float]
 """Seconds since the epoch for ``Environment.now``, and of a monotonic clock for ``Environment.monotonic``."""
-
-
-class InvalidObjectError(ValueError):
-    """A stored object has a value that validation would refuse. The log gets one line without a traceback."""
 
 
 class Gather(Protocol):
