@@ -33,3 +33,12 @@ async def test_a_bound_pvc_is_not_retried(cluster: Cluster, caplog: pytest.LogCa
     await cluster.client.wait_for("pvc", "a", "Bound")
     await cluster.advance("10s")
     assert "forbidden" not in caplog.text
+
+
+async def test_a_silent_node_is_no_longer_ready(cluster: Cluster) -> None:
+    status = {"conditions": [{"type": "Ready", "status": "True"}]}
+    node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a"}, "status": status}
+    await cluster.client.create(node)
+    await cluster.advance("3m")
+    conditions = (await cluster.client.get("node", "a")).status.conditions
+    assert {each.status for each in conditions} == {"Unknown"}

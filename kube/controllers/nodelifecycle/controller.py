@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kube.api.helpers.nodes import NODE_READY, is_node_ready, zone_key
 from kube.api.types.coordination_v1 import Lease
 from kube.api.types.core_v1 import Node, ObjectReference, Pod
-from kube.apimachinery.errors import ignoring, is_conflict, is_not_found
+from kube.apimachinery.errors import ignoring, is_conflict, is_forbidden, is_not_found
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import Time, from_seconds
 from kube.base.logging import get_logger
@@ -202,7 +202,8 @@ class NodeLifecycleController:
     async def _has_renewed(self, known: Known) -> bool:
         """Whether the server has a heartbeat that the cache lacks. It counts from now. Raises ApiError."""
         before = known.health
-        with ignoring(is_not_found):
+        # The role of this controller in older clusters does not allow it. Then the cache has to do.
+        with ignoring(is_not_found), ignoring(is_forbidden):
             lease = await self._client.get(Lease, known.node.metadata.name, namespace=NODE_LEASES)
             known.health = observe(before, before.ready, lease, self._environment.monotonic())
         return known.health is not before
