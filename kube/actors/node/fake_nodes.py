@@ -65,9 +65,8 @@ class FakeNodes:
         name = node.metadata.name
         if self._running.get(name) != node.metadata.uid:
             await self._stop(name)  # it was made for an earlier Node of this name
-        killed = self._killed(
-            name
-        )  # an annotation must not bring one of the cluster's own nodes back to life
+        # An annotation must not bring one of the cluster's own nodes back to life.
+        killed = self._killed(name)
         if name in self._nodes or (killed is not None and killed.register_node):
             return
         self._played.pop(name, None)

@@ -202,7 +202,7 @@ class NodeLifecycleController:
     async def _has_renewed(self, known: Known) -> bool:
         """Whether the server has a heartbeat that the cache lacks. It counts from now. Raises ApiError."""
         before = known.health
-        # The role of this controller in older clusters does not allow it. Then the cache has to do.
+        # The role of this controller in older clusters does not allow it. The cache then decides alone.
         with ignoring(is_not_found), ignoring(is_forbidden):
             lease = await self._client.get(Lease, known.node.metadata.name, namespace=NODE_LEASES)
             known.health = observe(before, before.ready, lease, self._environment.monotonic())

@@ -115,9 +115,8 @@ class ClaimProtection:
         held = find_condition(claim.status.conditions, wanted.type)
         if held is None or held.status != wanted.status:
             conditions = set_condition(claim.status.conditions, wanted, from_seconds(self._environment.now()))
-            with ignoring(
-                is_forbidden
-            ):  # a cluster that does not have this condition gives no right to write it
+            # A cluster that does not have this condition gives no right to write it.
+            with ignoring(is_forbidden):
                 await self._client.update_status(
                     replace(claim, status=replace(claim.status, conditions=conditions))
                 )
