@@ -8,7 +8,8 @@ objects stay, and missing ones are added.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import ExitStack, asynccontextmanager
 from functools import partial
 from typing import Any, Final
 
@@ -18,7 +19,7 @@ from msgspec.structs import replace
 from kube.api.helpers.legacy_tokens import SINCE, TRACKING, TRACKING_NAMESPACE, day_of, start_of
 from kube.api.helpers.services import RANGE_FINALIZER
 from kube.api.resources import POD_GROUPS
-from kube.api.types.core_v1 import ConfigMap, Namespace
+from kube.api.types.core_v1 import ConfigMap, Endpoints, Namespace, Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.types.networking_v1 import ServiceCIDR, ServiceCIDRSpec, ServiceCIDRStatus
 from kube.api.types.scheduling_v1 import PriorityClass
@@ -33,7 +34,7 @@ from kube.apimachinery.time import from_seconds
 from kube.apiserver.authorization.default_roles import default_objects, reconcile
 from kube.apiserver.bootstrap import kubernetes_service as kubernetes
 from kube.apiserver.flowcontrol import default_objects as flow_control
-from kube.client.interface import ObjectList
+from kube.client.interface import ObjectList, Options, Request
 from kube.client.typed import TypedClient
 
 NAMESPACES: Final = ("default", "kube-system", "kube-public", "kube-node-lease")
@@ -60,6 +61,15 @@ _FRONT_PROXY: Final[Mapping[str, Sequence[str]]] = {
 }
 """The clients that an extension server trusts to name users, and the headers for it; as in kubeadm."""
 
+_AUTHENTICATION: Final = "extension-apiserver-authentication"
+_RESTORED: Final = (
+    (Namespace, "", ""),
+    (ConfigMap, "kube-system", _AUTHENTICATION),
+    *((kind, kubernetes.NAMESPACE, kubernetes.NAME) for kind in (Service, Endpoints)),
+    (EndpointSlice, kubernetes.NAMESPACE, ""),
+)
+"""The kind, namespace and name of the objects that are restored while the server runs. "" stands for all."""
+
 _FLOW_CONTROL: Final = "api-priority-and-fairness-config-producer-v1"
 _ATTEMPTS: Final = 5
 _IMMUTABLE: Final = ("role_ref", "address_type")
@@ -73,6 +83,17 @@ Add = Callable[..., Awaitable[object]]
 """Stores a new object. Takes the options of a create. Raises ApiError."""
 
 
+class _Alarm(asyncio.Event):
+    """The sink of watches whose events matter only as a signal."""
+
+    def deliver(self, events: Sequence[Any]) -> bool:  # noqa: ARG002  # the protocol
+        self.set()
+        return False
+
+    def closed(self, error: ApiError | None) -> None:  # noqa: ARG002  # the protocol
+        self.set()
+
+
 class Bootstrap:
     def __init__(self, client: TypedClient, add: Add | None = None) -> None:
         """`client` is the server's own one. `add` stores new default objects faster, without checking them."""
@@ -82,6 +103,23 @@ class Bootstrap:
     async def namespaces(self) -> None:
         """Raises ApiError."""
         await self._ensure([Namespace(metadata=ObjectMeta(name=name)) for name in NAMESPACES], _keep)
+
+    @asynccontextmanager
+    async def watching(self) -> AsyncIterator[asyncio.Event]:
+        """The event is set when an object that the server restores may have changed."""
+        alarm = _Alarm()
+        with ExitStack() as watches:
+            try:
+                for kind, namespace, name in _RESTORED:
+                    options = Options(
+                        field_selector=name and f"metadata.name={name}", send_initial_events=False
+                    )
+                    resource = self._client.resource(kind)
+                    request = Request(verb="watch", resource=resource, namespace=namespace, options=options)
+                    watches.callback((await self._client.transport.watch(request, alarm)).cancel)
+            except ApiError:
+                alarm.set()
+            yield alarm
 
     async def roles(self) -> None:
         """Write the default roles and bindings. The namespaces must exist. Raises ApiError."""
@@ -141,7 +179,7 @@ class Bootstrap:
             "requestheader-client-ca-file": front_proxy_ca,
             **{name: msgspec.json.encode(value).decode() for name, value in _FRONT_PROXY.items()},
         }
-        metadata = ObjectMeta(name="extension-apiserver-authentication", namespace="kube-system")
+        metadata = ObjectMeta(name=_AUTHENTICATION, namespace="kube-system")
         await self._ensure([ConfigMap(metadata=metadata, data=data)], _merge_authentication)
 
     async def legacy_token_tracking(self, now: float) -> None:
@@ -155,7 +193,7 @@ class Bootstrap:
         await _all(self._ensure_one(obj, existing.get(_identity(obj)), merge, add) for obj in wanted)
 
     async def _ensure(self, wanted: Sequence[Any], merge: Merge) -> None:
-        """Only writes get tasks, because the check runs every few seconds and rarely finds work."""
+        """Only writes get tasks, because the check runs after each change of a namespace and rarely finds work."""
         found = [(obj, await self._get(obj)) for obj in wanted]
         due = [(obj, old) for obj, old in found if old is None or merge(old, obj) is not None]
         await _all(self._ensure_one(obj, old, merge) for obj, old in due)

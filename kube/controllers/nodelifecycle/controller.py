@@ -74,7 +74,16 @@ class NodeLifecycleController:
         self._meter = Meter(environment.metrics, "node_collector")
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Node, self._node_changed), Watch(Pod, self._pod_changed, INDEX), Watch(Lease))
+        return (
+            Watch(Node, self._node_changed),
+            Watch(Pod, self._pod_changed, INDEX),
+            Watch(Lease, self._lease_changed),
+        )
+
+    def _lease_changed(self, _: Lease | None, new: Lease | None) -> Iterable[str]:
+        if new is not None and new.metadata.namespace == NODE_LEASES:
+            self._roster.renew(new, self._environment.monotonic())
+        return ()
 
     def _node_changed(self, old: Node | None, new: Node | None) -> Iterable[str]:
         if new is None:
@@ -82,11 +91,15 @@ class NodeLifecycleController:
         key = f"{NODE_PREFIX}{new.metadata.name}"
         if old is None:
             return (MONITOR, key)
+        name, ready = new.metadata.name, find_condition(new.status.conditions, NODE_READY)
+        self._roster.observe(name, ready, self._leases.get(NODE_LEASES, name), self._environment.monotonic())
         same = (
             old.spec.taints == new.spec.taints
             and old.spec.unschedulable == new.spec.unschedulable
             and _statuses(old) == _statuses(new)
         )
+        if not same or old.metadata.labels != new.metadata.labels:
+            self._environment.enqueue_after(MONITOR, self._config.monitor_period)
         if same:
             return ()
         return (key,) if is_node_ready(old) == is_node_ready(new) else (MONITOR, key)
@@ -144,13 +157,23 @@ class NodeLifecycleController:
             took = self._environment.monotonic() - now
             self._meter.observe("update_all_nodes_health_duration_seconds", took)
         self._environment.enqueue_after(TAINT, 0)
-        return Result(self._config.monitor_period) if self._known else Result()
+        return Result(self._next_pass())
+
+    def _next_pass(self) -> float | None:
+        """The seconds until a pass may find work, unless a node changes."""
+        config = self._config
+        if self._roster.unsettled or self._to_mark:
+            return config.monitor_period
+        if (oldest := self._roster.oldest_heartbeat()) is None:
+            return None
+        # Upstream, which polls, notices a silent node one to two periods after its grace period.
+        overdue = oldest + min(config.monitor_grace_period, config.startup_grace_period)
+        return max(overdue - self._environment.monotonic(), 0.0) + config.monitor_period
 
     async def _look(self, now: float) -> None:
         """Update the health of all nodes, and what follows from it."""
         leases = self._leases.of_namespace(NODE_LEASES)
         self._classify(self._nodes.list(), leases, now)
-        self._roster.listen(leases, now)
         await self._all([partial(self._give_up, known) for known in self._overdue(now)])
         unsettled = [self._known[name] for name in self._roster.unsettled]
         to_taint = [known.node for known in unsettled if self._needs_taint(known)]

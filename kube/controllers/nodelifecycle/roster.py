@@ -1,11 +1,11 @@
 """The nodes as the controller saw them last.
 
-A pass over all nodes runs every few seconds, and only a few nodes change in between. So a pass checks only these,
+Only a few nodes change between two passes. So a pass checks only these,
 and the totals of the zones are updated incrementally.
 """
 
 from collections import Counter
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Sequence
 from itertools import compress
 from operator import attrgetter, is_not
 from typing import Final, Self, TypeVar
@@ -16,7 +16,7 @@ from kube.api.helpers.nodes import NODE_READY, zone_key
 from kube.api.types.coordination_v1 import Lease
 from kube.api.types.core_v1 import Node, NodeCondition
 from kube.apimachinery.meta.accessor import find_condition
-from kube.controllers.nodelifecycle.health import Health
+from kube.controllers.nodelifecycle.health import Health, observe
 
 EXCLUDED: Final = "node.kubernetes.io/exclude-disruption"
 _PROBE: Final = attrgetter("health.probe")
@@ -57,10 +57,7 @@ class Roster:
         self.shares: Counter[tuple[str, bool, bool]] = Counter()
         """How many nodes contribute the same to the state of their zones."""
         self._monitored: dict[str, Known] = {}
-        self._quietest = float("-inf")
-        """No node's last heartbeat was before this time."""
         self._listed: tuple[Node, ...] = ()
-        self._leases: tuple[Lease, ...] = ()
 
     def put(self, known: Known) -> None:
         """Add a node, or replace it."""
@@ -72,7 +69,6 @@ class Roster:
             self._monitored[name] = known
         self.shares[known.share] += 1
         self.unsettled[name] = None
-        self._quietest = min(self._quietest, known.health.probe)
 
     def remove(self, name: str) -> None:
         share = self.nodes.pop(name).share
@@ -87,23 +83,23 @@ class Roster:
         yield from _others(nodes, self._listed)
         self._listed = nodes
 
-    def listen(self, leases: Mapping[str, Lease], now: float) -> None:
-        """Record the heartbeats since the last call."""
-        listed = tuple(leases.values())
-        for lease in _others(listed, self._leases):
-            known, renewed = self.nodes.get(lease.metadata.name), lease.spec.renew_time
-            if known is not None and renewed and renewed != known.health.renew_time:
-                known.health.renew_time, known.health.probe = renewed, now
-        self._leases = listed
+    def observe(self, name: str, ready: NodeCondition | None, lease: Lease | None, now: float) -> None:
+        """Record a heartbeat, if the condition or the Lease has one."""
+        if (known := self.nodes.get(name)) is not None:
+            known.health = observe(known.health, ready, lease, now)
+
+    def renew(self, lease: Lease, now: float) -> None:
+        known, renewed = self.nodes.get(lease.metadata.name), lease.spec.renew_time
+        if known is not None and renewed and renewed != known.health.renew_time:
+            known.health.renew_time, known.health.probe = renewed, now
+
+    def oldest_heartbeat(self) -> float | None:
+        """None if no node is monitored."""
+        return min(map(_PROBE, self._monitored.values()), default=None)
 
     def silent_since(self, moment: float) -> list[Known]:
         """The nodes whose last heartbeat was before this moment."""
-        nodes = self._monitored.values()
-        if self._quietest < moment:
-            self._quietest = min(map(_PROBE, nodes), default=moment)
-        if self._quietest >= moment:
-            return []
-        return [known for known in nodes if known.health.probe < moment]
+        return [known for known in self._monitored.values() if known.health.probe < moment]
 
 
 def _others(now: Sequence[T], before: Sequence[T]) -> Iterator[T]:

@@ -38,9 +38,11 @@ def test_a_renewed_lease_is_a_heartbeat_and_another_change_is_none():
     roster = Roster()
     for name in "ab":
         roster.put(Known.of(node(name), Health(None, "1", 0.0)))
-    roster.listen({"a": lease("a", "2"), "b": lease("b", "1"), "stranger": lease("stranger", "2")}, 10.0)
+    for each in (lease("a", "2"), lease("b", "1"), lease("stranger", "2")):
+        roster.renew(each, 10.0)
     assert {name: known.health.probe for name, known in roster.nodes.items()} == {"a": 10.0, "b": 0.0}
-    roster.listen({"a": lease("a", "2"), "b": lease("b", "3")}, 20.0)
+    for each in (lease("a", "2"), lease("b", "3")):
+        roster.renew(each, 20.0)
     assert {name: known.health.probe for name, known in roster.nodes.items()} == {"a": 10.0, "b": 20.0}
 
 
