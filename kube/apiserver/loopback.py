@@ -4,12 +4,14 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from kube.api.resources import ResourceTable, builtin_table
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import service_unavailable
 from kube.apiserver.authentication.interface import ALL_AUTHENTICATED, MASTERS
 from kube.apiserver.backend.interface import Backend
-from kube.apiserver.endpoints.options import validate_options
+from kube.apiserver.endpoints.options import complete_options
 from kube.apiserver.http.address import Entrance
 from kube.apiserver.instance import Instance
 from kube.apiserver.interception import InterceptedBackend, Interceptor
@@ -22,7 +24,7 @@ ADMIN: Final = UserInfo(username="kubernetes-admin", groups=(MASTERS, ALL_AUTHEN
 
 
 class _Outside:
-    """The backend of the instance that runs now, with the checks that a query gets over HTTP."""
+    """The backend of the instance that runs now, with the checks and defaults that a query gets over HTTP."""
 
     def __init__(self, find: Callable[[], Backend]) -> None:
         self._find = find
@@ -33,7 +35,7 @@ class _Outside:
     @staticmethod
     def _checked(method: Callable[..., Any], request: Request, *more: Any, **keywords: Any) -> Any:
         if request.options is not NO_OPTIONS:
-            validate_options(request.verb, request.options)
+            request = replace(request, options=complete_options(request.verb, request.options))
         return method(request, *more, **keywords)
 
 

@@ -117,14 +117,17 @@ class IsolatedTransport:
         types.
         """
         self._calls += 1
-        if not self._calls % _CALLS_PER_YIELD:
-            await asyncio.sleep(0)
+        must_yield = not self._calls % _CALLS_PER_YIELD  # after the call, so that requests keep their order
         try:
             answer = await self._inner.call(_isolated(request))
         except ApiError as error:
+            if must_yield:
+                await asyncio.sleep(0)
             if self._is_closed and error.code == 503:
                 raise ClientClosedError from error
             raise
+        if must_yield:
+            await asyncio.sleep(0)
         if isinstance(answer, ObjectList):
             return ObjectList(
                 tuple(map(self._copier.copy, answer.items)),

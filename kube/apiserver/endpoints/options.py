@@ -48,13 +48,23 @@ def parse_options(verb: str, query: Query) -> Options:
     return _PARSERS[verb](query)
 
 
-def validate_options(verb: str, options: Options) -> None:
-    """The checks of ``parse_options``, for options that no query has carried. Raises ApiError 422."""
+def complete_options(verb: str, options: Options) -> Options:
+    """The checks and defaults of ``parse_options``, for options that no query has carried. Raises ApiError 422."""
     if verb in ("list", "deletecollection", "watch"):
         _refuse("ListOptions", errors_of(_validate_watch if verb == "watch" else _validate_list, options))
     elif manager := options.field_manager:
-        errors = errors_of(_validate_write, manager, (), options.field_validation)
-        _refuse(f"{verb.capitalize()}Options", errors)
+        _refuse(
+            f"{verb.capitalize()}Options", errors_of(_validate_write, manager, (), options.field_validation)
+        )
+    return _with_watch_defaults(options) if verb == "watch" else options
+
+
+def _with_watch_defaults(options: Options) -> Options:
+    """A watch that starts with the existing objects is a streaming list. Only its bookmarks show that."""
+    is_implied = options.send_initial_events is None and options.resource_version in (None, "", "0")
+    if is_implied and options.allow_watch_bookmarks:
+        return replace(options, send_initial_events=True, resource_version_match=NOT_OLDER_THAN)
+    return options
 
 
 def parse_parameters(kind: type[T], query: Query) -> T:
@@ -71,7 +81,7 @@ def _get(query: Query) -> Options:
     return Options(resource_version=_version(query))
 
 
-def _listing(validate: Callable[[Options, Field], None]) -> Callable[[Query], Options]:
+def _listing(verb: str) -> Callable[[Query], Options]:
     """The parser for list, watch and deletecollection."""
 
     def parse(query: Query) -> Options:
@@ -86,8 +96,7 @@ def _listing(validate: Callable[[Options, Field], None]) -> Callable[[Query], Op
             allow_watch_bookmarks=_bool(query, "allowWatchBookmarks") or False,
             send_initial_events=_bool(query, "sendInitialEvents"),
         )
-        _refuse("ListOptions", errors_of(validate, options))
-        return options
+        return complete_options(verb, options)
 
     return parse
 
@@ -166,8 +175,8 @@ def _validate_write(manager: str, dry_run: tuple[str, ...], validation: str, fie
 
 _PARSERS: Final[dict[str, Callable[[Query], Options]]] = {
     "get": _get,
-    "list": _listing(_validate_list),
-    "watch": _listing(_validate_watch),
+    "list": _listing("list"),
+    "watch": _listing("watch"),
     "create": _write("CreateOptions"),
     "update": _write("UpdateOptions"),
     "patch": _write("PatchOptions"),

@@ -247,7 +247,7 @@ class Cacher:
         if with_state:
             at = self._cache.revision
             initial = await self._state(await self._select(options.selection))
-            if options.bookmarks:
+            if options.send_initial_events and options.bookmarks:
                 initial.append(self._bookmark(at))
             return initial
         if not asked or asked >= self._cache.revision:
