@@ -83,14 +83,17 @@ Add = Callable[..., Awaitable[object]]
 """Stores a new object. Takes the options of a create. Raises ApiError."""
 
 
-class _Alarm(asyncio.Event):
-    """The sink of watches whose events matter only as a signal."""
+class Alarm(asyncio.Event):
+    """The sink of watches whose events matter only as a signal. It is also set when one of them ends."""
+
+    has_ended = False
 
     def deliver(self, events: Sequence[Any]) -> bool:  # noqa: ARG002  # the protocol
         self.set()
-        return False
+        return True
 
     def closed(self, error: ApiError | None) -> None:  # noqa: ARG002  # the protocol
+        self.has_ended = True
         self.set()
 
 
@@ -105,9 +108,9 @@ class Bootstrap:
         await self._ensure([Namespace(metadata=ObjectMeta(name=name)) for name in NAMESPACES], _keep)
 
     @asynccontextmanager
-    async def watching(self) -> AsyncIterator[asyncio.Event]:
-        """The event is set when an object that the server restores may have changed."""
-        alarm = _Alarm()
+    async def watching(self) -> AsyncIterator[Alarm]:
+        """The alarm is set when an object that the server restores may have changed."""
+        alarm = Alarm()
         with ExitStack() as watches:
             try:
                 for kind, namespace, name in _RESTORED:
@@ -117,8 +120,8 @@ class Bootstrap:
                     resource = self._client.resource(kind)
                     request = Request(verb="watch", resource=resource, namespace=namespace, options=options)
                     watches.callback((await self._client.transport.watch(request, alarm)).cancel)
-            except ApiError:
-                alarm.set()
+            except ApiError as error:
+                alarm.closed(error)
             yield alarm
 
     async def roles(self) -> None:

@@ -72,13 +72,18 @@ class SystemObjects:
         """Restore the objects at the end of each period in which one has changed, as long as the server runs."""
         began = self._clock.monotonic()
         repairs = (self._bootstrap.namespaces, self.authentication, self._service_again, self.endpoints)
+        await self._clock.sleep(PERIOD)
         while True:
-            await self._clock.sleep(PERIOD - (self._clock.monotonic() - began) % PERIOD)
             async with self._bootstrap.watching() as changed:
-                for repair in repairs:
-                    await self._attempt(repair)
-                if not self._errors:
-                    await changed.wait()
+                while True:
+                    for repair in repairs:
+                        await self._attempt(repair)
+                    if not self._errors:
+                        await changed.wait()
+                    await self._clock.sleep(PERIOD - (self._clock.monotonic() - began) % PERIOD)
+                    if changed.has_ended:
+                        break
+                    changed.clear()
 
     async def _service_again(self) -> None:
         await self._bootstrap.kubernetes_service(self._service_ip, self._address.port, update=False)

@@ -160,15 +160,17 @@ class NodeLifecycleController:
         return Result(self._next_pass())
 
     def _next_pass(self) -> float | None:
-        """The seconds until a pass may find work, unless a node changes."""
-        config = self._config
-        if self._roster.unsettled or self._to_mark:
-            return config.monitor_period
-        if (oldest := self._roster.oldest_heartbeat()) is None:
-            return None
-        # Upstream, which polls, notices a silent node one to two periods after its grace period.
-        overdue = oldest + min(config.monitor_grace_period, config.startup_grace_period)
-        return max(overdue - self._environment.monotonic(), 0.0) + config.monitor_period
+        """The seconds until a pass may find work, unless a node changes.
+
+        Passes fall on multiples of the period, so the time at which a node is given up does not depend on other nodes.
+        """
+        config, now = self._config, self._environment.monotonic()
+        due = now
+        if not (self._roster.unsettled or self._to_mark):
+            if (oldest := self._roster.oldest_heartbeat()) is None:
+                return None
+            due = max(now, oldest + min(config.monitor_grace_period, config.startup_grace_period))
+        return due - now + config.monitor_period - due % config.monitor_period
 
     async def _look(self, now: float) -> None:
         """Update the health of all nodes, and what follows from it."""
