@@ -154,7 +154,7 @@ async def ask_admission(client):
 
 
 async def explain(client, variants):
-    await not_ready(client)
+    await not_ready(client, client.logs)
     for each in variants:
         if each.resource.kind in ("Pod", *KINDS):
             with ignoring(is_not_found):
