@@ -199,7 +199,7 @@ async def _about(
 async def _redacted(client: TypedClient, pod: Pod, found: tuple[Finding, ...]) -> tuple[Finding, ...]:
     """Hide the values of the pod's Secrets. Findings quote what containers and their probes have printed."""
     secrets = []
-    for name in sorted(set(secrets_of(pod))) if found else ():
+    for name in sorted(set(filter(None, secrets_of(pod)))) if found else ():
         with suppress(ApiError):  # the user may read logs, but not Secrets
             secrets.append(await client.get(Secret, name, namespace=pod.metadata.namespace))
     hide = partial(redact, secrets=spellings(secrets))
