@@ -78,8 +78,9 @@ async def serve(
 
 
 async def _start(settings: dict[str, Any], stopped: asyncio.Event) -> Cluster | None:
-    """Returns None if the start was interrupted. The port in ``listen`` is None unless the user chose one. Raises
-    CommandError.
+    """Start the cluster, and return it, or None if the user interrupts the start. Raises CommandError.
+
+    If the user chose no port, the cluster listens on 6443, or on a free port if that one is in use.
     """
     host, port = settings["listen"]
     try:
