@@ -177,7 +177,7 @@ class Instance:
             authorizer=self.authorizer,
             controllers=options.controllers,
             service_range=options.service_range,
-            components={"etcd-0": self._store_check.state}
+            components={"etcd-0": self._store_check.check}
             | {name: partial(_absence, options, name) for name in ("controller-manager", "scheduler")},
             prepare_ips=lambda: self._service_addresses.start(),  # noqa: PLW0108  # it is made from the stores
         )
@@ -360,10 +360,6 @@ class Instance:
         assert self._http is not None
         return self._http.handler
 
-    @property
-    def is_ready(self) -> bool:
-        return self.health.is_ready()
-
     # -- start and end
 
     async def start(self) -> None:
@@ -374,7 +370,6 @@ class Instance:
         """
         self.factory.start()
         self._tasks.start(Compactor(self._store, self._clock).run(self.factory.grown), name="compaction")
-        self._tasks.start(self._store_check.run(), name="store check")
         self.access.follow_files(self._tasks)
         if self.options.listen:
             self._http = self._front()
@@ -457,7 +452,7 @@ class Instance:
             paths=PathHandler(
                 DiscoveryHandler(Discovery(self.table), self._address),
                 self.health,
-                self.metrics.render,
+                self._render_metrics,
                 DocumentsOnDemand("/openapi", self._openapi),
                 OpenIDMetadataHandler(self.access.issuer, self._address),
                 FixedDocuments(options.documents),
@@ -542,9 +537,13 @@ class Instance:
 
     # -- health
 
+    async def _render_metrics(self) -> bytes:
+        await self._store_check.check()  # for the store's size
+        return self.metrics.render()
+
     def _add_checks(self) -> None:
-        self.health.add("etcd", self._store_check.state)
-        self.health.add("etcd-readiness", self._store_check.state, "readyz")
+        self.health.add("etcd", self._store_check.check)
+        self.health.add("etcd-readiness", self._store_check.check, "readyz")
         self.health.add("shutdown", lambda: "process is shutting down" if self._stopping else "", "readyz")
 
 

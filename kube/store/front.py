@@ -44,11 +44,9 @@ if TYPE_CHECKING:
     from kube.store.wal.directory import StoreDirectory
 
 SWEEP = 0.5
-"""The seconds between checks for requests that have waited too long."""
+"""The seconds between checks for requests that have waited too long. There are none while the store is idle."""
 PUMPED = 256
 """The number of watches of a large group (a crowd, see ``mvcc.watchable``) that are served in one turn of the loop."""
-PROGRESS_SWEEPS = 20
-"""A watch with progress_notify gets a bookmark after this many sweeps without other batches."""
 MAX_BYTES_IN_FLIGHT = 128 << 20
 """New requests wait while those that wait for their commit are this large. That limits the leader's mailbox too."""
 HASH_PAUSE = 0.02
@@ -124,6 +122,7 @@ class Front(Observer, ABC):
         self._pumping: asyncio.Handle | None = None
         self._alarming = False
         self._tasks.start(self._sweep(), name="sweep")
+        self._tasks.start(self.subscriptions.send_bookmarks(clock), name="bookmarks")
 
     # ---- members
 
@@ -219,7 +218,7 @@ class Front(Observer, ABC):
         """Set the name and the client URLs with which the list of members shows the members here."""
 
     async def ticks_wanted(self) -> None:
-        """Return as soon as the members need ticks."""
+        """Return as soon as the members need ticks, which they do while any request waits."""
 
     def tick_counts(self, id_: int) -> bool:  # noqa: ARG002  # Replicas needs it
         """Whether a tick counts for this member as time without a message from the others."""
@@ -429,12 +428,14 @@ class Front(Observer, ABC):
         """Wait for a change that may have brought another leader, or for the next sweep."""
         changed: asyncio.Future[None] = self._loop.create_future()
         self._changed.append(changed)
+        self._stir()
         await changed
 
     # ---- sweeps and closing
 
     async def _sweep(self) -> None:
         while True:
+            await self.ticks_wanted()
             await self._clock.sleep(SWEEP)
             self._sweeps += 1
             for proposal in [each for each in self._in_flight if each.deadline <= self._sweeps]:
@@ -443,11 +444,9 @@ class Front(Observer, ABC):
                 proposal.answer(RequestTimeoutError() if proposal.term else NoLeaderError())
             if self._unsent:
                 self._submit_unsent()
-            self.subscriptions.sweep(PROGRESS_SWEEPS)
             self._swept()
             self._wake_all()
 
-    @abstractmethod
     def _swept(self) -> None:
         """Called at each sweep."""
 

@@ -12,6 +12,9 @@ from collections.abc import Callable
 
 from kube.base.clock import Cancellable, Timeline
 
+_RESOLUTION = 0.001
+"""A timer may fire this many seconds early. A new one for the remainder would fire at once, again and again."""
+
 
 class Quiescence:
     """``wanted_in`` returns the seconds until the next tick is needed: infinity if only requests need any."""
@@ -28,7 +31,7 @@ class Quiescence:
     async def passed(self) -> None:
         """Return as soon as ticks are needed."""
         seconds = self._wanted_in()
-        if seconds > 0:
+        if seconds > _RESOLUTION:
             self._wanted.clear()
             if not self._looking:
                 self._look_in(seconds)
@@ -54,7 +57,7 @@ class Quiescence:
     def _look(self) -> None:
         self._looking = False
         seconds = self._wanted_in()
-        if seconds > 0:
+        if seconds > _RESOLUTION:
             self._look_in(seconds)
         else:
             self._wanted.set()

@@ -3,6 +3,7 @@
 A linearizable read needs no messages here, because the members' terms can be read from memory.
 """
 
+import math
 import random
 from collections.abc import Callable
 from typing import TYPE_CHECKING
@@ -30,8 +31,9 @@ THRIFTY = 64
 
 Both are safe because the members share a process, and so end together. The messages that this avoids are 28 % of
 the time of ``kube bench store/puts --clients 1``."""
-CATCH_UP_SWEEPS = 20
-"""After this many sweeps, followers of an idle leader get the entries that they lack. With 4, `cluster/idle` costs 6 % more."""
+CATCH_UP_SECONDS = 8.0
+"""When the leader has been idle for this long, its followers get the entries that they lack. With a data directory
+they get them after this long even if it is busy. A shorter time would wake them between the heartbeats of nodes."""
 
 
 class Replicas(Front):
@@ -67,9 +69,11 @@ class Replicas(Front):
             is_enabled=config.lone_writer and self._is_in_process and directory is None
         )
         self._quorum = config.replicas // 2 + 1
-        self._catching_up = False
-        """Whether ticks continue until the followers have applied everything that the leader has."""
-        self.quiescence = Quiescence(config.tick, self._tick_wanted_in, timeline_of(clock))
+        self._timeline = timeline_of(clock)
+        self._catch_up_at = math.inf
+        self._seen_index = 0
+        """The leader's applied index when ``_catch_up_at`` was set."""
+        self.quiescence = Quiescence(config.tick, self._tick_wanted_in, self._timeline)
         if directory is None:
             self._log.info("the store is in memory: its data is lost when the process ends")
         if config.replicas > 1 and config.corrupt_check > 0:
@@ -163,7 +167,7 @@ class Replicas(Front):
     def _tick_wanted_in(self) -> float:
         """The seconds until the members need their next tick; see ``Quiescence``."""
         leader = self.serving
-        if leader is None or self._in_flight or self._unsent or not self._is_in_process:
+        if leader is None or self._in_flight or self._unsent or self._changed or not self._is_in_process:
             return 0.0
         raft = leader.raft
         for replica in self._replicas.values():
@@ -181,21 +185,19 @@ class Replicas(Front):
             self.directory and any(each.full for each in self.directory.storages.values())
         ):
             return 0.0
-        if self._catching_up:
-            self._catching_up = self._is_any_behind()
-        return 0.0 if self._catching_up else leader.machine.lessor.due_in()
+        return min(self._catch_up_in(leader), leader.machine.lessor.due_in())
 
-    def _is_any_behind(self) -> bool:
-        leader = self.serving
+    def _catch_up_in(self, leader: Member) -> float:
+        """The seconds until ticks have to bring the followers up to date, or infinity if they are."""
+        applied, now = leader.applied_index, self._timeline.time()
         members = [replica.member for replica in self._replicas.values()]
-        return leader is not None and any(
-            each and each.applied_index < leader.applied_index for each in members
-        )
-
-    def _swept(self) -> None:
-        if self._sweeps % CATCH_UP_SWEEPS == 0 and self._is_any_behind():
-            self._catching_up = True
-            self._stir()
+        if not any(each and each.applied_index < applied for each in members):
+            self._catch_up_at = math.inf
+        elif self.directory is not None:
+            self._catch_up_at = min(self._catch_up_at, now + CATCH_UP_SECONDS)
+        elif applied != self._seen_index or self._catch_up_at == math.inf:
+            self._catch_up_at, self._seen_index = now + CATCH_UP_SECONDS, applied
+        return max(0.0, self._catch_up_at - now)
 
     # ---- proposals
 

@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from kube.base.byte_limit import MAX_BYTES
 from kube.base.callbacks import require_sync
+from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.store.errors import SlowWatcherError, StoppedError, StoreError, WatchCanceledError
 from kube.store.kv import Event, WatchBatch, WatchFilter, WatchSink
@@ -17,6 +18,8 @@ MAX_BUFFERED = 100_000
 """The number of events that may wait for a stream's ``next``. With more, or with more than ``MAX_BYTES`` of
 new values, it ends with SlowWatcherError.
 """
+PROGRESS_SECONDS = 10.0
+"""A watch with ``progress_notify`` gets a bookmark at the latest after this long without other batches."""
 _log = get_logger(__name__)
 
 
@@ -216,13 +219,21 @@ class Subscriptions:
     def __init__(self) -> None:
         self._all: dict[Subscription, None] = {}
         self.home: WatchableStore | None = None
+        self._bookmarks_wanted = asyncio.Event()
+        self._purge_at = 0
+        """When there are more watches, ``add`` removes those that have ended with an error."""
 
     def __len__(self) -> int:
-        return len(self._all)
+        return sum([not subscription.over for subscription in self._all])
 
     def add(self, subscription: Subscription) -> None:
         """If there is a member to read from, the caller must then call ``catch_up`` of the subscription."""
+        if len(self._all) > self._purge_at:
+            self._all = {each: None for each in self._all if not each.over}
+            self._purge_at = 2 * len(self._all)
         self._all[subscription] = None
+        if subscription.progress_notify:
+            self._bookmarks_wanted.set()
         if self.home is not None:
             subscription.attach(self.home)
 
@@ -243,6 +254,14 @@ class Subscriptions:
         home.catch_up_all([each.attach(home) for each in subscriptions if not each.over])
         for subscription in subscriptions:
             subscription.catch_up()  # no history is left to read
+
+    async def send_bookmarks(self, clock: Clock) -> None:
+        """Run until cancelled. No timer is set unless a watch has asked for bookmarks."""
+        while await self._bookmarks_wanted.wait():
+            await clock.sleep(PROGRESS_SECONDS / 2)
+            self.sweep(2)
+            if not any(each.progress_notify for each in self._all):
+                self._bookmarks_wanted.clear()
 
     def sweep(self, quiet_limit: int) -> None:
         """Send bookmarks to watches without a batch for ``quiet_limit`` sweeps. Remove ended ones."""

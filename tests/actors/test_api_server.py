@@ -71,7 +71,7 @@ class Cluster:
 
     async def ready(self):
         async with asyncio.timeout(5):
-            while not self.instance.is_ready:  # noqa: ASYNC110  # readiness is polled, as clients poll it
+            while not await self.instance.health.is_ready():  # noqa: ASYNC110  # readiness is polled, as clients poll it
                 await asyncio.sleep(0.005)
 
 

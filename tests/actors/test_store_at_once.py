@@ -160,7 +160,10 @@ async def test_an_immediate_write_during_a_crash_of_the_leader_is_answered_once(
     assert (found.value, found.version) == (b"v", 2), "applied, and once"
 
 
-async def test_writers_alone_and_together_leave_equal_replicas(store: LocalStore) -> None:
+async def test_writers_alone_and_together_leave_equal_replicas(
+    store: LocalStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("kube.store.replicas.CATCH_UP_SECONDS", 0.05)
     rng = random.Random(7)
 
     async def client(number: int) -> None:

@@ -12,7 +12,9 @@ from kube.actors.store_member import StoreMember, start_members
 from kube.base.clock import LoopClock
 from kube.simulation.loop import VirtualTimeLoop, run
 from kube.store.config import StoreConfig
+from kube.store.errors import RequestTimeoutError
 from kube.store.local import LocalStore
+from kube.store.replicas import CATCH_UP_SECONDS
 
 Scenario = Callable[[ActorSystem, LocalStore], Awaitable[None]]
 
@@ -45,13 +47,29 @@ async def turns_of(seconds: float) -> int:
 
 
 @pytest.mark.parametrize("replicas", [1, 3, 5])
-def test_an_idle_store_rarely_uses_the_event_loop(replicas: int) -> None:
+def test_an_idle_store_sets_no_timers(replicas: int) -> None:
     async def scenario(_: ActorSystem, store: LocalStore) -> None:
         await store.put(b"k", b"v")
-        await asyncio.sleep(5)
-        assert await turns_of(100) < 500
+        await store.watch(b"k")
+        (await store.watch(b"k", progress_notify=True)).cancel()
+        await asyncio.sleep(CATCH_UP_SECONDS + 1)
+        assert len({replica.member.applied_index for replica in store.front.all() if replica.member}) == 1
+        assert await turns_of(1800) <= 2, "those of the sleep itself"
 
     simulated(replicas, scenario)
+
+
+def test_a_request_times_out_in_a_store_that_was_idle() -> None:
+    async def scenario(system: ActorSystem, store: LocalStore) -> None:
+        await asyncio.sleep(60)
+        for voter in store.front.voters:
+            if voter != store.leader and (ref := system.lookup(f"/store-{voter}")):
+                await system.stop_actor(ref)
+        async with asyncio.timeout(store.front.config.request_timeout + 1):
+            with pytest.raises(RequestTimeoutError):
+                await store.put(b"k", b"v")
+
+    simulated(3, scenario)
 
 
 @pytest.mark.parametrize("replicas", [1, 3])

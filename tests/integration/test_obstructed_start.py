@@ -105,8 +105,8 @@ def whole(folder: Path, **settings: Any) -> Cluster:
     return Cluster(data_dir=folder, listen=("127.0.0.1", 0), leader_election=election, **settings)
 
 
-def is_ready(cluster: Cluster) -> bool:
-    return cluster.loopback.instance is not None and cluster.loopback.instance.is_ready
+async def is_ready(cluster: Cluster) -> bool:
+    return cluster.loopback.instance is not None and await cluster.loopback.instance.health.is_ready()
 
 
 def warnings(caplog: pytest.LogCaptureFixture) -> str:
@@ -118,7 +118,7 @@ async def test_a_policy_can_be_removed_and_then_the_start_is_completed(
 ) -> None:
     await store(tmp_path, *POLICY)
     async with whole(tmp_path) as cluster:
-        assert is_ready(cluster)
+        assert await is_ready(cluster)
         for step in ("start-kubernetes-service-controller", "the controllers were", "the nodes were"):
             assert any(step in line and "not today" in line for line in warnings(caplog).splitlines()), step
         client, port = cluster.client, cluster.loopback.port
@@ -152,7 +152,7 @@ async def test_a_dead_webhook(
     }
     await store(tmp_path, document(ADMISSION, "MutatingWebhookConfiguration", "dead", webhooks=[webhook]))
     async with whole(tmp_path) as cluster:
-        assert is_ready(cluster)
+        assert await is_ready(cluster)
         assert any("the nodes were" in line and reason in line for line in warnings(caplog).splitlines())
         await cluster.client.delete(MutatingWebhookConfiguration, "dead")
 
@@ -180,7 +180,7 @@ async def test_a_dead_conversion_webhook_and_a_dead_extension_server(
         document("apiregistration.k8s.io/v1", "APIService", "v1.far.example.com", spec=extension),
     )
     async with whole(tmp_path) as cluster:
-        assert is_ready(cluster)
+        assert await is_ready(cluster)
         await cluster.client.wait_for(Node, "node-0", is_node_ready)
 
 
@@ -227,7 +227,7 @@ async def test_other_objects(tmp_path: Path, caplog: pytest.LogCaptureFixture, n
     objects, reason = OBSTACLES[name]
     await store(tmp_path, *objects)
     async with whole(tmp_path) as cluster:
-        assert is_ready(cluster)
+        assert await is_ready(cluster)
         assert reason in warnings(caplog)
 
 
@@ -243,7 +243,7 @@ async def test_a_namespace_that_is_being_deleted_and_a_taken_address(
         spec = {"clusterIP": "10.96.0.1", "ports": [{"port": 80}]}
         await apply(client, document("v1", "Service", "first", "default", spec=spec))
     async with whole(tmp_path) as cluster:
-        assert is_ready(cluster)
+        assert await is_ready(cluster)
         assert "already allocated" in warnings(caplog)
 
 
@@ -257,7 +257,7 @@ resources:
 """
     await store(tmp_path, document("v1", "Node", "node-0"), encryption=encryption.encode())
     async with whole(tmp_path) as cluster:
-        assert is_ready(cluster)
+        assert await is_ready(cluster)
         assert "post-start hook failed" in warnings(caplog)
 
 

@@ -4,7 +4,7 @@ Source of the semantics: k8s.io/apiserver/pkg/server/healthz, and the page "Kube
 The reason of a failure is only in the log.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
 
 import msgspec
@@ -15,14 +15,19 @@ from kube.base.metrics import Metrics
 from kube.base.process_metrics import BUILD, add_process_metrics
 from kube.base.version import KUBERNETES_MAJOR, KUBERNETES_MINOR
 
-Check = Callable[[], str]
-"""Returns the problem, or "". It is called on the event loop and must not block."""
+Check = Callable[[], str | Awaitable[str]]
+"""Returns the problem, or "". It is called for each request, on the event loop."""
 
 ENDPOINTS: Final = ("healthz", "livez", "readyz")
 
 
 def healthy() -> str:
     return ""
+
+
+async def _run(check: Check) -> str:
+    result = check()
+    return result if isinstance(result, str) else await result
 
 
 class HealthChecks:
@@ -60,33 +65,33 @@ class HealthChecks:
         """The content of `/metrics/slis`: the results of the checks that clients have asked for (KEP-3466)."""
         return self._metrics.render()
 
-    def is_ready(self) -> bool:
-        return not any(check() for check in self._checks["readyz"].values())
+    async def is_ready(self) -> bool:
+        return not any([await _run(check) for check in tuple(self._checks["readyz"].values())])
 
-    def serve(self, path: str, query: Query) -> HttpResponse | None:
+    async def serve(self, path: str, query: Query) -> HttpResponse | None:
         """The answer, or None for other paths."""
         endpoint, slash, name = path.strip("/").partition("/")
         checks = self._checks.get(endpoint)
         if checks is None:
             return None
         if not slash:
-            return self._all(endpoint, checks, query)
+            return await self._all(endpoint, checks, query)
         check = checks.get(name)
         if check is None:
             return None
-        complaint = check()
+        complaint = await _run(check)
         return text(500, f"internal server error: {complaint}\n") if complaint else text(200, "ok")
 
-    def _all(self, endpoint: str, checks: Mapping[str, Check], query: Query) -> HttpResponse:
+    async def _all(self, endpoint: str, checks: Mapping[str, Check], query: Query) -> HttpResponse:
         excluded = dict.fromkeys(name for values in query.get("exclude", ()) for name in values.split(","))
         lines: list[str] = []
         failed: list[str] = []
-        for name, check in checks.items():
+        for name, check in tuple(checks.items()):
             if name in excluded:
                 del excluded[name]
                 lines.append(f"[+]{name} excluded: ok\n")
                 continue
-            complaint = check()
+            complaint = await _run(check)
             self._last.child(name, endpoint).set(not complaint)
             self._runs.child(name, endpoint, "error" if complaint else "success").inc()
             if complaint:

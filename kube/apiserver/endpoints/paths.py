@@ -1,6 +1,6 @@
 """The paths that belong to no resource: discovery, OpenAPI, health, metrics, the version, the index."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from functools import cache
 from typing import Final, Protocol
 
@@ -62,7 +62,7 @@ class PathHandler:
         self,
         discovery: DiscoveryHandler,
         health: HealthChecks,
-        metrics: Callable[[], bytes],
+        metrics: Callable[[], Awaitable[bytes]],
         *documents: DocumentHandler,
         zpages: ZPages | None = None,
     ) -> None:
@@ -74,7 +74,7 @@ class PathHandler:
 
     async def serve(self, request: HttpRequest) -> HttpResponse:
         """Raises ApiError 405, 406."""
-        if (health := self._health.serve(request.path, request.query)) is not None:
+        if (health := await self._health.serve(request.path, request.query)) is not None:
             return health  # for any method
         if self._zpages is not None and request.path in KINDS:
             return self._zpages.serve(request, self._index())  # for any method too
@@ -90,7 +90,7 @@ class PathHandler:
         if path in ("/version", "/version/"):
             return _indented(self._version)
         if path == "/metrics":
-            return HttpResponse(200, self._metrics(), METRICS_TYPE)
+            return self._serve_metrics
         if path == "/metrics/slis":
             return HttpResponse(200, self._health.metrics(), METRICS_TYPE)
         if path in ("", "/"):
@@ -100,6 +100,9 @@ class PathHandler:
             if answer is not None:
                 return answer
         return None
+
+    async def _serve_metrics(self) -> HttpResponse:
+        return HttpResponse(200, await self._metrics(), METRICS_TYPE)
 
     def _index(self) -> list[str]:
         found = ["/metrics", "/metrics/slis", "/version", *self._health.paths()]

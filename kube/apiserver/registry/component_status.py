@@ -3,7 +3,7 @@
 Source of the semantics: pkg/registry/core/componentstatus/rest.go.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 
 from kube.api.types.core_v1 import ComponentCondition, ComponentStatus
 from kube.apimachinery.errors import not_found
@@ -12,7 +12,7 @@ from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.storage.interface import Entry, ListOptions, ListResult
 
-Checks = Mapping[str, Callable[[], str]]
+Checks = Mapping[str, Callable[[], str | Awaitable[str]]]
 """By component, a function that says what is wrong with it; "" if nothing is."""
 
 
@@ -23,16 +23,17 @@ class ComponentStatuses:
     async def get(self, ctx: Context) -> ObjectResult:
         if ctx.name not in self._checks:
             raise not_found("componentstatus", ctx.name)
-        return ObjectResult(object=self._status(ctx.name))
+        return ObjectResult(object=await self._status(ctx.name))
 
     async def list(self, ctx: Context, options: ListOptions) -> ListResult:  # noqa: ARG002  # rest's signature
         name, matches = options.selection.name, options.selection.matches
-        found = [self._status(each) for each in sorted(self._checks) if name in ("", each)]
+        found = [await self._status(each) for each in sorted(self._checks) if name in ("", each)]
         entries = [Entry(b"", 0, each) for each in found if matches is None or matches(each)]
         return ListResult(entries=entries, resource_version="")
 
-    def _status(self, name: str) -> ComponentStatus:
-        fault = self._checks[name]()
+    async def _status(self, name: str) -> ComponentStatus:
+        result = self._checks[name]()
+        fault = result if isinstance(result, str) else await result
         condition = ComponentCondition(
             type="Healthy", status="False" if fault else "True", message="" if fault else "ok", error=fault
         )

@@ -1,5 +1,7 @@
-"""Whether the store answers, for the health checks, and its size."""
+"""Whether the store responds, for the health checks, and its size. The store is asked only when a client asks."""
 
+import asyncio
+import math
 from typing import Final
 
 from kube.base.clock import Clock
@@ -7,28 +9,38 @@ from kube.base.metrics import Metrics
 from kube.store.errors import StoreError
 from kube.store.kv import Store
 
-_PERIOD: Final = 2.0
+FRESH_SECONDS: Final = 1.0
+"""How long a result is reused. Anonymous clients may call the health endpoints, and must not load the store."""
+TIMEOUT_SECONDS: Final = 2.0
+"""Upstream's --etcd-healthcheck-timeout."""
 
 
 class StoreCheck:
     def __init__(self, store: Store, clock: Clock, metrics: Metrics) -> None:
         self._store = store
         self._clock = clock
-        self._state = "not asked yet"
+        self._problem = ""
+        self._checked_at = -math.inf
+        self._lock = asyncio.Lock()
         self._bytes = metrics.gauge(
             "apiserver_storage_size_bytes", "Size of the store.", ("storage_cluster_id",)
         ).child("etcd-0")
 
-    def state(self) -> str:
-        """What is wrong; empty if the store answers."""
-        return self._state
+    async def check(self) -> str:
+        """Returns the problem, or "" if the store responds and has a leader. Also updates the size metric."""
+        async with self._lock:
+            if self._clock.monotonic() - self._checked_at >= FRESH_SECONDS:
+                self._problem = await self._ask_store()
+                self._checked_at = self._clock.monotonic()
+        return self._problem
 
-    async def run(self) -> None:
-        while True:
-            try:
+    async def _ask_store(self) -> str:
+        try:
+            async with asyncio.timeout(TIMEOUT_SECONDS):
                 status = await self._store.status()
-                self._bytes.set(status.db_size)
-                self._state = "" if status.leader else "etcdserver: no leader"
-            except StoreError as error:
-                self._state = str(error) or type(error).__name__
-            await self._clock.sleep(_PERIOD)
+        except StoreError as error:
+            return str(error) or type(error).__name__
+        except TimeoutError:
+            return f"the store did not respond within {TIMEOUT_SECONDS:g} s"
+        self._bytes.set(status.db_size)
+        return "" if status.leader else "etcdserver: no leader"

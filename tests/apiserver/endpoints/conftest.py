@@ -104,6 +104,9 @@ async def api(server, admission) -> AsyncIterator[Api]:
     backend = Verbs(server.registry, authorizer, admission, clock=clock, chance=chance)
     metrics, health = Metrics(), HealthChecks()
 
+    async def render_metrics() -> bytes:
+        return metrics.render()
+
     def remote() -> RemoteKubelets:
         return RemoteKubelets(pods, Trust)
 
@@ -122,7 +125,7 @@ async def api(server, admission) -> AsyncIterator[Api]:
             metrics,
         ),
         paths=PathHandler(
-            DiscoveryHandler(Discovery(server.table), lambda: "127.0.0.1:6443"), health, metrics.render
+            DiscoveryHandler(Discovery(server.table), lambda: "127.0.0.1:6443"), health, render_metrics
         ),
         metrics=RequestMetrics(metrics),
         access=AccessMetrics(metrics, clock),
