@@ -267,6 +267,7 @@ class StoreStatus(msgspec.Struct, frozen=True):
     - ``leader``: a member id, or 0 if there is no leader.
     - ``db_size``: the bytes of all keys and values with their history; ``db_size_in_use``: of live keys only.
     - ``history_bytes``: the memory that the history takes in this process, 0 if the store is elsewhere.
+    - ``max_request_bytes``: the limit for a request, 0 if the store is elsewhere, since etcd does not report it.
     - ``errors``: alarms and other problems of the member, as text.
     """
 
@@ -284,6 +285,7 @@ class StoreStatus(msgspec.Struct, frozen=True):
     is_learner: bool = False
     errors: tuple[str, ...] = ()
     history_bytes: int = 0
+    max_request_bytes: int = 0
 
 
 # ---- watches ----------------------------------------------------------------------------------------------

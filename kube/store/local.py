@@ -252,6 +252,7 @@ class LocalStore(RangeReader):
                 f"memberID:{alarm.member} alarm:{alarm.type.name} " for alarm in member.machine.alarms
             ),
             history_bytes=kv.history_bytes(len(self.front.voters)),
+            max_request_bytes=self._config.max_request_bytes,
         )
 
     async def hash_kv(self, revision: int = 0) -> HashKV:

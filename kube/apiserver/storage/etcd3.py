@@ -28,7 +28,7 @@ from kube.apiserver.storage.errors import (
     LostRaceError,
     PreconditionError,
 )
-from kube.apiserver.storage.headroom import SURELY_FITS, headroom
+from kube.apiserver.storage.headroom import SURELY_FITS, check_headroom
 from kube.apiserver.storage.interface import (
     Entry,
     ListOptions,
@@ -49,8 +49,6 @@ if TYPE_CHECKING:
 
 PAGE: Final = 500
 """The most keys of one range request. Their objects are decoded in one turn of the event loop."""
-
-_NO_REVISION: Final = 2**62
 
 
 class Etcd3Storage:
@@ -141,9 +139,8 @@ class Etcd3Storage:
         entry = Entry(key, 0, obj, value, CURRENT.get())
         lease = await self._leases.lease(ttl) if ttl else 0
         stored = value if self._encryption is None else self._encryption.to_storage(value, key)
-        if len(stored) > SURELY_FITS and (room := headroom(obj, len(value), current)):
-            # Only the store knows its limit. It checks the size of this put first, and then finds its condition false.
-            await self._kv.optimistic_put(key, bytes(len(stored) + room), _NO_REVISION)
+        if len(stored) > SURELY_FITS:
+            await check_headroom(self._kv, entry, stored, current)
         result = await self._kv.optimistic_put(key, stored, revision, lease, note=entry)
         if not result.succeeded:
             return result.kv

@@ -1,7 +1,7 @@
 """How much room a write must leave below the store's limit for a value.
 
 An object that filled the limit could be neither labelled nor marked for deletion. So each kind of write leaves room for
-the more urgent ones.
+the more urgent ones. An etcd does not report its limit, so there objects may fill it, as in Kubernetes.
 """
 
 from typing import Any, Final
@@ -10,7 +10,8 @@ from msgspec.structs import replace
 
 from kube.apimachinery.serializer import encode
 from kube.apiserver.storage.interface import Entry
-from kube.store.kv import MAX_REQUEST_BYTES
+from kube.store.errors import RequestTooLargeError
+from kube.store.kv import MAX_REQUEST_BYTES, Store
 
 AFTER_CREATION: Final = 16 * 1024
 AFTER_GROWTH: Final = 8 * 1024
@@ -21,7 +22,15 @@ SURELY_FITS: Final = MAX_REQUEST_BYTES - 2 * AFTER_CREATION
 """A value of up to this size leaves enough room in a store with the default limit."""
 
 
-def headroom(obj: Any, size: int, current: Entry | None) -> int:
+async def check_headroom(store: Store, entry: Entry, stored: bytes, current: Entry | None) -> None:
+    """Raises RequestTooLargeError if ``entry``, whose value in the store is ``stored``, leaves too little room."""
+    limit = (await store.status()).max_request_bytes
+    needed = len(entry.key) + len(stored) + _headroom(entry.object, entry.size, current)
+    if limit and needed > limit:
+        raise RequestTooLargeError(needed, limit)
+
+
+def _headroom(obj: Any, size: int, current: Entry | None) -> int:
     """The bytes that must stay free when ``obj``, whose JSON has ``size`` bytes, takes the place of ``current``."""
     if current is None:
         return AFTER_CREATION
