@@ -1,7 +1,9 @@
 """The watch cache of one resource, in front of its storage (k8s.io/apiserver/pkg/storage/cacher).
 
-The cache starts when it is first needed. One watch of the store feeds it (``store_follower``), and it feeds all
-watches of the resource. Lists come from the cache once it has reached the store's revision (KEP-2340).
+The cache starts when it is first needed. One watch of the store (``store_follower``) brings it every change, and
+``Cacher._dispatch`` sends that to all watches of the resource.
+
+Lists come from the cache once it has reached the store's revision (KEP-2340).
 """
 
 import asyncio
@@ -42,7 +44,7 @@ from kube.apiserver.storage.watchers import Watcher, Watchers
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
 from kube.store.errors import CompactedError
-from kube.store.kv import EventType
+from kube.store.kv import Event, EventType, WatchBatch
 
 MATCHED_AT_ONCE: Final = 2_000
 """The number of objects that are matched against selectors in one turn of the event loop."""
@@ -77,7 +79,13 @@ class Cacher:
         self._storage = storage = open_storage(peek=self._cache.get)
         self._watchers = Watchers(self._cache, self._bookmark)
         self._follower = StoreFollower(
-            storage, self._cache, self._watchers, clock=clock, tasks=tasks, wait_seconds=wait_seconds
+            storage,
+            self._cache,
+            self._watchers,
+            self._dispatch,
+            clock=clock,
+            tasks=tasks,
+            wait_seconds=wait_seconds,
         )
         self.start = self._follower.start
         self.presence = self._follower.presence
@@ -89,6 +97,32 @@ class Cacher:
         self.delete_corrupt = storage.delete_corrupt
         self._returned = 0
         self._lists: dict[str, tuple[int, int]] = {}
+
+    # -- from the store to the watchers
+
+    def _dispatch(self, batch: WatchBatch) -> None:
+        """Apply the store's events to the cache, and send each one to the watchers that select its object."""
+        cache = self._cache
+        now = self._clock.monotonic()
+        changes: list[CacheEvent] = []
+        for event in batch.events:
+            kv = event.kv
+            if event.type is EventType.PUT:
+                changes.append(cache.put(self._entry_of(event), now))
+            elif (change := cache.delete(kv.key, kv.mod_revision, now)) is not None:
+                changes.append(change)
+        cache.revision = batch.revision
+        self._watchers.dispatch(changes)
+
+    def _entry_of(self, event: Event) -> Entry:
+        """The writer's own entry if the put came from this process, or else the decoded value."""
+        note = event.note
+        if type(note) is Entry and note.key == event.kv.key:
+            note.seal(event.kv.mod_revision, event.kv)
+            return note
+        return self._storage.entry(event.kv)
+
+    # -- the state of the cache
 
     @property
     def ready(self) -> bool:

@@ -1,24 +1,25 @@
-"""Keeps a watch cache equal to the store, and passes all changes on to the cache's watchers.
+"""Keeps a watch cache connected to the store: the initial list, the watch, and its restart after an error.
 
 Within one process the store delivers every revision before it reports that revision as its latest, so a
 consistent list does not have to wait for the cache.
 """
 
 import asyncio
+from collections.abc import Callable
 from typing import Final
 
 from kube.apimachinery.errors import service_unavailable, too_large_resource_version, too_many_requests
 from kube.apiserver.storage.errors import CorruptObjectError, key_text
 from kube.apiserver.storage.etcd3 import Etcd3Storage
 from kube.apiserver.storage.interface import Entry, Presence
-from kube.apiserver.storage.watch_cache import CacheEvent, WatchCache
+from kube.apiserver.storage.watch_cache import WatchCache
 from kube.apiserver.storage.watchers import Watchers
 from kube.base.backoff import Backoff, BackoffState
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 from kube.store.errors import CompactedError, CorruptError, StoreError
-from kube.store.kv import Event, EventType, WatchBatch, WatchStream
+from kube.store.kv import WatchBatch, WatchStream
 
 log = get_logger(__name__)
 
@@ -36,13 +37,16 @@ _RETRY: Final = Backoff(initial=0.1, cap=10.0)
 
 
 class StoreFollower:
-    """``tasks`` owns the background work: the start, and the restart when the store's watch breaks."""
+    """``dispatch`` gets each batch of events. ``tasks`` owns the background work: the start, and the restart when
+    the store's watch breaks.
+    """
 
     def __init__(
         self,
         storage: Etcd3Storage,
         cache: WatchCache,
         watchers: Watchers,
+        dispatch: Callable[[WatchBatch], None],
         *,
         clock: Clock,
         tasks: TaskOwner,
@@ -51,6 +55,7 @@ class StoreFollower:
         self._storage = storage
         self._cache = cache
         self._watchers = watchers
+        self._dispatch = dispatch
         self._clock = clock
         self._tasks = tasks
         self._wait_seconds = wait_seconds
@@ -225,7 +230,7 @@ class StoreFollower:
         """Called by the store in the same turn of the event loop in which it applies a revision."""
         try:
             if batch.events:
-                self._take(batch)
+                self._dispatch(batch)
             elif batch.revision > self._cache.revision:
                 self._cache.revision = batch.revision
         except CorruptObjectError as error:
@@ -240,26 +245,6 @@ class StoreFollower:
             self._wake()
         if batch.error is not None:
             self._break(batch.error)
-
-    def _take(self, batch: WatchBatch) -> None:
-        cache = self._cache
-        now = self._clock.monotonic()
-        changes: list[CacheEvent] = []
-        for event in batch.events:
-            kv = event.kv
-            if event.type is EventType.PUT:
-                changes.append(cache.put(self._noted(event), now))
-            elif (change := cache.delete(kv.key, kv.mod_revision, now)) is not None:
-                changes.append(change)
-        cache.revision = batch.revision
-        self._watchers.dispatch(changes)
-
-    def _noted(self, event: Event) -> Entry:
-        note = event.note
-        if type(note) is Entry and note.key == event.kv.key:
-            note.seal(event.kv.mod_revision, event.kv)
-            return note
-        return self._storage.entry(event.kv)
 
     def _give_up(self, error: StoreError | CorruptObjectError) -> None:
         """A batch could not be read, so the content of the cache belongs to no revision any more."""
