@@ -8,8 +8,7 @@ Lists come from the cache once it has reached the store's revision (KEP-2340).
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -23,7 +22,6 @@ from kube.apimachinery.errors import (
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.storage import continue_token
 from kube.apiserver.storage.cache_metrics import CacheCounts
-from kube.apiserver.storage.codec import Codec
 from kube.apiserver.storage.errors import CorruptObjectError, KeyNotFoundError
 from kube.apiserver.storage.etcd3 import Etcd3Storage
 from kube.apiserver.storage.interface import (
@@ -35,9 +33,7 @@ from kube.apiserver.storage.interface import (
     Selection,
     StoredEvent,
     WatchOptions,
-    with_resource_version,
 )
-from kube.apiserver.storage.packing import OPEN_SECONDS, Packer
 from kube.apiserver.storage.store_follower import AT_ONCE, LOADED_AT_ONCE, WAIT_SECONDS, StoreFollower
 from kube.apiserver.storage.watch_cache import CacheEvent, FieldGetter, WatchCache
 from kube.apiserver.storage.watchers import Watcher, Watchers
@@ -67,15 +63,11 @@ class Cacher:
         *,
         clock: Clock,
         tasks: TaskOwner,
-        packed: bool = False,
         wait_seconds: float = WAIT_SECONDS,
     ) -> None:
-        """``packed``: keep the objects as bytes, see ``packing``."""
         self._zero = objects.zero
         self._clock = clock
-        self._tasks = tasks
-        self._packer = Packer(partial(_unpacked, Codec(objects)), self._start_packing) if packed else None
-        self._cache = WatchCache(prefix, fields, self._packer, lambda: self._follower.update_presence())  # noqa: PLW0108  # it is made below
+        self._cache = WatchCache(prefix, fields, lambda: self._follower.update_presence())  # noqa: PLW0108  # it is made below
         self._storage = storage = open_storage(peek=self._cache.get)
         self._watchers = Watchers(self._cache, self._bookmark)
         self._follower = StoreFollower(
@@ -178,18 +170,6 @@ class Cacher:
     def close(self) -> None:
         """End all watches. The background work ends with its task owner."""
         self._follower.close()
-
-    def _start_packing(self) -> None:
-        if not self._follower.is_closed:
-            self._tasks.start(self._pack_unused(), name=f"pack {self._storage.prefix.decode()}")
-
-    async def _pack_unused(self) -> None:
-        """Drop decoded objects that are not in use, until none is left."""
-        assert self._packer is not None
-        left = True
-        while left:
-            await self._clock.sleep(OPEN_SECONDS)
-            left = self._packer.tick()
 
     # -- reading
 
@@ -301,8 +281,6 @@ class Cacher:
     async def _select(self, selection: Selection, *, is_list: bool = False) -> Sequence[Entry]:
         """The entries that are selected now. Filtering many takes several turns of the event loop."""
         found, matches = self._cache.candidates(selection)
-        if text := self._cache.text_of(selection):
-            found = await _search(found, text)
         if is_list:
             index = f"f:{selection.index[0]}" if selection.index is not None else ""
             lists, fetched = self._lists.get(index, (0, 0))
@@ -310,7 +288,7 @@ class Cacher:
         if matches is None:
             return found
         selected: list[Entry] = []
-        at_once = max(1, (MATCHED_AT_ONCE if self._packer is None else LOADED_AT_ONCE) // selection.work)
+        at_once = max(1, MATCHED_AT_ONCE // selection.work)
         for start in range(0, len(found), at_once):
             if start:
                 await asyncio.sleep(0)
@@ -367,23 +345,6 @@ class Cacher:
         if self._follower.is_following and len(self._watchers):
             self._follower.request_progress()
             self._watchers.bookmark()
-
-
-def _unpacked(codec: Codec, value: bytes, revision: int) -> Any:
-    return with_resource_version(codec.decode_again(value), revision)
-
-
-async def _search(entries: Sequence[Entry], text: bytes) -> list[Entry]:
-    """The entries that have the text in their bytes, and those without bytes. Old values are compressed, so that this takes
-    time.
-    """
-    found: list[Entry] = []
-    for start in range(0, len(entries), MATCHED_AT_ONCE):
-        if start:
-            await asyncio.sleep(0)
-        portion = entries[start : start + MATCHED_AT_ONCE]
-        found += [entry for entry in portion if (value := entry.value) is None or text in value]
-    return found
 
 
 def _is_of_one_revision(options: ListOptions) -> bool:

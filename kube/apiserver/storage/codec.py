@@ -61,7 +61,3 @@ class Codec:
         except ApiError as error:  # the CRD has got defaults that make this object too large
             raise DecodeError(str(error)) from None
         return obj, is_own and obj is read
-
-    def decode_again(self, value: bytes) -> Any:
-        """The object of bytes that ``decode`` has found to be its exact JSON."""
-        return self._objects.decode(without_nulls(self._objects.zero, value))

@@ -22,8 +22,6 @@ if TYPE_CHECKING:
 
 BOOKMARK_SECONDS: Final = 60.0
 """How often watchers get a bookmark (upstream's defaultBookmarkFrequency)."""
-PACKED: Final = frozenset((("", "events"),))
-"""Resources, by storage group and plural, with many objects that are seldom read (see ``packing``)."""
 
 
 class StorageFactory:
@@ -68,10 +66,7 @@ class StorageFactory:
                 transformer = self._encryption(resource.storage_group, resource.plural)
             store = self._metrics.measured(self._store, resource.storage_group, resource.plural)
             storage = partial(Etcd3Storage, store, prefix, Codec(resource.objects), self._leases, transformer)
-            packed = (resource.storage_group, resource.plural) in PACKED
-            cacher = Cacher(
-                prefix, storage, resource.objects, fields, clock=self._clock, tasks=self._tasks, packed=packed
-            )
+            cacher = Cacher(prefix, storage, resource.objects, fields, clock=self._clock, tasks=self._tasks)
             self._cachers[prefix] = cacher
             self._named[resource.storage_group, resource.plural] = cacher
         return cacher

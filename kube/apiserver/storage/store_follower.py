@@ -206,7 +206,7 @@ class StoreFollower:
         listed: list[Entry] = []
         async for entries, at in self._storage.everything(page=LOADED_AT_ONCE):
             revision = at
-            listed += entries if self._cache.pack is None else map(self._cache.pack, entries)
+            listed += entries
             await asyncio.sleep(0)
         if self._corrupt is not None:
             log.warning("watch cache can read the stored objects again", prefix=self._prefix)

@@ -10,7 +10,6 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kube.apimachinery.serializer import encode
 from kube.apiserver.storage.interface import Entry, Selection, StoredEvent, with_resource_version
 
 MIN_HISTORY: Final = 100
@@ -118,15 +117,13 @@ class WatchCache:
 
     ``fields`` maps the indexed fields to functions that read them from an object. ``prefix`` is the
     resource's, with a slash at its end; a key below it is ``namespace/name``, or ``name`` for cluster-scoped
-    resources. ``pack`` returns the form of an entry to keep, without its object. A cache with ``pack`` has no
-    index, but ``text_of`` says what to look for in the stored bytes.
+    resources.
     """
 
     def __init__(
         self,
         prefix: bytes,
         fields: Mapping[str, FieldGetter],
-        pack: Callable[[Entry], Entry] | None = None,
         turned: Callable[[], None] = lambda: None,
     ) -> None:
         """``turned`` is called when the cache may have got its first object or lost its last one."""
@@ -144,10 +141,8 @@ class WatchCache:
         """When the oldest event of ``history`` is due to be dropped."""
         self.starts = self.loaded = self.changes = 0
         """How often the cache was filled, with how many objects in all, and the number of changes since."""
-        self.pack = pack
-        self.fields = () if pack else tuple(fields.items())
+        self.fields = tuple(fields.items())
         """The indexed fields, each with the function that reads it."""
-        self._searched = tuple(fields) if pack else ()
         self._spaces: dict[bytes, Shelf] = {}
         self._shelves: dict[str, dict[str, Shelf]] = {field: {} for field, _ in self.fields}
 
@@ -175,7 +170,7 @@ class WatchCache:
         return None if shelf is None else shelf.by_key.get(key)
 
     def load(self, entry: Entry) -> None:
-        """Add an object of the initial list. That is no event, and the entry is packed already."""
+        """Add an object of the initial list. That is no event."""
         self.memo.clear()
         self._put(entry, self.namespace_of(entry.key))
 
@@ -191,8 +186,6 @@ class WatchCache:
             shelves.clear()
 
     def put(self, entry: Entry, time: float) -> CacheEvent:
-        if self.pack is not None:
-            entry = self.pack(entry)
         key = entry.key
         namespace = self.namespace_of(key)
         prev = self._put(entry, namespace)
@@ -287,11 +280,6 @@ class WatchCache:
                 found = [entry for entry in found if entry.key.startswith(scope)]
             return found, selection.residual
         return self.entries(namespace), selection.matches
-
-    def text_of(self, selection: Selection) -> bytes:
-        """A text in the bytes of each selected entry; b"" if none is known."""
-        index = selection.index
-        return b"" if index is None or index[0] not in self._searched else encode(index[1])
 
     def entries(self, namespace: bytes) -> list[Entry]:
         """The entries of a namespace, or all of them for b""; sorted by key."""

@@ -14,7 +14,6 @@ from kube.apiserver.storage import cacher as cacher_module
 from kube.apiserver.storage import store_follower
 from kube.apiserver.storage.errors import KeyNotFoundError
 from kube.apiserver.storage.interface import INITIAL_EVENTS_END, ListOptions, Selection, WatchOptions
-from kube.apiserver.storage.packing import OPEN_SECONDS
 from kube.base.tasks import TaskOwner
 from kube.store.errors import SlowWatcherError
 from kube.store.kv import Put, Txn, WatchBatch
@@ -509,43 +508,9 @@ class TestTrouble:
             await waiting
         assert cacher.watches == 0
 
-
-class TestBytesAlone(TestWatch):
-    """A cache that keeps no decoded objects serves watches like any other."""
-
-    @pytest.fixture
-    async def cacher(self, make_cacher, tasks):
-        fields = {"metadata.name": lambda obj: obj.metadata.name}
-        cacher = make_cacher(tasks, fields, packed=True, wait_seconds=2.0)
-        yield cacher
-        cacher.close()
-
-    async def test_an_object_is_kept_while_it_is_asked_for(self, cacher, fill, key, clock):
-        async def passes():
-            await asyncio.sleep(0)
-            clock.advance(OPEN_SECONDS)
-            await asyncio.sleep(0)
-
-        await cacher.start()
-        (made,) = await fill("a")
-        kept = cacher.peek(key("a"))
-        first = kept.object
-        assert first == made.object
-        for _ in range(3):
-            await passes()
-            assert kept.object is first
-        await passes()
-        await passes()
-        assert kept.object is not first
-        assert kept.object == first
-        await passes()
-        await passes()
-        await fill("b")
-        assert (await cacher.get(key("b"), "0")).object.metadata.name == "b"
-
     async def test_a_closed_cache_takes_no_memory(self, make_cacher, fill):
         async with TaskOwner("caches") as tasks:
-            cacher = make_cacher(tasks, {}, packed=True)
+            cacher = make_cacher(tasks, {})
             await cacher.start()
             await fill("a")
             cacher.close()
@@ -554,24 +519,3 @@ class TestBytesAlone(TestWatch):
         await asyncio.sleep(0)
         gc.collect()
         assert gone() is None
-
-    async def test_other_forms_are_not_kept(self, cacher, fill, key):
-        await cacher.start()
-        (made,) = await fill("a")
-        kept = cacher.peek(key("a"))
-        assert kept.encoded == made.encoded
-        assert kept.view("kind", lambda _: object()) is not kept.view("kind", lambda _: object())
-
-    @pytest.mark.parametrize("value", ["a", 'quoted "a"', "ä"])
-    async def test_a_field_is_searched_in_the_bytes(self, cacher, fill, key, config_map, value):
-        await fill("a", "b")
-        await cacher.create(key("c"), config_map("c", value=value))
-        judged = []
-
-        def matches(obj):
-            judged.append(obj.metadata.name)
-            return obj.data.get("value") == value
-
-        selection = Selection(index=("metadata.name", value), matches=matches)
-        assert names(await cacher.get_list(ListOptions(selection=selection))) == ["c"]
-        assert "b" not in judged

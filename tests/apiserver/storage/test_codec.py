@@ -71,7 +71,7 @@ def test_zero_times_are_still_there_when_read(obj: Any) -> None:
     codec = Codec(Objects(type(obj)))
     value = codec.encode(obj)
     assert b'":null' in value
-    assert codec.encode(codec.decode(value)[0]) == codec.encode(codec.decode_again(value)) == value
+    assert codec.encode(codec.decode(value)[0]) == value
 
 
 def test_pods_of_several_templates() -> None:
