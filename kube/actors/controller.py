@@ -15,12 +15,9 @@ from kube.actors.runtime.ref import Ref
 from kube.apimachinery.errors import CAUSE_NAMESPACE_TERMINATING, ApiError, is_conflict, is_not_found
 from kube.apimachinery.labels import SelectorError
 from kube.base.cause import CURRENT, Cause, Tracer
-from kube.base.time_slice import TimeSlice
+from kube.base.checkpoints import checkpoint
 from kube.base.timers import Timer
 from kube.client.workqueue import InvalidObjectError, NotYetError, RateLimiter, Reconciler, Result, WorkQueue
-
-TIME_SLICE: Final = 0.003
-"""The seconds that reconciles may take in one turn of the loop. Their writes cause several times as much work elsewhere."""
 
 
 class Synced(Struct, frozen=True):
@@ -79,7 +76,7 @@ def _itself(message: Message) -> Message:
 
 class Controller(Actor[Message]):
     """Runs `reconciler` with at most `workers` keys at a time. `queue` is the name of the work queue in the metrics,
-    if it is not `name`. The workers share `time_slice` with those of other controllers; by default they have their own.
+    if it is not `name`.
 
     A key whose reconcile raises is requeued with a back-off. An idle controller has no task. After a
     restart the queue is empty, and the informers send all keys again.
@@ -96,7 +93,6 @@ class Controller(Actor[Message]):
         subscribe: Subscribe | None = None,
         workers: int = 1,
         rate_limiter: Callable[[], RateLimiter] | None = None,
-        time_slice: TimeSlice | None = None,
     ) -> None:
         if workers < 1:
             raise ValueError(f"{name} needs at least one worker, not {workers}")
@@ -106,7 +102,6 @@ class Controller(Actor[Message]):
         self._subscribe = subscribe
         self._workers = workers
         self._rate_limiter = rate_limiter
-        self._time_slice = time_slice
         self._running = 0
         self._timer: Timer | None = None
         self._causes: dict[str, Cause] = {}
@@ -122,7 +117,6 @@ class Controller(Actor[Message]):
             rate_limiter=None if self._rate_limiter is None else self._rate_limiter(),
             metrics=self.context.metrics,
         )
-        self._wait_for_turn = (self._time_slice or TimeSlice(self.context.system.stopwatch, TIME_SLICE)).wait
         tracer = self.context.system.causes.tracer
         if tracer is not None:
             self._reconcile = partial(_traced, tracer, self._name, self._reconcile)
@@ -176,7 +170,7 @@ class Controller(Actor[Message]):
         """Reconcile until no key is due."""
         queue, reconcile = self._queue, self._reconcile
         while len(queue):
-            await self._wait_for_turn()
+            await checkpoint(queue="controllers")
             if (key := queue.get()) is None:
                 break
             CURRENT.set(

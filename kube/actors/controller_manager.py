@@ -11,7 +11,7 @@ from typing import Any, Final, TypeVar
 
 from msgspec import Struct
 
-from kube.actors.controller import TIME_SLICE, AddAfter, Synced
+from kube.actors.controller import AddAfter, Synced
 from kube.actors.controller import Controller as ControllerActor
 from kube.actors.controller import Message as ControllerMessage
 from kube.actors.informer import Informer, InformerFactory
@@ -23,8 +23,8 @@ from kube.api.resources import Resource, ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError
 from kube.base.callbacks import require_sync
+from kube.base.checkpoints import checkpoint
 from kube.base.offload import offload
-from kube.base.time_slice import TimeSlice
 from kube.client.cache.consistency import ConsistencyStore, ConsistentReconciler, NotingTransport
 from kube.client.cache.lister import Lister
 from kube.client.cache.mutation_detector import MutationDetector
@@ -70,9 +70,7 @@ CONCURRENT_CALLS: Final = 128
 """The most calls of one ``gather`` that run at a time, so that other keys never queue behind thousands."""
 
 
-async def gather(
-    calls: Sequence[Callable[[], Awaitable[R]]], time_slice: TimeSlice | None = None
-) -> list[R | Exception]:
+async def gather(calls: Sequence[Callable[[], Awaitable[R]]]) -> list[R | Exception]:
     """``Environment.gather`` on the event loop. The calls begin in their order. Cancelling it cancels all calls.
 
     Returns API errors and connection errors. Any other exception is a bug in the caller, and is raised after
@@ -89,8 +87,7 @@ async def gather(
     async def work() -> None:
         while pending:
             number, call = pending.popleft()
-            if time_slice is not None:
-                await time_slice.wait()
+            await checkpoint(queue="controllers")
             try:
                 results[number] = await call()
             except Exception as error:  # noqa: BLE001  # it is returned or raised below
@@ -152,7 +149,6 @@ class ControllerManager(Actor[WaitSynced | Activate]):
             context.clock,
             context.chance,
             metrics=context.metrics,
-            time_slice=context.system.time_slice,
         )
         self.context.metrics.reading(
             "running_managed_controllers",
@@ -160,7 +156,6 @@ class ControllerManager(Actor[WaitSynced | Activate]):
             lambda: [((name, "kube-controller-manager"), 1) for name in self._running],
             labels=("name", "manager"),
         )
-        self._time_slice = TimeSlice(context.system.stopwatch, TIME_SLICE)
         self._kinds = CustomKinds(self._client.resources)
         later = [name for name in self._names if name in ACTIVATION and name not in self._activated]
         for name in self._names:
@@ -251,7 +246,7 @@ class ControllerManager(Actor[WaitSynced | Activate]):
             now=self.context.clock.now,
             monotonic=self.context.clock.monotonic,
             chance=self.context.chance.fork(name),
-            gather=partial(gather, time_slice=self._time_slice),
+            gather=gather,
             enqueue_after=enqueue_after,
             rest=partial(asyncio.sleep, 0),
             metrics=self.context.metrics,
@@ -279,7 +274,6 @@ class ControllerManager(Actor[WaitSynced | Activate]):
                 queue=QUEUES.get(name, name),
                 workers=controller.workers,
                 rate_limiter=RATE_LIMITERS.get(name),
-                time_slice=self._time_slice,
             )
 
         ref = self.context.spawn(factory, name=name)

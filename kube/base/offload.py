@@ -11,6 +11,7 @@ from functools import partial
 from typing import Final, TypeVar, TypeVarTuple
 from weakref import WeakKeyDictionary
 
+from kube.base.checkpoints import next_step
 from kube.base.work_budget import ENDLESS, IS_LENGTHY, ON_LOOP, SHORT, LengthyError, Work
 
 T = TypeVar("T")
@@ -23,18 +24,21 @@ _RUNNING: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, int]] = WeakKeyDict
 
 
 async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
-    """The result of a check of these values."""
+    """The result of a check of these values. Other tasks may run before it returns, also after a short check."""
     if not IS_LENGTHY.get():
         work = ON_LOOP.get()
         if work is None:  # one for all checks of this task, because setting it takes longer than most of them
             ON_LOOP.set(work := Work())
         work.left = SHORT
         try:
-            return check(*values)
+            result = check(*values)
         except LengthyError:
             IS_LENGTHY.set(True)
         finally:
             work.left = ENDLESS
+        if not IS_LENGTHY.get():
+            await next_step()
+            return result
     async with _TURNS.setdefault(asyncio.get_running_loop(), asyncio.Lock()):
         elsewhere = copy_context()
         elsewhere.run(ON_LOOP.set, None)

@@ -16,11 +16,11 @@ from kube.api.types.core_v1 import Event, EventSource, ObjectReference
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.base.chance import Chance
+from kube.base.checkpoints import checkpoint
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
 from kube.base.tasks import TaskOwner
-from kube.base.time_slice import TimeSlice
 from kube.client.errors import ConnectionFailedError
 from kube.client.events import (
     EVENT_TYPES,
@@ -91,10 +91,7 @@ class EventBroadcaster:
         *,
         metrics: Metrics | None = None,
         max_queued: int = MAX_QUEUED,
-        time_slice: TimeSlice | None = None,
     ) -> None:
-        """With ``time_slice``, the writers take turns with the other tasks that share it."""
-        self._time_slice = time_slice
         self._client = client
         self._clients: dict[str, TypedClient] = {}
         """The clients of hosts that have their own identity."""
@@ -114,7 +111,7 @@ class EventBroadcaster:
         self._silent_writers = 0
         """The writers that have waited too long for an answer, and no longer count for the limit."""
         self._paused_writers = 0
-        """The writers that wait for the time slice. That can take long too, but more writers would not help."""
+        """The writers that wait at the checkpoint. That can take long too, but more writers would not help."""
         self._is_watched = False
         self._calm = 0
         """The number of writes that have begun since the last event was recorded."""
@@ -203,9 +200,9 @@ class EventBroadcaster:
         """Write events until the queue is empty. Starts another writer while there is a backlog."""
         try:
             while True:
-                if self._time_slice is not None and (self._due or self._queue):
+                if self._due or self._queue:
                     self._paused_writers += 1
-                    await self._time_slice.wait()
+                    await checkpoint(queue="pods")  # behind the pods that the events are about
                     self._paused_writers -= 1
                 self._is_called = False
                 if not self._due:
@@ -217,15 +214,12 @@ class EventBroadcaster:
                         self._call_writer()
                     if self._unconnected and self._host(write) in self._unconnected:
                         self._keep(write, tries=0)
-                        await asyncio.sleep(0)  # thousands may be next
                         continue
                     try:
                         await self._write(write)
                     except ConnectionFailedError:
                         self._keep(write, tries=1)
-                elif self._queue:
-                    await asyncio.sleep(0)
-                else:
+                elif not self._queue:
                     return
         finally:
             self._writers -= 1

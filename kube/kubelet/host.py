@@ -6,7 +6,6 @@ from typing import Any, Protocol
 
 from kube.api.types.core_v1 import Pod
 from kube.base.logging import Logger
-from kube.base.time_slice import TimeSlice
 from kube.base.timers import Timer, Timers
 
 Background = Callable[[Coroutine[Any, Any, None], str], None]
@@ -34,10 +33,6 @@ class Host(Protocol):
 
 class WorkerHost(Host, Protocol):
     """The kubelet's functions for the workers of its pods."""
-
-    @property
-    def time_slice(self) -> TimeSlice:
-        """Shared by the workers of all nodes of the process."""
 
     async def read_node(self) -> None:
         """Read the Node again, because the known version may be old. Raises ApiError."""

@@ -10,6 +10,7 @@ from kube.api.types.core_v1 import Event, EventSource, Node, ObjectReference, Po
 from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import Chance
+from kube.base.checkpoints import SLICES, checkpoint
 from kube.base.clock import FakeClock
 from kube.base.metrics import Metrics
 from kube.client.errors import ConnectionFailedError
@@ -254,9 +255,11 @@ async def test_nodes_whose_requests_get_no_answer_hold_up_no_other(world):
 
 
 async def test_a_writer_that_waits_for_its_turn_gets_no_helpers(world):
-    turn = asyncio.Event()  # it stands for a time slice that others have used up
+    pods = [
+        asyncio.create_task(checkpoint(SLICES["pods"], "pods")) for _ in range(1000)
+    ]  # one in each iteration
     client = Client(world.api.transport(), resources=world.api.resources)
-    broadcaster = EventBroadcaster(client, world.clock, Chance(1), time_slice=turn)
+    broadcaster = EventBroadcaster(client, world.clock, Chance(1))
     for number in range(5):
         broadcaster.recorder("kubelet", "n1", client).event(pod(f"p{number}"), "Normal", "R", "m")
     for _ in range(3):
@@ -264,7 +267,7 @@ async def test_a_writer_that_waits_for_its_turn_gets_no_helpers(world):
         world.clock.advance(1)
     await settle()
     gate = world.api.hold()
-    turn.set()
+    await asyncio.gather(*pods)
     await settle()
     assert len(world.api.requests) == 1
     gate.set()

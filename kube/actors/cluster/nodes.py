@@ -71,9 +71,7 @@ class ClusterNodes:
         seed = None if self._config.script is None else self._config.script.seed
         self._chance = chance.fork("failures") if seed is None else Chance(seed)
         client = TypedClient(self._loopback.admin(KUBELET))
-        broadcaster = EventBroadcaster(
-            client, system.clock, chance.fork("events"), metrics=system.metrics, time_slice=system.time_slice
-        )
+        broadcaster = EventBroadcaster(client, system.clock, chance.fork("events"), metrics=system.metrics)
         self.shared = SimulatedNodes(
             TypedClient(self._loopback.transport(NODE_REGISTRAR, KUBELET)),
             broadcaster,

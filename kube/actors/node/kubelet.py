@@ -20,7 +20,6 @@ from kube.base.backoff import Backoff
 from kube.base.chance import Chance
 from kube.base.logging import Logger
 from kube.base.on_demand import OnDemand
-from kube.base.time_slice import TimeSlice
 from kube.base.timers import Timer, Timers
 from kube.client.cache.reflector import Reflector
 from kube.client.cache.store import Indexer
@@ -275,10 +274,6 @@ class Kubelet(Actor[StreamMessage | Compare]):
     @property
     def timers(self) -> Timers:
         return self.context.system.timers
-
-    @property
-    def time_slice(self) -> TimeSlice:
-        return self.context.system.time_slice
 
     def _unless_stopping(self, call: Callable[[], object]) -> None:
         if not self.stopping:

@@ -16,14 +16,13 @@ from kube.actors.runtime.turns import RunQueue
 from kube.base.callbacks import require_sync
 from kube.base.cause import Causes
 from kube.base.chance import Chance
+from kube.base.checkpoints import loop_scheduler
 from kube.base.clock import Clock, SystemClock, stopwatch_of
 from kube.base.metrics import Metrics
 from kube.base.tasks import TaskOwner
-from kube.base.time_slice import TimeSlice
 from kube.base.timers import Timers
 
 STOP_TIMEOUT: Final = 2.0
-TIME_SLICE: Final = 0.006
 
 
 class ActorSystem:
@@ -33,7 +32,7 @@ class ActorSystem:
 
     `stopwatch` measures handlers and turns in seconds. By default it is the processor's for a SystemClock,
     guarded or not, and otherwise the clock's, so that a run under virtual time does not depend on the speed
-    of the host.
+    of the host. The newest system of a loop also measures the loop's time slices with it.
     """
 
     def __init__(
@@ -54,8 +53,8 @@ class ActorSystem:
         require_sync("stopwatch", stopwatch)
         self.stopwatch = stopwatch if stopwatch is not None else stopwatch_of(self.clock)
         self.run_queue = RunQueue(self.stopwatch)
-        self.time_slice = TimeSlice(self.stopwatch, TIME_SLICE)
-        """Shared by the pod workers of all kubelets, and by the writers of events."""
+        self.loop_scheduler = loop_scheduler()
+        self.loop_scheduler.stopwatch = self.stopwatch
         self.objects = itertools.count(1)
         """Numbers the actor objects."""
         self.hooks = TaskOwner("", on_error=lambda *_: None)

@@ -148,7 +148,6 @@ class SchedulerActor(Actor[Any]):
             context.chance,
             metrics=context.metrics,
             max_queued=EVENTS_QUEUED,
-            time_slice=context.system.time_slice,
         )
         self._recorders: dict[str, Recorder] = {
             name: self._broadcaster.recorder(name, gethostname(), actions=ACTIONS)

@@ -29,7 +29,6 @@ from kube.apiserver.registry.subresources import ScaleRest
 from kube.apiserver.storage.errors import StorageError
 from kube.apiserver.storage.interface import Update
 from kube.base.offload import offload
-from kube.base.time_slice import next_step
 from kube.store.errors import RequestTooLargeError
 
 MAX_NAME_ATTEMPTS: Final = 8
@@ -183,7 +182,6 @@ class Writes:
 
     async def _admit(self, ctx: Context, new: Any, old: Any) -> Any:
         """Run mutating admission and return the resulting object. Pass ``old=None`` when the object is created."""
-        await next_step()
         asked = for_admission(ctx, "CREATE" if old is None else "UPDATE", new, old, [])
         admitted = await self._admission.admit(asked)
         if len(admitted.metadata.owner_references) > 1:
@@ -194,7 +192,6 @@ class Writes:
         """Validating admission, which also charges quotas."""
         asked = for_admission(ctx, "CREATE" if old is None else "UPDATE", new, old, undo)
         await self._admission.validate(asked)
-        await next_step()
 
 
 async def _prepared_new(store: Store, ctx: Context, new: Any, undo: Undo) -> Any:

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from kube.api.helpers.pods import is_phase_terminal
 from kube.api.types.core_v1 import Pod, PodStatus
-from kube.base.time_slice import next_step
+from kube.base.checkpoints import checkpoint, next_step
 from kube.base.timers import Timer
 from kube.kubelet import events
 from kube.kubelet.containers.prober import Prober
@@ -80,7 +80,7 @@ class PodWorker:
 
     async def _run(self) -> None:
         while self._dirty:
-            await self._host.time_slice.wait()
+            await checkpoint(queue="pods")
             self._dirty = False
             self.cancel_timer()
             try:
@@ -91,7 +91,11 @@ class PodWorker:
         self._running = False
 
     async def _pass(self) -> None:
-        """Do all that can be done now."""
+        """Do all that can be done now.
+
+        Admission, the runtime's work, computing the status and writing it are separate steps. When many pods start
+        together, they take each step one after the other, which is faster (see ``kube.base.checkpoints``).
+        """
         if self.stage is Stage.ADMISSION:
             await self._admit()
             await next_step()

@@ -60,9 +60,7 @@ class SimulatedCluster(Cluster):
         self._starts += 1
         chance = self._chance.fork(f"start {self._starts} of a machine")
         system = self.system
-        broadcaster = EventBroadcaster(
-            client, system.clock, chance.fork("events"), metrics=system.metrics, time_slice=system.time_slice
-        )
+        broadcaster = EventBroadcaster(client, system.clock, chance.fork("events"), metrics=system.metrics)
         self._broadcasters[name] = broadcaster
         return SimulatedNodes(client, broadcaster, chance)
 

@@ -1,0 +1,117 @@
+"""Many tasks that share the time of an iteration of the loop."""
+
+import asyncio
+import gc
+import weakref
+from collections.abc import Coroutine, Iterable
+from typing import Any
+
+import pytest
+
+from kube.base.checkpoints import SLICES, STEP, WAVE, Queue, batches, checkpoint, loop_scheduler, next_step
+from kube.base.offload import offload
+from kube.simulation.loop import run
+
+SLICE = SLICES["requests"]
+STEPS = SLICE // STEP
+
+
+async def iterations(done: list[Any], work: Iterable[Coroutine[Any, Any, None]]) -> list[list[Any]]:
+    """Run the work, and return what it has added to ``done`` in each iteration in which it added something."""
+    tasks, found, seen = [asyncio.create_task(each) for each in work], [], 0
+    while not all(task.done() for task in tasks):
+        await asyncio.sleep(0)
+        found.append(done[seen:])
+        seen = len(done)
+    await asyncio.gather(*tasks)
+    return [each for each in found if each]
+
+
+async def steps(done: list[Any], name: object, count: int = 1, queue: Queue = "requests") -> None:
+    for _ in range(count):
+        await checkpoint(queue=queue)
+        done.append(name)
+
+
+@pytest.mark.parametrize(("took", "most"), [(0.22, 5), (0, STEPS)], ids=["slow steps", "clock stands still"])
+async def test_an_iteration_has_only_the_steps_that_fit_and_they_keep_their_order(took, most):
+    done: list[int] = []
+    scheduler = loop_scheduler()
+    scheduler.stopwatch = lambda: len(done) * took * SLICE / 1e6
+    found = await iterations(done, (steps(done, number) for number in range(300)))
+    assert max(map(len, found)) == most
+    assert done == list(range(300))
+
+
+def test_long_tasks_take_whole_slices_by_turns():
+    done: list[str] = []
+    found = run(iterations(done, (steps(done, name, 3 * STEPS) for name in "ab")))
+    assert found == [[name] * STEPS for name in "aababb"]
+
+
+@pytest.mark.parametrize("end_step", [next_step, lambda: offload(int)], ids=["next_step", "offload"])
+def test_tasks_that_wait_take_each_step_together_and_finish_before_later_ones_begin(end_step):
+    done: list[tuple[int, int]] = []
+
+    async def work(number: int) -> None:
+        await checkpoint()
+        for step in range(3):
+            done.append((number, step))
+            await end_step()
+
+    run(iterations(done, map(work, range(STEPS + 2 * WAVE))))
+    waves = [[number] for number in range(STEPS)]  # the tasks of the first iteration don't wait
+    waves += [[*range(begin, begin + WAVE)] for begin in (STEPS, STEPS + WAVE)]
+    assert done == [(number, step) for wave in waves for step in range(3) for number in wave]
+
+
+def test_a_queue_does_not_wait_for_another():
+    done: list[str] = []
+    pods = [steps(done, "pod", queue="pods") for _ in range(10 * STEPS)]
+    assert "request" in run(iterations(done, [*pods, steps(done, "request")]))[0]
+
+
+def test_work_that_costs_more_than_a_slice_gets_an_iteration_of_its_own():
+    done: list[int] = []
+
+    async def large(number: int) -> None:
+        await checkpoint(10 * SLICE)
+        done.append(number)
+
+    assert run(iterations(done, map(large, range(3)))) == [[0], [1], [2]]
+
+
+def test_cancelled_tasks_give_up_their_places():
+    done: list[int] = []
+
+    async def main() -> None:
+        tasks = [asyncio.create_task(steps(done, number)) for number in range(4 * STEPS)]
+        await asyncio.sleep(0)
+        for task in tasks[STEPS:-1]:
+            task.cancel()
+        await asyncio.wait(tasks)
+
+    run(main())
+    assert done == [*range(STEPS), 4 * STEPS - 1]
+
+
+def test_batches_cover_all_items_over_several_iterations():
+    done: list[int] = []
+
+    async def work() -> None:
+        async for batch in batches(range(SLICE), cost=5):
+            done.extend(batch)
+
+    assert len(run(iterations(done, [work()]))) == 5
+    assert done == list(range(SLICE))
+
+
+def test_nothing_outlives_a_loop_that_ends_while_tasks_wait():
+    async def main() -> list[weakref.ref[Any]]:
+        tasks = [asyncio.create_task(checkpoint(SLICE)) for _ in range(50)]
+        await tasks[0]
+        return [weakref.ref(asyncio.get_running_loop()), weakref.ref(loop_scheduler())]
+
+    references = asyncio.run(main())
+    gc.collect()
+    assert [each() for each in references] == [None, None]
