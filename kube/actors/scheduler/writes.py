@@ -69,8 +69,6 @@ class SchedulerWrites:
             failed = self._statuses.pop(uid)
             if self._core.queue.get(uid) is None:
                 continue  # the pod is gone or bound
-            if await self._try_first_condition(failed):
-                continue
             status: dict[str, Any] = {}
             if failed.condition is not None:
                 status["conditions"] = [self._condition(failed.pod, failed.condition)]
@@ -78,26 +76,6 @@ class SchedulerWrites:
                 status["nominatedNodeName"] = failed.nominated or None
             await self._try_patch(failed.pod, status)
         self._writing -= 1
-
-    async def _try_first_condition(self, failed: Failed) -> bool:
-        """Write a pod's first condition by an update. Returns False if it needs a patch, or if the update was refused.
-
-        An update needs no merge, which saves an eighth of the processor time of ``kube bench versus --rows create``.
-        """
-        pod = failed.pod
-        if (
-            failed.condition is None
-            or failed.nominated
-            or pod.status.conditions
-            or pod.status.nominated_node_name
-        ):
-            return False
-        first = replace(failed.condition, last_transition_time=from_seconds(self._context.clock.now()))
-        try:
-            await self._client.update_status(replace(pod, status=replace(pod.status, conditions=(first,))))
-        except ApiError:
-            return False  # mostly a conflict; the patch reports any lasting error
-        return True
 
     async def nominate(self, pod: Pod, node: str) -> None:
         """Write the pod's nominated node; "" clears it."""
