@@ -58,6 +58,10 @@ EVENTS_QUEUED: Final = 100_000
 """The limit of the queue of events. It is large, because decisions are faster than the writes of their events."""
 
 
+class WaitSynced(Request[None]):
+    """Answered when every cache has its first list."""
+
+
 class Explain(Request[Explanation]):
     """Asks why the pod, which need not exist, would go to which node in the current state."""
 
@@ -77,12 +81,14 @@ class _Due(msgspec.Struct, frozen=True):
     """A back-off has ended."""
 
 
+Message = WaitSynced | Explain | Compare | Changed | _GoOn | _Due
+
 _GO_ON: Final = _GoOn()
 _ALWAYS_HEARD: Final = frozenset({"Node", "Pod"})
 
 
-class SchedulerActor(Actor[Any]):
-    """Schedules pods for all profiles. The answer to ``"synced"`` comes when all informers have synced."""
+class SchedulerActor(Actor[Message]):
+    """Schedules pods for all profiles."""
 
     mailbox = MailboxSpec(capacity=8192)
     refusals = (Exception,)
@@ -211,29 +217,34 @@ class SchedulerActor(Actor[Any]):
 
     # Messages
 
-    def receive(self, message: Any) -> "Reply[None] | Reply[Explanation] | Explanation | list[str] | None":
-        if message == "synced":
-            # not in the mailbox, because the informers may wait for room in it
-            return self.context.answer_later(self.informers.wait_synced(), name="wait synced")
-        if isinstance(message, Explain):
-            pod = self.core.prepare(message.pod)
-            if self._synced == self._kinds:
-                return self.core.explain(pod)
-            reply: Reply[Explanation] = self.context.defer()
-            self._questions.append((pod, reply))
-            return reply
-        if isinstance(message, Compare):
-            informer = self.informers.informer
-            return self.core.compare(informer(Node).lister.list(), informer(Pod).lister.list())
-        self.receive_batch([message])
-        return None
+    def receive(self, message: Message) -> Reply[None] | Reply[Explanation] | Explanation | list[str] | None:
+        """Answer a request. Other messages arrive in ``receive_batch``."""
+        match message:
+            case WaitSynced():
+                # A handler must not wait for this, because the informers may wait for room in the mailbox.
+                return self.context.answer_later(self.informers.wait_synced(), name="wait synced")
+            case Explain():
+                return self._explain(message.pod)
+            case Compare():
+                return self.core.compare(self._lister(Node).list(), self._lister(Pod).list())
+            case _:
+                self.receive_batch([message])
+                return None
+
+    def _explain(self, pod: Pod) -> Explanation | Reply[Explanation]:
+        pod = self.core.prepare(pod)
+        if self._synced == self._kinds:
+            return self.core.explain(pod)
+        reply: Reply[Explanation] = self.context.defer()
+        self._questions.append((pod, reply))
+        return reply
 
     def _answer_questions(self) -> None:
         questions, self._questions = self._questions, []
         for pod, reply in questions:
             reply.answer(self.core.explain(pod))
 
-    def receive_batch(self, messages: list[Any]) -> None:
+    def receive_batch(self, messages: list[Message]) -> None:
         core, now = self.core, self.context.clock.monotonic()
         causes = self.context.causes
         for i, message in enumerate(messages):

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.supervision import Supervision
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.scheduler.actor import Compare, Explain, SchedulerActor
+from kube.actors.scheduler.actor import Compare, Explain, SchedulerActor, WaitSynced
 from kube.actors.store_member import start_members
 from kube.api.helpers.nodes import HOSTNAME_LABEL
 from kube.api.helpers.pods import DISRUPTION_TARGET
@@ -290,7 +290,7 @@ async def test_it_explains_and_counts(world):
     await world.create_node("open")
     await world.create_node("closed", unschedulable=True)
     ref = world.start()
-    await ref.ask("synced", timeout=TIMEOUT)
+    await ref.ask(WaitSynced(), timeout=TIMEOUT)
     web = pod("web")
     await world.client.create(
         replace(web, metadata=replace(web.metadata, annotations={"scheduler.kube-actors.dev/explain": ""}))
@@ -453,7 +453,7 @@ async def test_a_request_for_the_caches_does_not_block_their_informers(world):
         await world.client.create(pod(f"p{number}"))
     small = MailboxSpec(capacity=8)
     ref = world.system.spawn(lambda: SchedulerActor(world.transport()), name="small", mailbox=small)
-    await ref.ask("synced", timeout=TIMEOUT)
+    await ref.ask(WaitSynced(), timeout=TIMEOUT)
     await world.create_node("n")
     await world.bound(40)
 
