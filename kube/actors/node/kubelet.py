@@ -117,7 +117,7 @@ class Kubelet(Actor[StreamMessage | Compare]):
             self._stream.stop()
 
     def on_overflow(self, lost: int) -> None:
-        self.context.log.warning("kubelet fell behind and lists its pods again", lost=lost)
+        self.context.log.warning("kubelet fell behind and resumes the watch of its pods", lost=lost)
         assert self._stream is not None
         self._stream.stop()
         self._stream.start()

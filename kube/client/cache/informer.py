@@ -16,19 +16,18 @@ from kube.api.resources import Resource
 from kube.base.byte_limit import ByteLimit
 from kube.base.cache import size_of
 from kube.base.chance import Chance
+from kube.base.checkpoints import checkpoint
 from kube.base.clock import Clock, SystemClock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 from kube.client.cache.list_watch import ListWatch, Selection, StreamMessage
 from kube.client.cache.lister import Lister
 from kube.client.cache.reflector import Reflector
-from kube.client.cache.store import Indexer, IndexFunction
+from kube.client.cache.store import Change, Indexer, IndexFunction
 from kube.client.interface import Transport
 from kube.client.kinds import Kind, T
 from kube.client.typed import TypedClient, options_of
 
-TURN_CHANGES: Final = 256
-"""The number of changes that listeners receive before other tasks get a turn."""
 INBOX: Final = 256
 """The number of messages that can wait for the listeners. If there are more, the watch is closed and resumed
 later.
@@ -71,8 +70,7 @@ class SharedInformer(Generic[T]):
         self._inbox: deque[StreamMessage] = deque()
         self._broken = False
         """The inbox was full, so the stream has to be resumed."""
-        self._left = TURN_CHANGES
-        """The number of changes that listeners can still receive in this turn of the loop."""
+        self._notifications = 0
         self._reader: asyncio.Future[None] | None = None
         self._synced: asyncio.Future[None] | None = None
 
@@ -144,12 +142,8 @@ class SharedInformer(Generic[T]):
 
     async def empty(self) -> None:
         """Delete all objects from the cache, and tell the listeners. For an informer that no longer runs."""
-        for old, new in self._indexer.replace(()):
-            for listener in self._listeners:
-                await self._tell(listener, old, new)
-            self._left -= 1
-            if self._left <= 0:
-                await self._yield_turn()
+        for change in self._indexer.replace(()):
+            await self._notify((change,))
 
     async def _dispatch(self, stream: ListWatch[T], message: StreamMessage | None) -> None:
         """Pass the changes of a message to all listeners. New listeners receive the cache's content between
@@ -157,14 +151,7 @@ class SharedInformer(Generic[T]):
         """
         await self._catch_up()
         for changes in () if message is None else stream.steps(message):
-            for old, new in changes:
-                for listener in self._listeners:
-                    done = listener(old, new)
-                    if done is not None:
-                        await done
-            self._left -= 1
-            if self._left <= 0:
-                await self._yield_turn()
+            await self._notify(changes)
             if self._new_listeners:
                 await self._catch_up()
         if self._reflector.synced and not self.has_synced:
@@ -179,23 +166,26 @@ class SharedInformer(Generic[T]):
             listener = self._new_listeners.popleft()
             self._listeners += (listener,)
             for obj in self._indexer.list():
-                await self._tell(listener, None, obj)
-                self._left -= 1
-                if self._left <= 0:
-                    await self._yield_turn()
+                await self._notify(((None, obj),), only=listener)
             if self.has_synced:
                 await self._tell(listener, None, None)
+
+    async def _notify(self, changes: Iterable[Change[T]], only: Listener[T] | None = None) -> None:
+        """Pass the changes of one event to the listeners."""
+        for old, new in changes:
+            for listener in self._listeners if only is None else (only,):
+                done = listener(old, new)
+                if done is not None:
+                    await done
+        self._notifications += 1
+        if self._notifications % 16 == 0:  # most events are too cheap for a checkpoint each
+            await checkpoint(128, "informers")
 
     @staticmethod
     async def _tell(listener: Listener[T], old: T | None, new: T | None) -> None:
         done = listener(old, new)
         if done is not None:
             await done
-
-    async def _yield_turn(self) -> None:
-        """Let other tasks run."""
-        await asyncio.sleep(0)
-        self._left = TURN_CHANGES
 
     async def _next(self, stream: ListWatch[T]) -> StreamMessage | None:
         """The next message, or None if there is a new listener."""
@@ -221,7 +211,7 @@ class SharedInformer(Generic[T]):
         return waiting < INBOX
 
     def fell_behind(self) -> None:
-        self._log.warning("informer fell behind and lists again")
+        self._log.warning("informer fell behind and resumes its watch")
 
     def _wake(self) -> None:
         if self._reader is not None and not self._reader.done():
