@@ -1,6 +1,6 @@
 """The scheduler actor: watches pods and nodes, chooses nodes with ``kube.scheduler``, and binds the pods.
 
-It decides for 5 ms at a time and binds up to BINDINGS pods concurrently. After a restart, pods that were not
+It decides for one time slice at a time and binds up to BINDINGS pods concurrently. After a restart, pods that were not
 bound are scheduled again.
 """
 
@@ -45,8 +45,8 @@ if TYPE_CHECKING:
     from kube.actors.scheduler.extender_client import ExtenderClient
     from kube.scheduler.extenders import Extender, Extenders
 
-SLICE: Final = 0.005
-"""The longest time in seconds for decisions before other tasks of the loop run."""
+DECISION_COST: Final = 8
+"""The microseconds of the fastest decision."""
 ACTIONS: Final = {
     "Scheduled": "Binding",
     "FailedScheduling": "Scheduling",
@@ -284,13 +284,13 @@ class SchedulerActor(Actor[Message]):
     # Deciding
 
     def _schedule(self) -> None:
-        """Decide for at most 5 ms, then let other tasks run."""
+        """Decide until the time slice is used up, then let other tasks run."""
         if self._consulting:
             return
         core, stopwatch, took = self.core, self.context.system.stopwatch, self._metrics.algorithm.recent
         waiting = self._bindings.waiting
         now = self.context.clock.monotonic()
-        start = last = stopwatch()
+        last = stopwatch()
         more = True
         while len(waiting) < BINDINGS:
             instruction = core.schedule_one(now)
@@ -306,7 +306,7 @@ class SchedulerActor(Actor[Message]):
                 more = False
                 break
             self._carry_out(instruction, last - then, cause)
-            if last - start >= SLICE:
+            if not self.context.system.loop_scheduler.try_enter(DECISION_COST, "scheduler"):
                 break
         else:
             more = False  # scheduling resumes when a binding ends
