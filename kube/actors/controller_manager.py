@@ -248,7 +248,7 @@ class ControllerManager(Actor[WaitSynced | Activate]):
             chance=self.context.chance.fork(name),
             gather=gather,
             enqueue_after=enqueue_after,
-            rest=partial(asyncio.sleep, 0),
+            rest=partial(checkpoint, queue="controllers"),
             metrics=self.context.metrics,
             unhurried=offload,
         )

@@ -26,6 +26,7 @@ from kube.apiserver.http.messages import HttpRequest, HttpResponse
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.storage.interface import Entry, ListOptions, ListResult, Selection
+from kube.base.checkpoints import checkpoint
 from kube.cri.interface import RuntimeServiceError
 
 if TYPE_CHECKING:
@@ -35,8 +36,6 @@ WINDOW: Final = 10.0
 """The seconds over which the present use of processors counts as measured. Kubelets don't report their own number."""
 ANSWER_SECONDS: Final = 5.0
 """How long a kubelet of another process may take."""
-_AT_ONCE: Final = 50
-"""The kubelets of this process that are asked in one turn of the event loop."""
 _REMOTE_AT_ONCE: Final = 100
 """The kubelets of other processes that are asked at the same time. Each takes a connection."""
 _PATH: Final = "/stats/summary"
@@ -123,9 +122,8 @@ class KubeletReports:
         """By node, without those that can't be had."""
         found: dict[str, Summary | None] = {}
         others = []
-        for number, name in enumerate(nodes, 1):
-            if number % _AT_ONCE == 0:
-                await asyncio.sleep(0)
+        for name in nodes:
+            await checkpoint()
             kubelet = self._find_kubelet(name)
             if kubelet is None:
                 others.append(name)

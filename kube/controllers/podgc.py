@@ -26,8 +26,6 @@ from kube.controllers.nodelifecycle.pods import BY_NODE, INDEX, patch_status
 GC: Final = "gc"
 EVICTED: Final = "Evicted"
 LEAST_PAUSE: Final = 0.05
-DELETED_AT_ONCE: Final = 20
-"""Thousands of pods may lose their nodes together. Other tasks run between the groups."""
 
 _LOG: Final = get_logger(__name__)
 
@@ -122,10 +120,9 @@ class PodGarbageCollector:
         for pod in unscheduled_terminating(terminating):
             doomed[pod.metadata.uid] = (pod, "unscheduled")
         calls = [partial(self._collect, pod, reason) for pod, reason in doomed.values()]
-        for done in range(0, len(calls), DELETED_AT_ONCE):
-            for result in await self._environment.gather(calls[done : done + DELETED_AT_ONCE]):
-                if isinstance(result, Exception):
-                    _LOG.warning("a pod could not be garbage collected", exc_info=result)
+        for result in await self._environment.gather(calls):
+            if isinstance(result, Exception):
+                _LOG.warning("a pod could not be garbage collected", exc_info=result)
         waits = [since + self._config.quarantine for since in self._missing.values()]
         next_end = min(waits, default=float("inf")) - self._environment.monotonic()
         return Result(max(LEAST_PAUSE, min(self._config.check_period, next_end)))

@@ -1,6 +1,5 @@
 """A scheduler's core that knows the objects of one moment: a revision of the past, or the present."""
 
-import asyncio
 import random
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -12,6 +11,7 @@ from kube.api.helpers.references import volume_claims_of
 from kube.api.helpers.volumes import SELECTED_NODE
 from kube.api.types.core_v1 import Node, PersistentVolumeClaim, Pod
 from kube.apimachinery.errors import ApiError
+from kube.base.checkpoints import checkpoint
 from kube.client.cache.lister import Lister
 from kube.client.cache.store import Indexer
 from kube.client.typed import TypedClient
@@ -19,8 +19,6 @@ from kube.scheduler.framework.handle import PluginFactory
 from kube.scheduler.framework.profile import Profile
 from kube.scheduler.scheduler import Scheduler
 
-_BATCH: Final = 100
-"""The number of objects after which a load yields to the event loop."""
 _LIVING: Final = "status.phase!=Succeeded,status.phase!=Failed"
 
 
@@ -89,15 +87,14 @@ class Replay:
         items = listed.items
         if kind is PersistentVolumeClaim and self._chosen:
             items = tuple(map(self._undecided, items))
-        for number, (old, new) in enumerate(self._caches[kind].replace(items)):
+        for old, new in self._caches[kind].replace(items):
             if kind is Node:
                 scheduler.node_changed(old, new, 0.0)
             elif kind is not Pod:
                 scheduler.object_changed(old, new, 0.0)
             elif self._counts(new):
                 scheduler.pod_changed(old, new, 0.0)
-            if number % _BATCH == 0:
-                await asyncio.sleep(0)
+            await checkpoint()
 
     def _undecided(self, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
         """A claim of the pod as it was before the scheduler asked for a volume on the ``chosen`` node.

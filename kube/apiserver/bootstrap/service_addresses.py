@@ -39,6 +39,7 @@ from kube.apiserver.storage.interface import (
     WatchOptions,
 )
 from kube.base.chance import Chance
+from kube.base.checkpoints import checkpoint
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
@@ -52,7 +53,7 @@ _CHANGES: Final = WatchOptions(send_initial_events=False)
 _UP_TO_DATE: Final = ListOptions(selection=Selection(namespace="-", name="-"))
 """An empty list. Its answer comes when the cache has the store's latest revision."""
 _BATCH: Final = 500
-"""Services that are compared in one turn of the event loop, or repaired together."""
+"""Services that are repaired together."""
 GRACE_SECONDS: Final = 60.0
 """The time for a request to write the Service after its IPAddress."""
 _RETRY_SECONDS: Final = 1.0
@@ -134,9 +135,8 @@ class ServiceAddresses:
     async def _begin(self) -> None:
         for store, take in ((self._services, self._on_service), (self._addresses, self._on_address)):
             self._watches.append(await store.storage.watch(_CHANGES, _Sink(take, self._closed)))
-        for at, entry in enumerate(self._services.storage.peek_all()):
-            if at % _BATCH == _BATCH - 1:
-                await asyncio.sleep(0)
+        for entry in self._services.storage.peek_all():
+            await checkpoint(8)
             self._check(entry.object)
             if not all(map(self._ips.covers, addresses_of(entry.object))):
                 self._due[entry.object.metadata.namespace, entry.object.metadata.name] = None

@@ -4,7 +4,6 @@ All readers share an object's JSON. A list is assembled from the bytes of its ob
 again. Long lists are made in pieces, so that other work can continue in between.
 """
 
-import asyncio
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import chain
@@ -23,6 +22,7 @@ from kube.apiserver.endpoints.tables import META_GROUP, TableMaker, partial_meta
 from kube.apiserver.http.messages import Piece
 from kube.apiserver.registry.rest import ObjectResult, Result, StatusResult
 from kube.apiserver.storage.interface import Entry, ListResult
+from kube.base.checkpoints import checkpoint
 from kube.base.offload import offload
 from kube.base.on_demand import OnDemand
 from kube.base.work_budget import load, spend
@@ -94,7 +94,7 @@ async def audited_document(
     pieces = []
     for piece in body:
         pieces.append(piece if isinstance(piece, bytes) else await offload(piece))
-        await asyncio.sleep(0)
+        await checkpoint()
     return await record.shown(b"".join(pieces))
 
 

@@ -4,7 +4,6 @@ Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers/response.go, an
 Concepts", section "Receiving resources as Tables".
 """
 
-import asyncio
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, cast
 
@@ -20,12 +19,11 @@ from kube.apimachinery.meta.v1 import ListMeta, PartialObjectMetadata, Table, Ta
 from kube.apimachinery.serializer import encode
 from kube.apiserver.http.messages import Query, first
 from kube.apiserver.storage.interface import Entry, ListResult
+from kube.base.checkpoints import batches
 
 INCLUDE_OBJECT: Final = ("Metadata", "None", "Object")
 META_GROUP: Final = "meta.k8s.io"
 _NULL: Final = Raw(b"null")
-_READ_AT_ONCE: Final = 200
-"""Objects that may have to be decoded in one turn of the event loop."""
 _PRINTED_AS: Final[Mapping[type, type]] = {
     autoscaling_v1.HorizontalPodAutoscaler: autoscaling_v2.HorizontalPodAutoscaler,
     events_v1.Event: core_v1.Event,
@@ -99,10 +97,8 @@ async def in_order_of_rows(printer: Printer, result: ListResult) -> ListResult:
     if order is None:
         return result
     entries, keys = result.entries, []
-    for start in range(0, len(entries), _READ_AT_ONCE):
-        if start:
-            await asyncio.sleep(0)
-        keys += [order(entry.object) for entry in entries[start : start + _READ_AT_ONCE]]
+    async for batch in batches(entries, cost=5):  # they may have to be decoded
+        keys += [order(entry.object) for entry in batch]
     positions = sorted(range(len(entries)), key=keys.__getitem__)
     return replace(result, entries=[entries[at] for at in positions])
 

@@ -80,8 +80,8 @@ class Listers(Protocol):
 
 class Environment(Struct, frozen=True, kw_only=True):
     """Everything that a controller may use. ``client`` has the controller's own identity.
-    ``enqueue_after(key, seconds)`` adds a key to the controller's own queue. Long work awaits ``rest()`` every
-    few milliseconds, so that other tasks can run. A long check without pauses is given to ``unhurried``, which runs it
+    ``enqueue_after(key, seconds)`` adds a key to the controller's own queue. Long work awaits ``rest()`` between
+    its steps, which lets other tasks run when the controllers' time slice is used up. A long check without pauses is given to ``unhurried``, which runs it
     in a thread.
     """
 

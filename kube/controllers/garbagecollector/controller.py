@@ -31,10 +31,8 @@ IGNORED: Final = (("", "events"), ("events.k8s.io", "events"))
 """Events have no owners and no dependents."""
 VIRTUAL_RETRY: Final = 1.0
 """Seconds until the next check of an owner that exists but that no watch has shown."""
-TURN_OWNERS: Final = 50
-"""The number of owners that are looked up before other tasks run."""
 TURN_DEPENDENTS: Final = 500
-"""The same for the dependents of one owner."""
+"""The number of an owner's dependents that are looked at between two checkpoints."""
 
 
 class UnknownOwnerError(NotYetError):
@@ -226,7 +224,7 @@ class GarbageCollector:
                 owners.waiting.append(reference)
             else:
                 owners.solid.append(reference)
-            if number % TURN_OWNERS == 0:
+            if number < len(node.owners):
                 await self._environment.rest()
         return owners
 

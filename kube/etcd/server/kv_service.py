@@ -1,8 +1,8 @@
 """etcd's KV service: Range, Put, DeleteRange, Txn, Compact."""
 
-import asyncio
 from typing import Final
 
+from kube.base.checkpoints import batches
 from kube.etcd.protobuf import messages
 from kube.etcd.server.convert import (
     delete_response,
@@ -17,8 +17,8 @@ from kube.etcd.server.service import Service
 from kube.store.kv import MAX_TXN_OPS, RangeResult
 from kube.store.local import LocalStore
 
-PORTION: Final = 1_000
-"""Keys of a range that are encoded in one turn of the loop."""
+LARGE_RANGE: Final = 1_000
+"""A range with more keys is encoded in batches."""
 
 
 class KVService(Service):
@@ -32,7 +32,7 @@ class KVService(Service):
     async def range(self, request: messages.RangeRequest) -> messages.RangeResponse | bytes:
         result = await self.store.read(range_op(request), serializable=request.serializable)
         header = self.header(result.revision)
-        if len(result.kvs) > PORTION:
+        if len(result.kvs) > LARGE_RANGE:
             return await encode_range(result, header)
         return range_response(result, header)
 
@@ -67,8 +67,8 @@ async def encode_range(result: RangeResult, header: messages.ResponseHeader) -> 
     A message is the sequence of its fields, and those of a repeated field may come in parts.
     """
     pieces = [messages.RangeResponse(header=header, more=result.more, count=result.count).SerializeToString()]
-    for start in range(0, len(result.kvs), PORTION):
-        portion = key_values(result.kvs[start : start + PORTION])
-        pieces.append(messages.RangeResponse(kvs=portion).SerializeToString())
-        await asyncio.sleep(0)
+    pieces += [
+        messages.RangeResponse(kvs=key_values(batch)).SerializeToString()
+        async for batch in batches(result.kvs, cost=2)
+    ]
     return b"".join(pieces)

@@ -19,6 +19,7 @@ from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse
 from kube.apiserver.registry.pods.proxies import ProxyTarget
 from kube.apiserver.webhook.errors import OutgoingError
 from kube.apiserver.webhook.tls import Trust, context
+from kube.base.checkpoints import checkpoint
 from kube.base.outgoing.errors import connection_text
 
 MAX_PAGE: Final = 3 * 1024 * 1024
@@ -112,7 +113,7 @@ class Links:
                 end = tag  # a chunk ends before a tag, unless the tag is very long
             parts.append(_TAG.sub(self._in_tag, page[start:end]))
             start = end
-            await asyncio.sleep(0)
+            await checkpoint()
         return b"".join(parts)
 
     def _in_tag(self, tag: re.Match[bytes]) -> bytes:
