@@ -15,6 +15,8 @@ from typing import Final
 import msgspec
 from msgspec import Struct, field
 
+from kube.apimachinery.serializer import prepared
+
 PACKAGE: Final = "kubernetes_validate"
 MINOR: Final = 37
 """The preferred minor version. If it is missing, the newest older one is taken, or else the oldest newer one.
@@ -80,7 +82,7 @@ def read(root: Path) -> Descriptions:
     if not folder:
         return _NONE
     text = (root / folder / "_definitions.json").read_bytes()
-    return Descriptions(folder, msgspec.json.decode(text, type=_Definitions).definitions)
+    return Descriptions(folder, msgspec.json.decode(text, type=prepared(_Definitions)).definitions)
 
 
 @cache

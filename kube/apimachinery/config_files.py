@@ -213,7 +213,7 @@ def _explain(error: msgspec.ValidationError, form: Any, tree: Any, decode: Decod
     if dots:  # msgspec does not name the keys of mappings
         for key, value in tree.items():
             try:
-                msgspec.convert(value, type=_inside(form, key), dec_hook=decode)
+                msgspec.convert(value, type=prepared(_inside(form, key)), dec_hook=decode)
             except msgspec.ValidationError as inner:
                 rest, why = _explain(inner, _inside(form, key), value, decode)
                 return (*steps, key, *rest), why

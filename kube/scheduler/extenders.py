@@ -11,7 +11,7 @@ import msgspec
 from msgspec import Struct, field
 
 from kube.api.types.core_v1 import Container, Node, Pod
-from kube.apimachinery.serializer import encode
+from kube.apimachinery.serializer import encode, prepared
 from kube.apimachinery.time import Duration
 from kube.base.logging import get_logger
 from kube.scheduler.framework.failures import PluginError
@@ -260,7 +260,7 @@ def _texts(answer: Mapping[str, Any], key: str) -> dict[str, str]:
 
 def _decoded(body: bytes, kind: type[Any]) -> Any:
     try:
-        return msgspec.json.decode(body, type=kind)
+        return msgspec.json.decode(body, type=prepared(kind))
     except msgspec.MsgspecError as error:
         raise ExtenderError(f"the answer cannot be read: {error}") from None
 

@@ -13,6 +13,7 @@ from kube.api.openapi import gnostic
 from kube.api.openapi.v2_conversion import in_v3
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.json.body_limits import check_content
+from kube.apimachinery.serializer import prepared
 
 _MACHINERY: Final = "io.k8s.apimachinery."
 """Definitions whose names begin so are the same on every server."""
@@ -52,7 +53,7 @@ def usable(documents: Iterable[ForeignDocument]) -> dict[tuple[str, str], dict[s
     for document in documents:
         try:
             check_content(document.body)
-            whole = msgspec.json.decode(document.body, type=_Swagger)
+            whole = msgspec.json.decode(document.body, type=prepared(_Swagger))
             part = _part(whole, f"/apis/{document.group}/{document.version}/")
             gnostic.encode(part)  # older clients ask for this form
         except (

@@ -14,6 +14,7 @@ from kube.api.helpers.api_services import is_available
 from kube.api.openapi.foreign import ForeignDocument
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.json.body_limits import MAX_BYTES
+from kube.apimachinery.serializer import prepared
 from kube.apiserver.http.messages import HttpResponse, text
 from kube.apiserver.webhook.errors import OutgoingError
 
@@ -51,7 +52,7 @@ class _Documents:
             answer = await self.server.ask("GET", "/openapi/v3", _READER)
             self._has_v3 = answer.status != 404
             if self._has_v3:
-                entry = msgspec.json.decode(answer.body, type=_Index).paths.get(self.path)
+                entry = msgspec.json.decode(answer.body, type=prepared(_Index)).paths.get(self.path)
                 self.url = "" if entry is None else entry.url
                 return
         except (OutgoingError, msgspec.DecodeError):

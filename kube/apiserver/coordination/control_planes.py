@@ -13,6 +13,7 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
+from kube.apimachinery.serializer import prepared
 from kube.apiserver.coordination.session import Session
 from kube.base.clock import Clock
 from kube.base.processes import has_ended
@@ -148,6 +149,6 @@ class Register:
 
 def _read(kv: KeyValue) -> tuple[ControlPlane, ...]:
     try:
-        return msgspec.json.decode(kv.value, type=tuple[ControlPlane, ...])
+        return msgspec.json.decode(kv.value, type=prepared(tuple[ControlPlane, ...]))
     except msgspec.DecodeError as error:
         raise CorruptError(f"{kv.key.decode()} holds no valid list of control planes: {error}") from None

@@ -12,6 +12,7 @@ import msgspec
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 from msgspec import Struct
 
+from kube.apimachinery.serializer import prepared
 from kube.apiserver.pki import CLUSTER, FRONT_PROXY, CertificateAuthority, KeyPair, is_due, token_key
 from kube.base.chance import Chance
 from kube.store.errors import CorruptError
@@ -77,7 +78,7 @@ def _checked(kv: KeyValue) -> bytes:
 
 def _read(kv: KeyValue, chance: Chance) -> CertificateAuthority:
     try:
-        stored = msgspec.json.decode(kv.value, type=_Stored)
+        stored = msgspec.json.decode(kv.value, type=prepared(_Stored))
         return CertificateAuthority(KeyPair(stored.certificate.encode(), stored.key.encode()), chance)
     except (ValueError, msgspec.DecodeError) as error:
         raise CorruptError(f"{kv.key.decode()} holds no valid certificate authority: {error}") from None

@@ -10,6 +10,7 @@ from kube.api.resources import Resource, ResourceTable
 from kube.apimachinery import errors
 from kube.apimachinery.config_files import hint
 from kube.apimachinery.errors import ApiError
+from kube.apimachinery.serializer import prepared
 from kube.apiserver.http.messages import ConnectionDroppedError
 from kube.apiserver.interception import Call
 from kube.apiserver.request_log import WRITES
@@ -106,7 +107,7 @@ def checked(fields: dict[str, Any], table: ResourceTable) -> RuleSpec:
     if isinstance(kind := fields.get("resource"), type):
         fields["resource"] = _row(table, kind).group_resource
     try:
-        rule = msgspec.convert(fields, RuleSpec)
+        rule = msgspec.convert(fields, prepared(RuleSpec))
     except msgspec.ValidationError as error:
         raise ValueError(f"the rule is not valid: {error}") from None
     for what, given, allowed in (("action", rule.action, ACTIONS), ("verb", rule.verb or "get", _VERBS)):

@@ -20,7 +20,7 @@ from kube.api.types.coordination_v1 import Lease, LeaseSpec
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
-from kube.apimachinery.serializer import encode
+from kube.apimachinery.serializer import encode, prepared
 from kube.apimachinery.time import micro_from_seconds
 from kube.client.cache.lister import Lister
 from kube.client.cache.store import Indexer
@@ -262,7 +262,7 @@ class KwokController:
         found: defaultdict[tuple[str, str, str], list[Stage]] = defaultdict(list)
         for obj in self._cache(RESOURCE).list():
             try:
-                spec = msgspec.convert(tree_of(obj)["spec"], StageSpec)
+                spec = msgspec.convert(tree_of(obj)["spec"], prepared(StageSpec))
                 Lifecycle([Stage(obj.metadata.name, spec)], self._conditions)
             except (msgspec.ValidationError, ExpressionError) as error:
                 self._environment.recorder.event(obj, WARNING, "InvalidStage", str(error))

@@ -16,7 +16,7 @@ from kube.api.apiextensions.custom_object import tree_of
 from kube.api.types.core_v1 import Container, Node, Pod
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.quantity import NANO, QuantityError, parse_quantity
-from kube.apimachinery.serializer import encode
+from kube.apimachinery.serializer import encode, prepared
 from kube.base.cache import memoize
 from kube.base.chance import Chance
 from kube.cel.environment import Environment
@@ -128,7 +128,7 @@ class UsageRules:
     def _read(self, tree: Any) -> UsageSpec:
         """Raises UsageError."""
         try:
-            spec = msgspec.convert(tree, UsageSpec)
+            spec = msgspec.convert(tree, prepared(UsageSpec))
             for given in [value for usage in spec.usages for value in usage.usage.values()]:
                 if given.value is not None:
                     parse_quantity(str(given.value))
