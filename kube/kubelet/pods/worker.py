@@ -57,7 +57,7 @@ class PodWorker:
         """Another pass has to follow."""
         self._running = False
         self._timer: Timer | None = None
-        self._has_begun = False
+        self._has_new_work = False
         """The last sync has started work in the background, such as a pull."""
         self._retries: Retries | None = None
         self._rejection: Rejection | None = None
@@ -157,11 +157,8 @@ class PodWorker:
             if self._runtime.finished:
                 self.stage = Stage.TERMINATING
                 return
-            if self._has_begun:
-                self._has_begun = False
-                await asyncio.sleep(0)
-                if self._dirty:  # the background work is done already, so the next pass writes the status
-                    return
+            if self._has_new_work and await self._is_work_done():
+                return  # the next pass writes the status
             await next_step()
         status = self._status(terminal=False)
         if is_phase_terminal(status.phase):  # its resources count as free, so its containers must stop
@@ -171,6 +168,15 @@ class PodWorker:
         self._runtime.rest()
         if self._runtime.wake_at is not None and not self._dirty:
             self._sleep(self._runtime.wake_at - node.clock.now())
+
+    async def _is_work_done(self) -> bool:
+        """Let new background work take its first step, in which most simulated pulls end.
+
+        A status for such a pull would be outdated before it is written, and add a fifth to the cost of the pod's start.
+        """
+        self._has_new_work = False
+        await asyncio.sleep(0)
+        return self._dirty
 
     async def _is_lost(self) -> bool:
         """Whether the containers of an earlier kubelet have vanished and the restart policy forbids to start
@@ -388,7 +394,7 @@ class PodWorker:
 
     def _background(self, work: Coroutine[Any, Any, None], name: str) -> None:
         """Run work in the background, and another pass when it is done."""
-        self._has_begun = True
+        self._has_new_work = True
         task = self._host.start(self._then_wake(work), name)
         task.add_done_callback(lambda _: work.close())  # the kubelet may stop before the task's first step
 
