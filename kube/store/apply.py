@@ -5,7 +5,7 @@ exception the replica can't be trusted any more.
 """
 
 import operator
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Generator
 from itertools import repeat
 from operator import attrgetter
 from typing import Any, TypeAlias
@@ -123,21 +123,6 @@ class StateMachine:
             return self._appliers[type(request)](request)
         except StoreError as error:
             return error
-
-    def repeat(self, requests: Iterable[object]) -> None:
-        """Apply requests that another replica in this process has applied and answered."""
-        apply, adopt = self.apply, self.kv.adopt
-        is_armed = self._appliers is not self._unarmed
-        for request in requests:
-            if (
-                is_armed
-                or type(request) is not OptimisticPut
-                or (request.lease and request.lease not in self.lessor)
-                or not adopt(request.key, request.value, request.mod_revision)
-            ):
-                apply(request)
-            elif request.lease:
-                self.lessor.attach(request.lease, request.key)
 
     # ---- single ops
 

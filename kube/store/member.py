@@ -225,8 +225,6 @@ class Member:
         self._machine = self.machine
         self._members = self.machine.members
         self._noticed_term = self.applied_term
-        self._has_changes = False
-        """Whether the state machine, its last term, the members or the waiting watches may have changed."""
         self.pruning = True
         """Whether ``Prune`` may find memory to release."""
         self._snapshot_due = snapshot.index + config.snapshot_entries
@@ -286,8 +284,7 @@ class Member:
                 handlers.get(type(each), raft.step)(each)
         dropped = self._propose(proposals) if proposals else None
         self._drive()
-        if self._has_changes or raft.role is not self._role or raft.leader != self._leader:
-            self._report()
+        self._report()
         if dropped:
             self._observer.proposals_dropped(dropped)
         return self.unsettled
@@ -309,7 +306,6 @@ class Member:
 
     def _report(self) -> None:
         """Report to the observer what has changed since the last call."""
-        self._has_changes = False
         raft = self.raft
         if (
             raft.role is not self._role
@@ -324,7 +320,10 @@ class Member:
             before, self._members = self._members, self.machine.members
             if before != self._members:  # a snapshot may contain an equal table
                 self._observer.members_changed(self)
-        if self.machine.watches.crowds:
+        watches = self.machine.watches
+        if watches.failures:
+            self.report_failures()
+        if watches.crowds:
             self._observer.crowds_waiting(self)
 
     def _propose(self, proposals: list[Proposal]) -> list[Proposal] | None:
@@ -431,44 +430,31 @@ class Member:
             self._serve_reads(ready.read_states)
 
     def _apply(self, entries: list[Entry]) -> None:
-        machine, proposals = self.machine, self._proposals
-        watches, kv = machine.watches, machine.kv
-        last = entries[-1]
+        """Apply committed entries, notify the watches, and only then respond to the writers."""
+        kv, watches = self.machine.kv, self.machine.watches
         compacted = kv.compact_revision
-        answers: list[tuple[Proposal, object]] = []
-        if last.index > proposals.applied:
-            answers = self._answers(entries, proposals.pending)
-            proposals.applied = last.index
-        elif kv.journal is not None or last.term != self.applied_term or machine.members.members:
-            self._answers(entries, {})
-        else:  # another member of this process has answered these requests, and all watches read there
-            machine.repeat([entry.data for entry in entries])
-        self.applied_index = last.index
+        results = self._execute(entries)
+        self.applied_index = entries[-1].index
         if watches.touched:
             watches.flush()
-        for proposal, result in answers:
-            if not proposal.future.done():
-                proposal.future.set_result(result)
+        for proposal, result in results:
+            proposal.answer(result)
         if kv.compact_revision != compacted:
             self.pruning = True
-        if watches.failures:
-            self.report_failures()
-        if watches.crowds or machine.members is not self._members:
-            self._has_changes = True
 
-    def _answers(
-        self, entries: list[Entry], pending: dict[tuple[int, int], Proposal]
-    ) -> list[tuple[Proposal, object]]:
-        """Apply entries. Returns the proposals among them, which are no longer pending, with their results."""
+    def _execute(self, entries: list[Entry]) -> list[tuple[Proposal, object]]:
+        """Run entries on the state machine. Returns the pending proposals among them, with their results.
+
+        The first member of this process that executes an entry takes its proposal, so the others find none.
+        """
         machine, proposals = self.machine, self._proposals
-        watches, kv, apply = machine.watches, machine.kv, machine.apply
-        answers: list[tuple[Proposal, object]] = []
+        watches, kv, apply, pending = machine.watches, machine.kv, machine.apply, proposals.pending
+        results: list[tuple[Proposal, object]] = []
         try:
             for entry in entries:
                 term, data = entry.term, entry.data
                 if term != self.applied_term:
                     self.applied_term = term
-                    self._has_changes = True
                     proposals.term_applied(term)
                 if data is None:
                     continue
@@ -477,12 +463,12 @@ class Member:
                 if kv.journal:
                     watches.collect(None if proposal is None else proposal.notes)
                 if proposal is not None:
-                    answers.append((proposal, result))
+                    results.append((proposal, result))
         except Exception:
             # No proposal was answered yet, so the next member that applies these entries can answer them.
-            proposals.restore(proposal for proposal, _ in answers)
+            proposals.restore(proposal for proposal, _ in results)
             raise
-        return answers
+        return results
 
     def _change_members(self, change: ConfChange) -> tuple[MemberInfo, ...] | StoreError:
         """Returns the members after the change, or the error that refused it."""
@@ -511,7 +497,7 @@ class Member:
         self.machine = finished(self._restoring(snapshot)) if restored is None else restored
         self.applied_index, self.applied_term = snapshot.index, snapshot.term
         self._snapshot_due = snapshot.index + self.config.snapshot_entries
-        self.pruning = self._has_changes = True
+        self.pruning = True
         self._proposals.skipped(snapshot.index)
 
     def _compact_log(self) -> None:

@@ -50,9 +50,6 @@ class Proposals:
     def __init__(self, retry: Callable[[Proposal], None]) -> None:
         self.pending: dict[tuple[int, int], Proposal] = {}
         """The proposals by term and index. The member that applies the entry removes and answers them."""
-        self.applied = 0
-        """The highest index that any member of this process has applied. All proposals up to it are answered,
-        because every member applies the same entry at an index."""
         self._retry = retry
         self._term = 0
         """The newest term of an applied entry."""

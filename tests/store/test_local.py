@@ -31,7 +31,6 @@ from kube.store.kv import (
     Txn,
     optimistic_put_txn,
 )
-from kube.store.proposals import Proposal
 from kube.store.raft.election import become_candidate, become_leader
 from kube.store.replicas import THRIFTY
 
@@ -247,15 +246,11 @@ async def test_an_answered_request_leaves_nothing_behind_at_other_members(cluste
     await net.settle()
     assert all(put.done() for put in puts)
     proposals, leader = net.store.front._proposals, net.members[1]
-    assert proposals.applied == leader.applied_index > net.members[3].applied_index
-    planted = Proposal(Put(b"k", b""), 1, None, asyncio.get_running_loop().create_future(), 10)
-    proposals.taken([planted], leader.raft.term, leader.applied_index)
+    assert leader.applied_index > net.members[3].applied_index
+    assert not proposals.pending
     net.resume(3)
     await net.until(lambda: net.members[3].applied_index == leader.applied_index)
-    assert not planted.future.done()
-    proposals.forget(planted)
-    await net.store.put(b"k", b"v")
-    assert proposals.applied == leader.applied_index
+    assert net.members[3].machine.hash_kv() == leader.machine.hash_kv()
 
 
 async def test_writes_wait_for_a_new_leader(cluster: Make) -> None:

@@ -156,35 +156,6 @@ class KVStore:
             self.journal.append((kv, prev if is_first else self._before(key, revision)))
         return prev
 
-    def adopt(self, key: bytes, value: bytes, replaced: int) -> bool:
-        """A shortcut for followers: apply a write by taking its result from ``twins``. That saves 9 % of
-        ``kube bench store/puts --ops create --clients 64``.
-
-        The write replaces the version of revision ``replaced``, or creates the key if that is 0. Returns False, and
-        changes nothing, if ``twins`` does not have exactly that result, or if it replaces a leased key or a tombstone.
-        """
-        if self.twins is None:
-            return False
-        revision, twin, prev = self.revision + 1, self.twins.get(key), self.live.get(key)
-        if twin is None or twin.mod_revision != revision or twin.content is not value:
-            return False
-        if prev is None:
-            if replaced or twin.version != 1 or key in self.dead:
-                return False
-            self.size_in_use += len(key) + len(value)
-            if not self._index.stale:
-                self._index.touch(key)
-        elif prev.mod_revision != replaced or twin.version != prev.version + 1 or prev.lease:
-            return False
-        else:
-            self.size_in_use += len(value) - len(prev.content)
-            self._retire(prev)
-        self.revision = revision
-        self.size += len(key) + len(value)
-        self.live[key] = twin
-        self.changes.tail.append(twin)
-        return True
-
     def _retire(self, kv: KeyValue) -> None:
         """Add the last current version of a key to its older ones.
 
