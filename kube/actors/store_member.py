@@ -55,7 +55,7 @@ class StoreMember(Actor[Input]):
         return None
 
     def _begin(self) -> None:
-        tell, run_through = self.context.self_ref.tell, self.context.system.run_queue.run_through
+        tell = self.context.self_ref.tell
 
         def submit(message: Input) -> bool:
             try:
@@ -63,10 +63,7 @@ class StoreMember(Actor[Input]):
             except MailboxFullError:
                 return False
 
-        def at_once(message: Input) -> bool:
-            return run_through(submit, message)
-
-        self._member = self._store.front.start_member(self._id, submit, at_once)
+        self._member = self._store.front.start_member(self._id, submit)
         self.context.tasks.start(self._tick(submit), name="tick")
 
     async def _begin_on_disk(self) -> None:

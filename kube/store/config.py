@@ -17,7 +17,6 @@ class StoreConfig(Struct, frozen=True, kw_only=True):
     - ``max_in_flight``: the number of requests that may wait for their commit. Further ones wait for room.
     - ``quota_bytes``: the limit for keys and values with their history. 0 means no limit.
     - ``corrupt_check``: the interval between comparisons of the replicas' hashes. 0 means no comparisons.
-    - ``lone_writer``: whether a lone writer may skip the event loop; see ``kube.store.lone_writer``.
     """
 
     replicas: int = 1
@@ -32,7 +31,6 @@ class StoreConfig(Struct, frozen=True, kw_only=True):
     corrupt_check: float = 3600.0
     snapshot_entries: int = 10_000
     catch_up_entries: int = 5_000
-    lone_writer: bool = True
 
     def __post_init__(self) -> None:
         if self.replicas not in {1, 3, 5}:

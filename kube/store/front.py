@@ -66,7 +66,6 @@ class Replica:
         self.storage = storage
         self.member: Member | None = None
         self.submit: Callable[[Input], bool] = refuse
-        self.at_once: Callable[[Input], bool] = refuse
 
     @property
     def term(self) -> int:
@@ -147,13 +146,11 @@ class Front(Observer, ABC):
             await storage.settle(syncer)
 
     @abstractmethod
-    def start_member(
-        self, id_: int, submit: Callable[[Input], bool], at_once: Callable[[Input], bool] | None = None
-    ) -> Member:
+    def start_member(self, id_: int, submit: Callable[[Input], bool]) -> Member:
         """Build member ``id_`` from its storage.
 
         ``submit`` puts an input into the member's mailbox without waiting, and returns False if there is no
-        room. ``at_once`` does the same, but usually the members have processed the input when it returns.
+        room.
         """
 
     def _built(
@@ -188,7 +185,7 @@ class Front(Observer, ABC):
             return
         self._transport.detach(member.id)
         replica.member = None
-        replica.submit = replica.at_once = refuse
+        replica.submit = refuse
         if self.subscriptions.home is member.machine.watches:
             self.subscriptions.move(None)
         self._find_leader()

@@ -14,7 +14,6 @@ from kube.store.config import StoreConfig
 from kube.store.corruption import find_corrupt
 from kube.store.errors import NoLeaderError, StoppedError
 from kube.store.front import HASH_PAUSE, Front, Replica
-from kube.store.lone_writer import LoneWriter
 from kube.store.member import Campaign, Input, Member
 from kube.store.membership import cluster_id
 from kube.store.proposals import Proposal
@@ -65,9 +64,6 @@ class Replicas(Front):
         self._name = "member"
         self._client_urls: tuple[str, ...] = ()
         self._is_in_process = isinstance(self._transport, InProcessTransport)
-        self._lone_writer = LoneWriter(
-            is_enabled=config.lone_writer and self._is_in_process and directory is None
-        )
         self._quorum = config.replicas // 2 + 1
         self._timeline = timeline_of(clock)
         self._catch_up_at = math.inf
@@ -81,9 +77,7 @@ class Replicas(Front):
 
     # ---- members
 
-    def start_member(
-        self, id_: int, submit: Callable[[Input], bool], at_once: Callable[[Input], bool] | None = None
-    ) -> Member:
+    def start_member(self, id_: int, submit: Callable[[Input], bool]) -> Member:
         """If all members now run and none leads, the first starts an election without waiting for a timeout."""
         config, replica = self.config, self._replicas[id_]
         raft = Config(
@@ -97,7 +91,6 @@ class Replicas(Front):
         apart = (id_ - 1) * max(1, config.snapshot_entries // 8)
         member = self._built(replica, raft, config.snapshot_entries + apart)
         replica.submit = submit
-        replica.at_once = at_once or submit
         self._transport.attach(id_, submit)
         running = [each for each in self._replicas.values() if each.member is not None]
         if len(running) == len(self.voters) and self._leader is None:
@@ -202,12 +195,11 @@ class Replicas(Front):
     # ---- proposals
 
     def _begin(self, proposal: Proposal) -> None:
-        in_flight = len(self._in_flight)
-        if in_flight == 1:  # ticks then go on until all proposals are answered
+        if len(self._in_flight) == 1:  # ticks then go on until all proposals are answered
             self.quiescence.stir()
-        self._submit(proposal, at_once=self._lone_writer.skips_loop(in_flight))
+        self._submit(proposal)
 
-    def _submit(self, proposal: Proposal, *, at_once: bool = False) -> None:
+    def _submit(self, proposal: Proposal) -> None:
         """Put the proposal into the leader's mailbox. ``Member.handle`` commits, applies and answers it."""
         leader = self._leader
         if self._closed:
@@ -215,8 +207,7 @@ class Replicas(Front):
             return
         if leader is not None:
             proposal.owner = leader.member
-            submit = leader.at_once if at_once else leader.submit
-            if submit(proposal):
+            if leader.submit(proposal):
                 return
         proposal.owner = None
         self._unsent.append(proposal)

@@ -32,11 +32,10 @@ class ClusterStore:
     store after them.
     """
 
-    def __init__(self, config: ClusterConfig, *, lone_writer: bool = True) -> None:
+    def __init__(self, config: ClusterConfig) -> None:
         self.etcd_address: tuple[str, int] | None = None
         """The address of the store's gRPC server, if there is one."""
         self._config = config
-        self._lone_writer = lone_writer
         self._parts = AsyncExitStack()
         self._front = AsyncExitStack()
 
@@ -71,7 +70,7 @@ class ClusterStore:
         if directory is not None:
             self._parts.callback(directory.close)
         store = LocalStore(
-            StoreConfig(replicas=self._config.replicas, lone_writer=self._lone_writer),
+            StoreConfig(replicas=self._config.replicas),
             system.clock,
             chance.fork("store"),
             directory=directory,

@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from contextvars import Context as Variables
 from functools import partial
-from typing import Any, Final, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, NamedTuple, Protocol
 
 from kube.actors.runtime.ask import HANDLING, Reply
 from kube.actors.runtime.behavior import Behavior
@@ -25,8 +25,6 @@ BATCH: Final = 256
 
 TURN: Final = 0.005
 """Seconds per turn, and for turns of prompt actors that follow each other."""
-
-M = TypeVar("M")
 
 _current_cause = CURRENT.get
 
@@ -243,8 +241,6 @@ class RunQueue:
         self._due: deque[Turn] = deque()
         self._scheduled = False
         """Whether a callback of the loop is due or runs."""
-        self._taken = 0.0
-        """Seconds of turns since the loop last ran this queue."""
         self._variables = Variables()
         """An empty context for the callback, because each turn enters its own."""
 
@@ -254,26 +250,7 @@ class RunQueue:
             self._scheduled = True
             self._loop.call_soon(self._run, context=self._variables)
 
-    def run_through(self, tell: Callable[[M], bool], message: M) -> bool:
-        """Tell a prompt actor a message, and run its turn and all that follow from it before this returns.
-
-        If other turns are due, or such calls have taken a slice of time since the loop last ran this queue,
-        the turn waits for the loop as usual. Nothing else runs meanwhile, so the caller must return to the
-        loop soon.
-        """
-        if self._scheduled or self._taken >= TURN:
-            return tell(message)
-        self._scheduled = True
-        try:
-            return tell(message)
-        finally:
-            self._run_due()
-
     def _run(self) -> None:
-        self._taken = 0.0
-        self._run_due()
-
-    def _run_due(self) -> None:
         due = self._due
         now = begin = self.stopwatch()
         try:
@@ -281,7 +258,6 @@ class RunQueue:
                 variables, take = due.popleft()
                 now = variables.run(take, now)
         finally:
-            self._taken += now - begin
             self._scheduled = bool(due)
             if due:
                 self._loop.call_soon(self._run, context=self._variables)

@@ -157,12 +157,7 @@ class Standalone(Front):
 
     # ---- the member
 
-    def start_member(
-        self,
-        id_: int,
-        submit: Callable[[Input], bool],
-        at_once: Callable[[Input], bool] | None = None,  # noqa: ARG002  # a result needs a peer's answer
-    ) -> Member:
+    def start_member(self, id_: int, submit: Callable[[Input], bool]) -> Member:
         config = self.config
         raft = Config(id=id_, election_ticks=config.election_ticks, heartbeat_ticks=config.heartbeat_ticks)
         handlers: dict[type, Callable[[Any], object]] = {

@@ -7,7 +7,6 @@ from msgspec.structs import asdict, replace
 
 from kube.actors.cluster.cluster import Cluster
 from kube.actors.cluster.config import node_config
-from kube.actors.cluster.store import ClusterStore
 from kube.api.types.authentication_v1 import UserInfo
 from kube.client.event_broadcaster import UnwantedError
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
@@ -35,11 +34,6 @@ class VirtualCluster(Cluster):
     """Its components write no Events, because no program can connect and read them. Their watches don't time
     out, so the kubelets need no bookmarks.
     """
-
-    def __init__(self, **settings: Any) -> None:
-        super().__init__(**settings)
-        # The lone writer's shortcut counts writes, so a skipped heartbeat would change the order of later ones.
-        self._cluster_store = ClusterStore(self.config, lone_writer=False)
 
     def component_transport(self, component: str, user: UserInfo) -> Transport:
         return _Quiet(super().component_transport(component, user), has_bookmarks=component != "kubelet")

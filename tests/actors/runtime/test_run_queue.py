@@ -7,7 +7,6 @@ from typing import Any
 import pytest
 
 from kube.actors.runtime.actor import Actor
-from kube.actors.runtime.errors import MailboxFullError
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.runtime.turns import TURN
@@ -125,98 +124,3 @@ async def test_a_handler_continues_after_it_has_waited():
         ref.tell(3)
         await turns_of_the_loop(lambda: len(handled) == 4)
         assert handled == [0, 1, 2, 3]
-
-
-async def test_a_message_through_the_run_queue_needs_no_turn_of_the_event_loop():
-    async with ActorSystem(clock=FakeClock()) as system:
-        played: list[str] = []
-        first = pair(system, played, prompt=True)
-        await asyncio.sleep(0)
-        assert system.run_queue.run_through(first.tell, 9)
-        assert played == ["/a", "/b"] * 5
-        first.tell(1)
-        assert len(played) == 10, "whoever just tells does"
-        await turns_of_the_loop(lambda: len(played) == 12)
-
-
-async def test_a_message_through_the_run_queue_comes_after_the_waiting_ones():
-    async with ActorSystem(clock=FakeClock()) as system:
-        played: list[str] = []
-        first = pair(system, played, prompt=True)
-        first.tell(1)
-        assert system.run_queue.run_through(first.tell, 3)
-        assert played == []
-        await turns_of_the_loop(lambda: len(played) == 6)
-
-
-async def test_a_turn_within_a_turn_waits_for_its_end():
-    within: list[int] = []
-
-    def also(ball: int) -> None:
-        if ball == 9:
-            system.run_queue.run_through(first.tell, 0)
-            within.append(len(played))
-
-    async with ActorSystem(clock=FakeClock()) as system:
-        played: list[str] = []
-        first = pair(system, played, prompt=True, also=also)
-        await asyncio.sleep(0)
-        system.run_queue.run_through(first.tell, 9)
-        assert within == [1]
-        assert len(played) == 11
-
-
-async def test_the_time_slice_also_limits_messages_through_the_run_queue():
-    clock = FakeClock()
-    async with ActorSystem(clock=clock) as system:
-        played: list[str] = []
-        first = pair(system, played, prompt=True, also=lambda _: clock.advance(TURN / 4))
-        await asyncio.sleep(0)
-        system.run_queue.run_through(first.tell, 99)
-        assert len(played) == 4
-        await turns_of_the_loop(lambda: len(played) == 100)
-
-
-async def test_other_callbacks_run_after_a_number_of_messages_through_the_run_queue():
-    clock = FakeClock()
-    async with ActorSystem(clock=clock) as system:
-        played: list[str] = []
-        first = pair(system, played, prompt=True, also=lambda _: clock.advance(TURN / 4))
-        await asyncio.sleep(0)
-        counts = []
-        for _ in range(3):
-            system.run_queue.run_through(first.tell, 1)
-            counts.append(len(played))
-        assert counts == [2, 4, 4]
-        await turns_of_the_loop(lambda: len(played) == 6)
-        system.run_queue.run_through(first.tell, 0)
-        assert len(played) == 7
-
-
-async def test_a_message_that_the_mailbox_refuses_does_not_block_others():
-    def refuse(_: int) -> bool:
-        raise MailboxFullError("/a", 1)
-
-    async with ActorSystem(clock=FakeClock()) as system:
-        played: list[str] = []
-        first = pair(system, played, prompt=True)
-        await asyncio.sleep(0)
-        with pytest.raises(MailboxFullError):
-            system.run_queue.run_through(refuse, 1)
-        system.run_queue.run_through(first.tell, 1)
-        assert played == ["/a", "/b"]
-
-
-async def test_each_turn_has_its_own_cause_when_it_is_told_through_the_queue():
-    causes: list[Cause | None] = []
-    async with ActorSystem(clock=FakeClock()) as system:
-        played: list[str] = []
-        first = pair(system, played, prompt=True, also=lambda _: causes.append(CURRENT.get()))
-        await asyncio.sleep(0)
-        cause = Cause("c1", "a test")
-        token = CURRENT.set(cause)
-        system.run_queue.run_through(first.tell, 1)
-        assert CURRENT.get() is cause
-        CURRENT.reset(token)
-        system.run_queue.run_through(first.tell, 0)
-        assert causes == [cause, cause, None]

@@ -1,9 +1,8 @@
-"""A single writer gets its answer without a turn of the event loop. Simultaneous writers share batches."""
+"""The order of a write's effects, and how simultaneous writers share batches."""
 
 import asyncio
 import random
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from functools import partial
+from collections.abc import AsyncIterator, Sequence
 from typing import Any
 
 import pytest
@@ -13,15 +12,8 @@ from kube.actors.store_member import StoreMember, start_members
 from kube.base.clock import StallGuard, SystemClock
 from kube.store.apply import StateMachine
 from kube.store.config import StoreConfig
-from kube.store.errors import StoreError
 from kube.store.kv import Put, WatchBatch
 from kube.store.local import LocalStore
-from kube.store.lone_writer import AT_ONCE
-
-TRIES = 5
-"""On a busy machine, a turn may be interrupted for so long that the next writer has to wait for the event
-loop.
-"""
 
 
 @pytest.fixture
@@ -41,39 +33,11 @@ async def store(system: ActorSystem) -> AsyncIterator[LocalStore]:
     await store.aclose()
 
 
-async def turns(act: Callable[[], Awaitable[object]]) -> int:
-    """The number of turns of the event loop that others have meanwhile."""
-    seen = 0
-
-    def count() -> None:
-        nonlocal seen, handle
-        seen += 1
-        handle = loop.call_soon(count)
-
-    loop = asyncio.get_running_loop()
-    handle = loop.call_soon(count)
-    await act()
-    handle.cancel()
-    return seen
-
-
-async def test_a_single_writer_rarely_waits_for_the_event_loop(store: LocalStore) -> None:
-    await store.put(b"k", b"")
-    own = [await turns(lambda: store.put(b"k", b"v")) for _ in range(3 * (AT_ONCE + 1))]
-    assert own.count(0) >= 2 * AT_ONCE
-    assert len(own) - own.count(0) >= 3, "everybody else has turns between"
-
-
 async def test_a_watch_has_the_event_before_the_writer_has_the_answer(store: LocalStore) -> None:
     batches: list[WatchBatch] = []
     await store.watch(b"k", sink=batches.append)
     await store.put(b"k", b"first")
-    at_once = 0
-    for number in range(TRIES):
-        value = b"%d" % number
-        at_once += await turns(partial(store.put, b"k", value)) == 0
-        assert batches[-1].events[0].kv.value == value
-    assert at_once
+    assert batches[-1].events[0].kv.value == b"first"
 
 
 async def test_a_write_by_a_sink_comes_after_the_write_of_its_event(store: LocalStore) -> None:
@@ -90,16 +54,6 @@ async def test_a_write_by_a_sink_comes_after_the_write_of_its_event(store: Local
         await asyncio.gather(*followed)
     found = (await store.range(b"k")).kvs[0]
     assert (found.value, found.version) == (b"5", 6)
-
-
-async def test_an_error_comes_immediately_too(store: LocalStore) -> None:
-    await store.put(b"k", b"")
-
-    async def refused() -> None:
-        with pytest.raises(StoreError, match="lease not found"):
-            await store.put(b"k", b"v", lease=7)
-
-    assert 0 in [await turns(refused) for _ in range(TRIES)]
 
 
 async def test_simultaneous_writers_share_batches(store: LocalStore, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -120,7 +74,7 @@ async def test_simultaneous_writers_share_batches(store: LocalStore, monkeypatch
 
     await asyncio.gather(*map(client, range(20)))
     assert sum(sizes) == 1001
-    assert sizes.count(1) <= 2 + 2 * AT_ONCE
+    assert sizes.count(1) <= 2
     assert max(sizes) == 20
 
 
@@ -132,14 +86,14 @@ async def test_a_write_that_finds_no_majority_waits_for_it(system: ActorSystem, 
         assert ref is not None
         await system.stop_actor(ref)
     put = asyncio.create_task(store.put(b"k", b"v"))
-    await turns(partial(asyncio.sleep, 0.05))
+    await asyncio.sleep(0.05)
     assert not put.done()
     await system.start(lambda: StoreMember(store, followers[0]), name=f"store-{followers[0]}")
     await put
     assert (await store.range(b"k")).kvs[0].value == b"v"
 
 
-async def test_an_immediate_write_during_a_crash_of_the_leader_is_answered_once(
+async def test_a_write_during_a_crash_of_the_leader_is_answered_once(
     store: LocalStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await store.put(b"k", b"")
