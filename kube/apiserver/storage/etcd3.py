@@ -1,7 +1,7 @@
 """Objects of one resource as JSON under keys of the store (k8s.io/apiserver/pkg/storage/etcd3).
 
 Stored values have no resourceVersion, because it is the key's mod revision. A write carries its object to the
-watch cache as the note of its put, and a read looks into the watch cache first. So no version of an object is
+watch cache as the note of its put, and a read reuses the cache's object if that has the version read. So no version of an object is
 decoded twice.
 """
 
@@ -37,11 +37,11 @@ from kube.apiserver.storage.interface import (
     with_resource_version,
 )
 from kube.apiserver.storage.lease_manager import LeaseManager
-from kube.apiserver.storage.preconditions import check_preconditions, unmet
+from kube.apiserver.storage.preconditions import check_preconditions
 from kube.base.cause import CURRENT
 from kube.base.offload import offload
 from kube.base.work_budget import IS_LENGTHY
-from kube.store.errors import CompactedError, FutureRevisionError, StoreError
+from kube.store.errors import CompactedError, FutureRevisionError
 from kube.store.kv import Event, KeyValue, RangeResult, Store, WatchSink, WatchStream, prefix_end
 
 if TYPE_CHECKING:
@@ -157,15 +157,12 @@ class Etcd3Storage:
         ttl: int = 0,
         dry_run: bool = False,
     ) -> Update:
-        cached = None if dry_run else self.peek(key)
-        return _Update(self, key, may_create, preconditions, ttl, dry_run, cached, cached is not None)
+        return _Update(self, key, may_create, preconditions, ttl, dry_run)
 
     async def delete(
         self, key: bytes, *, preconditions: Preconditions | None = None, dry_run: bool = False
     ) -> Entry:
-        current = None if dry_run else self.peek(key)
-        if current is None or (preconditions is not None and unmet(preconditions, current)):
-            current = await self.read(key, dry_run=dry_run)
+        current = await self.read(key, dry_run=dry_run)
         while True:
             if current is None:
                 raise KeyNotFoundError(key)
@@ -301,10 +298,7 @@ class Etcd3Storage:
 
 
 class _Update(Struct):
-    """Implements ``Update``. The cached state is tried first: a successful write proves that it was the present one.
-
-    If an attempt fails or has nothing to write, the store is read to find out whether the cache was stale.
-    """
+    """Implements ``Update``. A failed write returns the key's new state, so a retry needs no read."""
 
     storage: Etcd3Storage
     key: bytes
@@ -312,8 +306,7 @@ class _Update(Struct):
     preconditions: Preconditions | None
     ttl: int
     dry_run: bool
-    current: Entry | None
-    is_cached: bool
+    current: Entry | None = None
 
     async def read(self) -> Entry | None:
         if self.current is None:
@@ -328,17 +321,12 @@ class _Update(Struct):
             return Entry(self.key, 0 if self.current is None else self.current.revision, obj)
         written = await self.storage.swap(self.key, obj, self.current, self.ttl)
         if not isinstance(written, Entry):
-            self.is_cached = False
             self.current = None if written is None else self.storage.entry(written)
-            raise LostRaceError(self.key)
-        if written is self.current and await self._was_stale():
             raise LostRaceError(self.key)
         return written
 
     async def delete(self) -> Entry | None:
         assert self.current is not None
-        if await self._was_stale():
-            raise LostRaceError(self.key)
         unchanged = Preconditions(resource_version=str(self.current.revision))
         try:
             return await self.storage.delete(self.key, preconditions=unchanged, dry_run=self.dry_run)
@@ -349,18 +337,7 @@ class _Update(Struct):
             raise LostRaceError(self.key) from None
 
     async def should_retry(self, error: Exception) -> bool:
-        if isinstance(error, StoreError):
-            return False  # the write may have succeeded, and must not be made twice
-        return isinstance(error, LostRaceError) or await self._was_stale()
-
-    async def _was_stale(self) -> bool:
-        """Replace a cached state by that of the store. Returns whether they differ."""
-        cached = self.current
-        if cached is None or not self.is_cached:
-            return False
-        self.is_cached = False
-        self.current = await self.storage.read(self.key)
-        return self.current is None or self.current.revision != cached.revision
+        return isinstance(error, LostRaceError)
 
 
 def _refuse(corrupt: list[CorruptObjectError]) -> None:

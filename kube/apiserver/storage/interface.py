@@ -230,7 +230,7 @@ class Update(Protocol):
     """An optimistic update of one key: ``read``, then ``write`` or ``delete``, and again while ``should_retry``."""
 
     async def read(self) -> Entry | None:
-        """The state to start from, which may be a stale one from the cache. Raises KeyNotFoundError, PreconditionError."""
+        """The state to start from. Raises KeyNotFoundError, PreconditionError."""
         ...
 
     async def write(self, obj: Any) -> Entry:
