@@ -56,7 +56,7 @@ bench: $(DEV)
 	$(BIN)/kube bench $(ARGS)
 
 sim: $(DEV)
-	@$(BIN)/python -m kube.simulation.seeds --simulation $(SIMULATION) --seeds $(SEEDS) --first $(FIRST) $(ARGS)
+	@$(BIN)/python -m tests.simulation.seeds --simulation $(SIMULATION) --seeds $(SEEDS) --first $(FIRST) $(ARGS)
 
 mutants: $(DEV)
 	@$(BIN)/python -m tests.simulation.mutants $(ARGS)

@@ -33,7 +33,6 @@ BESIDE = {
     "kube/cli/token": "tests/cli/join",
     "kube/kubelet/objects": "tests/actors/node/kubelet",
     "kube/apiserver/admission/plugins": "tests/apiserver/admission",
-    "kube/simulation/cluster/actions": "tests/simulation/cluster",
 }
 
 

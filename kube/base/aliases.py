@@ -3,6 +3,7 @@
 The project itself uses none of them.
 """
 
+import os
 import sys
 from collections.abc import Callable, Sequence
 from importlib import import_module
@@ -33,8 +34,9 @@ MOVED: Final = MappingProxyType(
         "kube.kubelet.pod_rules": "kube.kubelet.simulated.pod_rules",
         "kube.kubelet.prober": "kube.kubelet.containers.prober",
         "kube.kubelet.simulation": "kube.kubelet.simulated.cluster_script",
+        "kube.simulation.seeds": "tests.simulation.seeds",
         "kube.store.etcd3.config": "kube.etcd.client.config",
-        "kube.testing.seeds": "kube.simulation.seeds",
+        "kube.testing.seeds": "tests.simulation.seeds",
         "kube.why.client": "kube.sdk.client",
     }
 )
@@ -42,6 +44,19 @@ MOVED: Final = MappingProxyType(
 
 RENAMED: Final = (("kube.kubelet.simulation", "Simulation", "ClusterScript"),)
 """Classes that have another name too: the earlier module, the earlier name, and the present name."""
+
+
+def _present_name(earlier: str) -> str:
+    """Raises ModuleNotFoundError if the module has moved to the project's tests and this is not a checkout."""
+    present = MOVED[earlier]
+    source = os.path.join(os.path.dirname(__file__), "..", "..", *present.split(".")) + ".py"  # noqa: PTH118, PTH120  # pathlib would slow down `import kube`
+    if present.startswith("tests.") and not os.path.exists(source):  # noqa: PTH110  # as above
+        raise ModuleNotFoundError(
+            f"{earlier} tests kube-actors itself and is no longer installed with it. "
+            f"Run `make sim` or `python -m {present}` in a checkout of its repository.",
+            name=earlier,
+        )
+    return present
 
 
 class AliasFinder:
@@ -62,7 +77,7 @@ class AliasFinder:
     @staticmethod
     def exec_module(module: ModuleType) -> None:
         if module.__name__ in MOVED:
-            present = sys.modules[module.__name__] = import_module(MOVED[module.__name__])
+            present = sys.modules[module.__name__] = import_module(_present_name(module.__name__))
             for earlier_module, earlier, name in RENAMED:
                 if earlier_module == module.__name__:
                     setattr(present, earlier, getattr(present, name))
@@ -71,7 +86,7 @@ class AliasFinder:
     def get_code(name: str) -> CodeType:
         """What ``python -m`` runs."""
         return compile(
-            f"import runpy; runpy.run_module({MOVED[name]!r}, run_name='__main__', alter_sys=True)",
+            f"import runpy; runpy.run_module({_present_name(name)!r}, run_name='__main__', alter_sys=True)",
             name,
             "exec",
         )

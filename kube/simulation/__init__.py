@@ -1,8 +1,7 @@
 """Scripts for simulated nodes and pods, and an event loop on virtual time.
 
 On that loop a seed alone decides each run, whatever the host's speed and PYTHONHASHSEED. ``scenario`` plays
-users' workloads on it, for ``kube simulate``. ``store`` and ``cluster`` are the project's own simulation
-tests: they inject faults, and their ``checkers`` judge the outcome.
+users' workloads on it, for ``kube simulate``.
 """
 
 from typing import TYPE_CHECKING

@@ -72,8 +72,9 @@ def test_an_alias_has_the_objects_of_the_present_module(earlier: str) -> None:
     assert {name: getattr(alias, name) for name in own} == own
 
 
-def test_a_module_that_has_moved_still_runs_as_a_program() -> None:
-    command = [sys.executable, "-m", "kube.testing.seeds", "--simulation", "store", "--seeds", "1"]
+@pytest.mark.parametrize("module", ["kube.testing.seeds", "kube.simulation.seeds"])
+def test_a_module_that_has_moved_still_runs_as_a_program(module: str) -> None:
+    command = [sys.executable, "-m", module, "--simulation", "store", "--seeds", "1"]
     assert (
         "1 seeds ran, 0 failed" in subprocess.run(command, capture_output=True, text=True, check=True).stdout
     )

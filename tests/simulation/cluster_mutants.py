@@ -4,7 +4,7 @@ them.
 
 from functools import partial
 
-from kube.simulation.outcome import ADMINISTRATION_EVERY
+from tests.simulation.outcome import ADMINISTRATION_EVERY
 from tests.simulation.planting import Mutant
 
 _mutant = partial(Mutant, simulation="cluster")

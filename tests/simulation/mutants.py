@@ -15,10 +15,10 @@ from multiprocessing import get_context
 from multiprocessing.context import BaseContext
 from pathlib import Path
 
-from kube.simulation.outcome import STORE
-from kube.simulation.seeds import hash_seed_of_processes
 from tests.simulation import cluster_mutants, store_mutants
+from tests.simulation.outcome import STORE
 from tests.simulation.planting import Mutant, hunt
+from tests.simulation.seeds import hash_seed_of_processes
 
 RECORDED = Path(__file__).with_name("mutants.tsv")
 LIMITS = {STORE: 2000, "cluster": 100}
@@ -28,7 +28,7 @@ PRELOADED = (
     "kube.actors.controller",
     "kube.actors.elected",
     "kube.kubelet.server.streams",
-    "kube.simulation.cluster.witness",
+    "tests.simulation.cluster.witness",
     "kube.store.wal.syncer",
 )
 """Most of what a run imports, and no module with a planted bug. One process imports it for all others."""

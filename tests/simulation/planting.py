@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from importlib import import_module
 from pathlib import Path
 
-from kube.simulation.outcome import STORE
+from tests.simulation.outcome import STORE
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -80,7 +80,7 @@ def hunt(mutant: Mutant, seeds: Iterable[int]) -> tuple[int, str] | None:
     assert mutant.module not in sys.modules, f"{mutant.module} was imported without the mutation"
     finder = _Finder(mutant)
     sys.meta_path.insert(0, finder)
-    runs = import_module("kube.simulation.seeds")
+    runs = import_module("tests.simulation.seeds")
     gc.freeze()  # a collection would otherwise copy the pages that this process shares with its parent
     gc.set_threshold(50_000, 20, 20)
     for seed in seeds:

@@ -7,9 +7,9 @@ tries a few others. If they fail too, ``make mutants ARGS='--record NAME'`` sear
 import pytest
 
 from kube.controllers.initializers import Settings, initializers
-from kube.simulation.outcome import STORE
-from kube.simulation.seeds import run_batch
 from tests.simulation import cluster_mutants, mutants, store_mutants
+from tests.simulation.outcome import STORE
+from tests.simulation.seeds import run_batch
 
 RECORDED = mutants.recorded()
 OTHERS = {STORE: 200, "cluster": 30}

@@ -1,4 +1,4 @@
-"""The store under mixed faults, with every promise of every run checked (see kube.simulation.store.run).
+"""The store under mixed faults, with every promise of every run checked (see tests.simulation.store.run).
 
 SIM_BATCHES is the number of batches of 100 seeds (by default 20), and SIM_FIRST the first seed. ``make sim``
 runs more.
@@ -10,7 +10,7 @@ from concurrent.futures import Future
 
 import pytest
 
-from kube.simulation.seeds import Batch, Elsewhere, difference, run_batch, run_logged, run_twice
+from tests.simulation.seeds import Batch, Elsewhere, difference, run_batch, run_logged, run_twice
 
 BATCHES = int(os.environ.get("SIM_BATCHES", "20"))
 FIRST = int(os.environ.get("SIM_FIRST", "1"))
@@ -83,7 +83,7 @@ def test_different_runs_are_reported_with_their_first_different_event() -> None:
     result = run_twice(range(7, 9), one, other)  # type: ignore[arg-type]  # see Canned
     assert result.again == 1
     (failure,) = result.failures
-    replay = ".venv/bin/python -m kube.simulation.seeds --first 8 --seeds 1 --log"
+    replay = ".venv/bin/python -m tests.simulation.seeds --first 8 --seeds 1 --log"
     assert (failure.seed, failure.words.splitlines()) == (
         8,
         [

@@ -16,9 +16,9 @@ from pathlib import Path
 
 import pytest
 
-from kube.simulation.store.checkers.linearizability import Interval, check
 from kube.store.errors import StoreError
 from tests.etcd.processes.harness import MemberProcess, ProcessCluster
+from tests.simulation.store.checkers.linearizability import Interval, check
 from tests.store.waiting import IdleTime
 
 pytestmark = [pytest.mark.long, pytest.mark.skipif(sys.platform == "win32", reason="POSIX signals")]

@@ -14,8 +14,8 @@ from kube.base.chance import Chance
 from kube.client.errors import ConnectionFailedError
 from kube.client.interface import Request, WatchSink
 from kube.simulation import loop
-from kube.simulation.cluster.connection import Conditions, Connection
-from kube.simulation.trace import Trace
+from tests.simulation.cluster.connection import Conditions, Connection
+from tests.simulation.trace import Trace
 
 PODS = builtin_table().by_kind("", "v1", "Pod")
 assert PODS is not None

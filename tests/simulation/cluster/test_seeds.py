@@ -1,12 +1,12 @@
 """The whole cluster under mixed faults, with every promise of every run checked (see
-kube.simulation.cluster.run).
+tests.simulation.cluster.run).
 
 ``make sim`` runs more seeds.
 """
 
 import pytest
 
-from kube.simulation.seeds import Elsewhere, run_twice
+from tests.simulation.seeds import Elsewhere, run_twice
 
 SEEDS = 100
 SIZE = 25

@@ -7,8 +7,8 @@ import random
 import pytest
 
 from kube.simulation import loop
-from kube.simulation.store.disk import Platter, Power, PowerLossError, SimulatedDisk, SimulatedSyncer
-from kube.simulation.trace import Trace
+from tests.simulation.store.disk import Platter, Power, PowerLossError, SimulatedDisk, SimulatedSyncer
+from tests.simulation.trace import Trace
 
 
 def world(seed: int = 1) -> tuple[Platter, Power, SimulatedDisk]:

@@ -11,14 +11,14 @@ import pytest
 
 from kube.etcd.peer.network import PeerDisconnected
 from kube.simulation import loop
-from kube.simulation.clocks import SkewedClock
-from kube.simulation.store.network import CALM, Conditions, SimulatedNetwork
-from kube.simulation.store.peers import Fabric, PeerEndpoint
-from kube.simulation.trace import Trace
 from kube.store.administration import MemberInfo
 from kube.store.membership import MemberTable
 from kube.store.raft.messages import Heartbeat, InstallSnapshot, Snapshot
 from kube.store.transport import PeerUnreachable, SnapshotReported
+from tests.simulation.clocks import SkewedClock
+from tests.simulation.store.network import CALM, Conditions, SimulatedNetwork
+from tests.simulation.store.peers import Fabric, PeerEndpoint
+from tests.simulation.trace import Trace
 
 
 def heartbeat(number: int) -> Heartbeat:

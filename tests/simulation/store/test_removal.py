@@ -8,13 +8,13 @@ import pytest
 
 from kube.base.chance import Chance
 from kube.simulation import loop
-from kube.simulation.store.checkers.raft import RaftChecker
-from kube.simulation.store.checkers.replay import Replay
-from kube.simulation.store.store import SimulatedStore
-from kube.simulation.store.world import Shape, World
-from kube.simulation.trace import Trace
 from kube.store.config import StoreConfig
 from kube.store.raft.messages import Snapshot
+from tests.simulation.store.checkers.raft import RaftChecker
+from tests.simulation.store.checkers.replay import Replay
+from tests.simulation.store.store import SimulatedStore
+from tests.simulation.store.world import Shape, World
+from tests.simulation.trace import Trace
 
 
 async def _down_to_one(seed: int, *, leader: bool) -> None:

@@ -37,10 +37,10 @@ from kube.base.clock import Clock, FakeClock, SystemClock
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.kubelet.config import KubeletConfig
 from kube.sdk.client import Client
-from kube.simulation.cluster.connection import Connection
-from kube.simulation.trace import Trace
 from kube.store.local import LocalStore, StoreConfig
 from tests.apiserver.strategies import strategy_of
+from tests.simulation.cluster.connection import Connection
+from tests.simulation.trace import Trace
 
 RESOURCES = (
     ("", "pods"),

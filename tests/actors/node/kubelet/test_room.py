@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Container, Pod, ResourceRequirements
 from kube.kubelet.pods.allocation import PENDING_SECONDS
-from kube.simulation.cluster.connection import Conditions
+from tests.simulation.cluster.connection import Conditions
 
 WHOLE = Container(name="web", image="web:1", resources=ResourceRequirements(requests={"cpu": "1"}))
 

@@ -4,8 +4,8 @@ import pytest
 
 from kube.api.types.core_v1 import Pod, PodSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.simulation.cluster.checkers.containers import ContainerChecker
-from kube.simulation.store.checkers.violation import ViolationError
+from tests.simulation.cluster.checkers.containers import ContainerChecker
+from tests.simulation.store.checkers.violation import ViolationError
 
 
 def _pod(node: str, grace: int | None = None) -> Pod:

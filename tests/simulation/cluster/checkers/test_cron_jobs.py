@@ -7,9 +7,9 @@ from kube.api.types.batch_v1 import CronJob, CronJobSpec, Job, JobCondition, Job
 from kube.api.types.core_v1 import Namespace
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.simulation.cluster.checkers.cron_jobs import CronJobChecker
-from kube.simulation.cluster.checkers.removals import RemovalChecker
-from kube.simulation.store.checkers.violation import ViolationError
+from tests.simulation.cluster.checkers.cron_jobs import CronJobChecker
+from tests.simulation.cluster.checkers.removals import RemovalChecker
+from tests.simulation.store.checkers.violation import ViolationError
 
 CRON_JOB = CronJob(metadata=ObjectMeta(namespace="blue", name="tick", uid="tick"))
 OWNERS = (owner_reference(CRON_JOB),)

@@ -6,8 +6,8 @@ from kube.api.types.batch_v1 import Job, JobSpec
 from kube.api.types.core_v1 import Container, Node, NodeStatus, Pod, PodSpec, PodStatus, ResourceRequirements
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.apimachinery.quantity import Quantity
-from kube.simulation.cluster.checkers.pods import TRACKING, PodChecker
-from kube.simulation.store.checkers.violation import ViolationError
+from tests.simulation.cluster.checkers.pods import TRACKING, PodChecker
+from tests.simulation.store.checkers.violation import ViolationError
 
 NODE = Node(
     metadata=ObjectMeta(name="node-0", uid="node"),

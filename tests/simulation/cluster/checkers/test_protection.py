@@ -6,8 +6,8 @@ from msgspec.structs import replace
 
 from kube.api.types.core_v1 import PersistentVolumeClaim, Pod
 from kube.api.types.storage_v1 import VolumeAttachment
-from kube.simulation.cluster.checkers.protection import ProtectionChecker
-from kube.simulation.store.checkers.violation import ViolationError
+from tests.simulation.cluster.checkers.protection import ProtectionChecker
+from tests.simulation.store.checkers.violation import ViolationError
 
 CLAIM = msgspec.convert({"metadata": {"namespace": "n", "name": "c", "uid": "c"}}, PersistentVolumeClaim)
 LEAVING = replace(CLAIM, metadata=replace(CLAIM.metadata, deletion_timestamp="2026-01-01T00:00:00Z"))

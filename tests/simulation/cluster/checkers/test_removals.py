@@ -5,8 +5,8 @@ from msgspec.structs import replace
 
 from kube.api.types.core_v1 import ConfigMap, Namespace
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
-from kube.simulation.cluster.checkers.removals import RemovalChecker
-from kube.simulation.store.checkers.violation import ViolationError
+from tests.simulation.cluster.checkers.removals import RemovalChecker
+from tests.simulation.store.checkers.violation import ViolationError
 
 NAMESPACE = Namespace(metadata=ObjectMeta(name="blue", uid="blue"))
 OWNER = ConfigMap(metadata=ObjectMeta(namespace="blue", name="owner", uid="owner"))

@@ -17,9 +17,9 @@ from kube.api.types.apps_v1 import (
 )
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.simulation import loop
-from kube.simulation.cluster.checkers.rollouts import DESIRED, RolloutChecker
-from kube.simulation.cluster.known_versions import KnownVersions
-from kube.simulation.store.checkers.violation import ViolationError
+from tests.simulation.cluster.checkers.rollouts import DESIRED, RolloutChecker
+from tests.simulation.cluster.known_versions import KnownVersions
+from tests.simulation.store.checkers.violation import ViolationError
 
 OWNER = OwnerReference(api_version="apps/v1", kind="Deployment", name="web", uid="web", controller=True)
 

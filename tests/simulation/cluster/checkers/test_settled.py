@@ -5,8 +5,8 @@ import pytest
 
 from kube.api.types.core_v1 import Node, PersistentVolume, Pod, ServiceAccount
 from kube.api.types.storage_v1 import VolumeAttachment
-from kube.simulation.cluster.checkers.settled import pods, storage
-from kube.simulation.cluster.checkers.settled.view import View
+from tests.simulation.cluster.checkers.settled import pods, storage
+from tests.simulation.cluster.checkers.settled.view import View
 
 MANAGED = {
     "volumes.kubernetes.io/controller-managed-attach-detach": "true",

@@ -6,8 +6,8 @@ from kube.api.types.apps_v1 import StatefulSet, StatefulSetSpec
 from kube.api.types.core_v1 import Pod, PodCondition, PodStatus
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.simulation.cluster.checkers.stateful_sets import StatefulSetChecker
-from kube.simulation.store.checkers.violation import ViolationError
+from tests.simulation.cluster.checkers.stateful_sets import StatefulSetChecker
+from tests.simulation.store.checkers.violation import ViolationError
 
 
 def _set(policy: str = "OrderedReady") -> StatefulSet:

@@ -2,14 +2,14 @@
 
 import pytest
 
-from kube.simulation.store.checkers.consistency import check_history
-from kube.simulation.store.checkers.leases import check_leases
-from kube.simulation.store.checkers.replay import Replay
-from kube.simulation.store.checkers.violation import ViolationError
-from kube.simulation.store.history import History, KeepAlive
 from kube.store.errors import LeaseNotFoundError, NoLeaderError, RequestTimeoutError
 from kube.store.kv import KeyValue, LeaseGrant, Put, PutResult, Range, RangeResult
 from kube.store.requests import LeaseGrantRequest, LeaseRevokeRequest
+from tests.simulation.store.checkers.consistency import check_history
+from tests.simulation.store.checkers.leases import check_leases
+from tests.simulation.store.checkers.replay import Replay
+from tests.simulation.store.checkers.violation import ViolationError
+from tests.simulation.store.history import History, KeepAlive
 
 A1 = KeyValue(b"a", b"1", 2, 2, 1, 0)
 A2 = KeyValue(b"a", b"2", 2, 3, 2, 0)

@@ -2,14 +2,14 @@
 
 import pytest
 
-from kube.simulation.store.checkers.leases import check_gone, check_leases, overtime
-from kube.simulation.store.checkers.replay import Replay
-from kube.simulation.store.checkers.violation import ViolationError
-from kube.simulation.store.history import History, KeepAlive
 from kube.store.config import StoreConfig
 from kube.store.kv import LeaseGrant
 from kube.store.lease import REVOKE_RETRY
 from kube.store.requests import LeaseGrantRequest, LeaseRevokeRequest
+from tests.simulation.store.checkers.leases import check_gone, check_leases, overtime
+from tests.simulation.store.checkers.replay import Replay
+from tests.simulation.store.checkers.violation import ViolationError
+from tests.simulation.store.history import History, KeepAlive
 
 TTL = 4
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.simulation.store.checkers.linearizability import Interval, Verdict, check
+from tests.simulation.store.checkers.linearizability import Interval, Verdict, check
 
 Op = tuple[str, int]
 

@@ -7,9 +7,6 @@ from typing import cast
 
 import pytest
 
-from kube.simulation.store.checkers.raft import RaftChecker, overlap
-from kube.simulation.store.checkers.replay import Replay
-from kube.simulation.store.checkers.violation import ViolationError
 from kube.store.member import Member
 from kube.store.raft.log import RaftLog
 from kube.store.raft.messages import (
@@ -23,6 +20,9 @@ from kube.store.raft.messages import (
 )
 from kube.store.raft.raft import Role
 from kube.store.raft.storage import MemoryStorage
+from tests.simulation.store.checkers.raft import RaftChecker, overlap
+from tests.simulation.store.checkers.replay import Replay
+from tests.simulation.store.checkers.violation import ViolationError
 
 
 @pytest.fixture

@@ -3,13 +3,13 @@
 import pytest
 from msgspec.structs import replace
 
-from kube.simulation.store.checkers.replay import Replay
-from kube.simulation.store.checkers.violation import ViolationError
-from kube.simulation.store.checkers.watch import VALIDATORS, check_complete, check_watch
-from kube.simulation.store.history import Delivered, WatchRecord
 from kube.store.errors import CompactedError
 from kube.store.kv import DeleteRange, Event, EventType, KeyValue, Put, Txn, WatchBatch, WatchFilter
 from kube.store.requests import Compact
+from tests.simulation.store.checkers.replay import Replay
+from tests.simulation.store.checkers.violation import ViolationError
+from tests.simulation.store.checkers.watch import VALIDATORS, check_complete, check_watch
+from tests.simulation.store.history import Delivered, WatchRecord
 
 
 @pytest.fixture

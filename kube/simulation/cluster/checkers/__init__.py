@@ -1,1 +1,0 @@
-"""The checkers of a simulated cluster: for every write, and for the final state."""

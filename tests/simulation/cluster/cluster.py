@@ -1,0 +1,120 @@
+"""The complete cluster on a virtual-time loop. Each component has its own connection and can be crashed."""
+
+from typing import Any, Final
+
+from kube.actors.cluster.cluster import Cluster
+from kube.actors.node.machine import SimulatedNode, SimulatedNodes
+from kube.actors.runtime.cell import Cell
+from kube.api.types.authentication_v1 import UserInfo
+from kube.api.types.core_v1 import Pod
+from kube.apiserver.authentication.interface import node_user
+from kube.base.chance import Chance
+from kube.base.clock import LoopClock
+from kube.client.event_broadcaster import EventBroadcaster
+from kube.client.interface import Transport
+from kube.client.typed import TypedClient
+from kube.kubelet.config import KubeletConfig
+from tests.simulation.cluster.connection import Connection
+from tests.simulation.trace import Trace
+
+EPOCH: Final = 1_700_000_000.0
+"""The wall clock's time at the beginning of a run."""
+
+
+class SimulatedCrashError(Exception):
+    """The simulation makes an actor fail with this error."""
+
+
+class SimulatedCluster(Cluster):
+    """Takes the settings of ``Cluster``. Make it inside the loop that it runs on."""
+
+    def __init__(self, chance: Chance, trace: Trace, **settings: Any) -> None:
+        self.wall_clock = LoopClock(EPOCH)
+        super().__init__(**settings, clock=self.wall_clock)
+        self.connections: dict[str, Connection] = {}
+        self.crashes: dict[str, int] = {}
+        """How often the simulation has crashed each actor, by path."""
+        self._chance = chance
+        self._trace = trace
+        self.machines: dict[str, KubeletConfig] = {}
+        """Every machine, switched on or off; ``nodes`` has those that are on."""
+        self._broadcasters: dict[str, EventBroadcaster] = {}
+        self._starts = 0
+
+    def component_transport(self, component: str, user: UserInfo) -> Transport:
+        """A component has the same connection after each of its starts."""
+        if component == "kubelet":  # the nodes would share this transport; here each node has its own
+            return super().component_transport(component, user)
+        connection = self.connections.get(component)
+        if connection is None:
+            inner = super().component_transport(component, user)
+            chance = self._chance.fork(f"connection of {component}")
+            connection = self.connections[component] = Connection(inner, component, chance, self._trace)
+        return connection
+
+    def node_parts(self, config: KubeletConfig) -> SimulatedNodes:
+        """Each node has its own client, so that it can be cut off alone, and starts with empty memory."""
+        name = config.node_name
+        self.machines[name] = config
+        client = TypedClient(self.component_transport(name, node_user(name)))
+        self._starts += 1
+        chance = self._chance.fork(f"start {self._starts} of a machine")
+        system = self.system
+        broadcaster = EventBroadcaster(client, system.clock, chance.fork("events"), metrics=system.metrics)
+        self._broadcasters[name] = broadcaster
+        return SimulatedNodes(client, broadcaster, chance)
+
+    async def _stop(self) -> None:
+        for broadcaster in self._broadcasters.values():
+            await broadcaster.aclose()
+        await super()._stop()
+
+    # ---- machines
+
+    def power_on(self, config: KubeletConfig) -> None:
+        """Start a machine without containers. It takes over its Node if there is one."""
+        node = self.nodes[config.node_name] = self.node_parts(config).node(config)
+        node.spawn(self.system)
+
+    async def power_off(self, name: str) -> None:
+        """Its containers are gone, and the API server is not informed."""
+        await self.kill_node(name)
+        await self._broadcasters.pop(name).aclose()
+
+    async def scrap(self, name: str) -> None:
+        """Switch a machine off for good. A user has to delete its Node."""
+        if name in self.nodes:
+            await self.power_off(name)
+        del self.machines[name]
+        del self.connections[name]
+
+    def is_running(self, pod: Pod) -> bool:
+        """Whether the machine of the pod's node runs a container of the pod, whatever the API server knows."""
+        node = self.nodes.get(pod.spec.node_name)
+        runtime = node.runtime if isinstance(node, SimulatedNode) else None
+        return runtime is not None and runtime.is_running(pod.metadata.uid)
+
+    # ---- crashes
+
+    def crash(self, path: str) -> bool:
+        """Make an actor fail as if its handler had raised an error; its supervisor restarts it. False if it
+        does not run.
+        """
+        cell = self._cell(path)
+        if cell is None or cell.state.value != "running":
+            return False
+        self.crashes[path] = self.crashes.get(path, 0) + 1
+        cell.fail(SimulatedCrashError(path))
+        return True
+
+    def actor(self, path: str) -> Any:
+        """The actor object at a path, whose memory the checks compare. Raises LookupError."""
+        cell = self._cell(path)
+        if cell is None:
+            raise LookupError(path)
+        return cell.actor
+
+    def _cell(self, path: str) -> Cell | None:
+        return next(
+            (cell for cell in self.system._cells() if cell.path == path), None
+        )  # the system's own view
