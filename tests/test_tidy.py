@@ -167,3 +167,8 @@ def test_the_front_doors_import_nothing_heavy(module: str) -> None:
     code = f"import sys, {module}; print(*sorted({heavy!r}.intersection(sys.modules)))"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True, cwd=ROOT)
     assert done.stdout.split() == []
+
+
+def test_only_the_public_client_is_named_client() -> None:
+    named = [name for name, text in modules("kube/") if re.search(r"^class Client\b", text, re.MULTILINE)]
+    assert named == ["kube/sdk/client.py"]

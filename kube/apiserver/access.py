@@ -46,7 +46,7 @@ from kube.base.tasks import TaskOwner
 from kube.client.typed import TypedClient
 
 if TYPE_CHECKING:
-    from kube.apiserver.webhook.client import Client
+    from kube.apiserver.webhook.client import WebhookClient
 
 
 class Access:
@@ -62,7 +62,7 @@ class Access:
         authorization: AuthorizationOptions,
         tokens: Mapping[str, UserInfo],
         service_account_key: bytes,
-        client: "Callable[[], Client]",
+        client: "Callable[[], WebhookClient]",
         clock: Clock,
         metrics: Metrics,
         has_gangs: bool = False,

@@ -55,7 +55,7 @@ class Outgoing:
         self._metrics = metrics
 
     @cached_property
-    def servers(self) -> "client.Client":
+    def servers(self) -> "client.WebhookClient":
         """Sends requests to webhooks, extension servers and identity providers."""
         resolver = ServiceResolver(
             Lookup(self._stores["", "services"]),
@@ -63,7 +63,7 @@ class Outgoing:
             self._chance,
             self.pods,
         )
-        return client.Client(resolver, self._metrics)
+        return client.WebhookClient(resolver, self._metrics)
 
     @cached_property
     def pods(self) -> PodPorts:
@@ -85,7 +85,7 @@ class Outgoing:
         return remote_kubelets.RemoteKubelets(Lookup(self._stores["", "nodes"]), trust, dial)
 
     def unanswered(self) -> Sequence[str]:
-        """See ``Client.unanswered``."""
+        """See ``WebhookClient.unanswered``."""
         return self.servers.unanswered if "servers" in self.__dict__ else ()
 
     @property

@@ -19,7 +19,7 @@ from kube.base.clock import Clock
 from kube.base.metrics import Metrics
 
 if TYPE_CHECKING:
-    from kube.apiserver.webhook.client import Client
+    from kube.apiserver.webhook.client import WebhookClient
 
 GROUP: Final = "admissionregistration.k8s.io"
 
@@ -30,7 +30,7 @@ class Parts(Struct, frozen=True, kw_only=True):
     registry: Registry
     stores: Stores
     authorizer: Authorizer
-    client: "Callable[[], Client]"
+    client: "Callable[[], WebhookClient]"
     metrics: Metrics
     clock: Clock
     chance: Chance

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from kube.api import remote_resources
     from kube.apiserver.aggregator import availability, documents, extension_server
     from kube.apiserver.aggregator.extension_server import ExtensionServer, GroupVersion
-    from kube.apiserver.webhook.client import Client
+    from kube.apiserver.webhook.client import WebhookClient
 else:
     remote_resources = OnDemand("kube.api.remote_resources")
     availability = OnDemand("kube.apiserver.aggregator.availability")
@@ -54,7 +54,7 @@ class Aggregator:
         registry: Registry,
         client: TypedClient,
         add: Callable[[APIService], Awaitable[object]],
-        outgoing: Callable[[], Client],
+        outgoing: Callable[[], WebhookClient],
         identity: Callable[[], KeyPair],
         lookups: tuple[Objects, Objects],
         clock: Clock,

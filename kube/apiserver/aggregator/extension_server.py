@@ -14,7 +14,7 @@ from kube.apiserver.authentication.interface import MASTERS
 from kube.apiserver.http.forward import forward
 from kube.apiserver.http.messages import Answer, HttpRequest, text
 from kube.apiserver.pki import KeyPair
-from kube.apiserver.webhook.client import MAX_ANSWER_BYTES, Client
+from kube.apiserver.webhook.client import MAX_ANSWER_BYTES, WebhookClient
 from kube.apiserver.webhook.errors import OutgoingError
 from kube.apiserver.webhook.target import Answer as WholeAnswer
 from kube.apiserver.webhook.target import Headers, ServiceReference, Target
@@ -30,7 +30,7 @@ _UNSAFE: Final = re.compile(r"[^!#$&'*+.^_`|~0-9A-Za-z-]")
 
 
 class ExtensionServer:
-    def __init__(self, service: APIService, client: Client, identity: KeyPair) -> None:
+    def __init__(self, service: APIService, client: WebhookClient, identity: KeyPair) -> None:
         """`identity` is the certificate that proves to the server that it may trust the names of users."""
         self.service = service
         spec, reference = service.spec, service.spec.service

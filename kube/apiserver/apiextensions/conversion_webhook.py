@@ -20,7 +20,7 @@ from kube.apimachinery.field import aggregate
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.body_limits import MAX_BYTES, check_content
 from kube.apimachinery.serializer import DecodeError, encode, prepared
-from kube.apiserver.webhook.client import Client
+from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.errors import OutgoingError
 from kube.apiserver.webhook.review import VERSIONS
 from kube.apiserver.webhook.target import target_of
@@ -41,7 +41,7 @@ _HEADERS: Final = (("Content-Type", "application/json"), ("Accept", "application
 class WebhookConverter:
     """Implements ``conversion.Converter``."""
 
-    def __init__(self, definition: CustomResourceDefinition, client: Client, chance: Chance) -> None:
+    def __init__(self, definition: CustomResourceDefinition, client: WebhookClient, chance: Chance) -> None:
         conversion = definition.spec.conversion
         assert conversion is not None
         assert conversion.webhook is not None

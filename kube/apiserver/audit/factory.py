@@ -12,13 +12,13 @@ from kube.base.clock import Clock
 from kube.base.metrics import Metrics
 
 if TYPE_CHECKING:
-    from kube.apiserver.webhook.client import Client
+    from kube.apiserver.webhook.client import WebhookClient
 
 
 def open_log(
     options: AuditOptions,
     authorizer: Authorizer,
-    client: "Callable[[], Client]",
+    client: "Callable[[], WebhookClient]",
     clock: Clock,
     metrics: Metrics,
 ) -> Auditor:

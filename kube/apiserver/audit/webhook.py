@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Final
 
 from kube.apiserver.audit.options import WebhookOptions
-from kube.apiserver.webhook.client import Client
+from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.errors import OutgoingError
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
@@ -33,7 +33,7 @@ _HEADERS: Final = (("Content-Type", "application/json"), ("Accept", "application
 class EventWebhook:
     name = "webhook"
 
-    def __init__(self, options: WebhookOptions, client: Client, clock: Clock) -> None:
+    def __init__(self, options: WebhookOptions, client: WebhookClient, clock: Clock) -> None:
         self._options = options
         self._client = client
         self._clock = clock

@@ -16,7 +16,7 @@ from kube.apiserver.authentication import jwt
 from kube.apiserver.authentication.claims import ClaimMapper, Claims
 from kube.apiserver.authentication.configuration import JWTAuthenticator
 from kube.apiserver.authentication.interface import InvalidCredentialsError, TokenUser
-from kube.apiserver.webhook.client import Client
+from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.errors import OutgoingError
 from kube.apiserver.webhook.target import Target
 from kube.apiserver.webhook.tls import Trust
@@ -123,7 +123,7 @@ class OpenIDTokens:
         self,
         config: JWTAuthenticator,
         algorithms: tuple[str, ...],
-        client: Callable[[], Client],
+        client: Callable[[], WebhookClient],
         clock: Clock,
     ) -> None:
         self._issuer = issuer = config.issuer

@@ -36,7 +36,7 @@ OVERDUE_SECONDS: Final = 0.5
 """After this time a request counts as unanswered. It is less than the shortest timeout that a webhook can have."""
 
 
-class Client:
+class WebhookClient:
     """Sends no credentials of clients. A guarded target is reached at the address that its name stood for when it was
     checked.
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 import msgspec
 from msgspec import Struct
 
-from kube.apiserver.webhook.client import Client
+from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.errors import OutgoingError
 from kube.apiserver.webhook.target import Target
 from kube.base.backoff import Backoff
@@ -41,7 +41,7 @@ class Reviewer:
     """Sends reviews of one kind. ``client`` makes the outgoing client when it is first needed."""
 
     def __init__(
-        self, webhook: ReviewWebhook, group: str, kind: str, client: Callable[[], Client], clock: Clock
+        self, webhook: ReviewWebhook, group: str, kind: str, client: Callable[[], WebhookClient], clock: Clock
     ) -> None:
         self._target = webhook.target
         self._head = {"kind": kind, "apiVersion": f"{group}/{webhook.version}", "metadata": {}}

@@ -44,7 +44,7 @@ class UnknownIdError(CallError, NotFoundError):
     """The runtime has no such sandbox, container or image."""
 
 
-class Client:
+class ContainerdClient:
     def __init__(self) -> None:
         self._channel: grpc.aio.Channel | None = None
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
-from kube.cri.containerd.client import CallError, Client
+from kube.cri.containerd.client import CallError, ContainerdClient
 from kube.cri.containerd.fields import Container
 from kube.cri.containerd.messages import answer, decode
 from kube.cri.interface import ContainerEvent, ContainerState, EventListener, EventType
@@ -28,7 +28,7 @@ Known = dict[str, tuple[str, EventType]]
 
 
 class ContainerEvents:
-    def __init__(self, client: Client, clock: Clock) -> None:
+    def __init__(self, client: ContainerdClient, clock: Clock) -> None:
         self._client = client
         self._clock = clock
         self._tasks: TaskOwner | None = None

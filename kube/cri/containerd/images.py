@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 from kube.apimachinery.gofmt import quote
-from kube.cri.containerd.client import CallError, Client
+from kube.cri.containerd.client import CallError, ContainerdClient
 from kube.cri.containerd.messages import answer, decode
 from kube.cri.interface import AuthConfig, Image, ImageSpec, NotFoundError, RuntimeServiceError
 from kube.cri.stats import ImageFsInfo
@@ -13,7 +13,9 @@ from kube.cri.stats import ImageFsInfo
 class CRIImages:
     """Implements ImageService. ``before_pull`` is called with the name of each image that is to be pulled."""
 
-    def __init__(self, client: Client, before_pull: Callable[[str], Awaitable[None]] | None = None) -> None:
+    def __init__(
+        self, client: ContainerdClient, before_pull: Callable[[str], Awaitable[None]] | None = None
+    ) -> None:
         self._client = client
         self._before_pull = before_pull
 

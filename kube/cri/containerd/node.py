@@ -9,7 +9,7 @@ from pathlib import Path
 from kube.api.helpers.images import parse_image_name
 from kube.base.clock import SystemClock
 from kube.base.outgoing.proxy import from_environment
-from kube.cri.containerd.client import Client
+from kube.cri.containerd.client import ContainerdClient
 from kube.cri.containerd.images import CRIImages
 from kube.cri.containerd.pause_image import PAUSE
 from kube.cri.containerd.runtime import CRIRuntime
@@ -50,7 +50,7 @@ class ContainerdNode:
             self._engine = Engine(self.machine, options.clock, options.volumes)
             self.cgroup_root = self.machine.cgroup
             dial = self._engine.dial
-        self._client = Client()
+        self._client = ContainerdClient()
         self.runtime = CRIRuntime(self._client, options.clock, None if self._endpoint else self._route)
         self.images = CRIImages(self._client, None if self._endpoint else self._before_pull)
         self.streams = CRIStreams(self._client, self.runtime, options.clock, dial)

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.time import duration_from_seconds
 from kube.base.clock import Clock
-from kube.cri.containerd.client import REQUEST_SECONDS, CallError, Client
+from kube.cri.containerd.client import REQUEST_SECONDS, CallError, ContainerdClient
 from kube.cri.containerd.events import POD_UID, ContainerEvents
 from kube.cri.containerd.fields import (
     Container,
@@ -59,7 +59,7 @@ class CRIRuntime:
 
     def __init__(
         self,
-        client: Client,
+        client: ContainerdClient,
         clock: Clock,
         on_range: Callable[[tuple[str, ...]], Awaitable[None]] | None = None,
     ) -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
-from kube.cri.containerd.client import Client
+from kube.cri.containerd.client import ContainerdClient
 from kube.cri.containerd.messages import answer
 from kube.cri.containerd.runtime import CRIRuntime
 from kube.cri.interface import ContainerState, NotFoundError, RuntimeServiceError
@@ -24,7 +24,7 @@ from kube.cri.streaming import ContainerLog, Terminal
 class CRIStreams:
     """Implements StreamingService. ``dial`` connects from the network in which the runtime and its pods are."""
 
-    def __init__(self, client: Client, runtime: CRIRuntime, clock: Clock, dial: Dial) -> None:
+    def __init__(self, client: ContainerdClient, runtime: CRIRuntime, clock: Clock, dial: Dial) -> None:
         self._client = client
         self._runtime = runtime
         self._clock = clock

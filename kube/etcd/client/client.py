@@ -62,7 +62,7 @@ _LINEARIZABLE: Final = frozenset(KV + method for method in ("Range", "Put", "Del
 """Their answers are never older than the newest revision known when they were sent."""
 
 
-class Client:
+class EtcdClient:
     """``cluster_id``, ``member_id`` and ``raft_term`` are those of the last answer; ``revision`` is the
     newest of all answers.
     """

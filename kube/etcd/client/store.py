@@ -8,7 +8,7 @@ import grpc.aio
 from msgspec.structs import replace
 
 from kube.base.clock import Clock
-from kube.etcd.client.client import CLUSTER, KV, LEASE, MAINTENANCE, Client
+from kube.etcd.client.client import CLUSTER, KV, LEASE, MAINTENANCE, EtcdClient
 from kube.etcd.client.config import Etcd3Config
 from kube.etcd.client.convert import Converter
 from kube.etcd.client.errors import AccessDeniedError, Asked
@@ -53,7 +53,7 @@ class Etcd3Store(RangeReader):
         """On a running loop; connects with the first request. Raises EtcdURLError for unreadable
         certificates.
         """
-        self._client = Client(config, clock, lambda error: self._watches.replaced(error))  # noqa: PLW0108  # made below
+        self._client = EtcdClient(config, clock, lambda error: self._watches.replaced(error))  # noqa: PLW0108  # made below
         self.config = config
         self._convert = Converter(config.prefix)
         self._watches: Watches = Watches(self._client, self._convert, clock)

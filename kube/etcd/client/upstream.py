@@ -20,7 +20,7 @@ from msgspec import Struct
 
 from kube.base.backoff import Backoff, BackoffState
 from kube.base.logging import get_logger
-from kube.etcd.client.client import WATCH, Client
+from kube.etcd.client.client import WATCH, EtcdClient
 from kube.etcd.client.endpoints import Endpoint
 from kube.etcd.client.errors import AccessDeniedError, Asked, UnexpectedError, from_words
 from kube.etcd.protobuf import messages
@@ -43,7 +43,7 @@ class Following(Struct):
 
 
 async def follow(
-    client: Client, key: bytes, range_end: bytes, following: Following, *, prev_kv: bool
+    client: EtcdClient, key: bytes, range_end: bytes, following: Following, *, prev_kv: bool
 ) -> AsyncGenerator[list[Any], None]:
     """The events from ``following.next_revision`` on, as etcd's messages. The revision of a list's last event
     is complete.
@@ -76,7 +76,13 @@ async def follow(
 
 
 async def _stream(
-    client: Client, endpoint: Endpoint, key: bytes, range_end: bytes, following: Following, *, prev_kv: bool
+    client: EtcdClient,
+    endpoint: Endpoint,
+    key: bytes,
+    range_end: bytes,
+    following: Following,
+    *,
+    prev_kv: bool,
 ) -> AsyncGenerator[list[Any], None]:
     """The events from one member, until its stream ends. Raises StoreError."""
     create = messages.WatchCreateRequest(

@@ -12,7 +12,7 @@ from typing import Any
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
-from kube.etcd.client.client import KV, Client
+from kube.etcd.client.client import KV, EtcdClient
 from kube.etcd.client.convert import Converter, Message
 from kube.etcd.client.errors import UnexpectedError
 from kube.etcd.client.feed import Feed, FeedSubscription
@@ -43,7 +43,7 @@ def _position(subscription: FeedSubscription) -> tuple[int, int]:
 
 
 class Watches:
-    def __init__(self, client: Client, convert: Converter, clock: Clock) -> None:
+    def __init__(self, client: EtcdClient, convert: Converter, clock: Clock) -> None:
         self._client = client
         self._convert = convert
         self._clock = clock

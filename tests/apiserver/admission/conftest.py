@@ -21,7 +21,7 @@ from kube.apiserver.admission.plugins.chain import default_chain
 from kube.apiserver.admission.plugins.lookup import Lookup
 from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.backend.verbs import Verbs
-from kube.apiserver.webhook.client import Client
+from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.services import ServiceResolver
 from kube.base.chance import Chance
 from kube.base.metrics import Metrics
@@ -90,7 +90,7 @@ class Webhooks:
 async def webhooks(api: Any) -> AsyncIterator[Webhooks]:
     services, slices = (("", "services"), ("discovery.k8s.io", "endpointslices"))
     resolver = ServiceResolver(Lookup(api.stores[services]), Lookup(api.stores[slices]), Chance(5))
-    client = Client(resolver)
+    client = WebhookClient(resolver)
 
     async def handle(request: Received) -> bytes:
         return await found.handle(request)

@@ -13,7 +13,7 @@ from kube.apiserver.aggregator.documents import ExtensionDocuments
 from kube.apiserver.aggregator.extension_server import ExtensionServer
 from kube.apiserver.pki import FRONT_PROXY, CertificateAuthority
 from kube.apiserver.registry.api_services import with_outcome
-from kube.apiserver.webhook.client import Client
+from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.services import ServiceResolver
 from kube.base.chance import Chance
 from tests.apiserver.aggregator.test_availability import Objects
@@ -57,7 +57,7 @@ async def old_reply(request: Received) -> bytes:
 async def server(request) -> AsyncIterator[ExtensionServer]:
     async with serve(request.param, ("s.ns.svc",), AUTHORITY.certificate) as found:
         spec = ServiceSpec(type="ExternalName", external_name="localhost")
-        client = Client(
+        client = WebhookClient(
             ServiceResolver(Objects(Service(metadata=ObjectMeta(name="s"), spec=spec)), Objects(), Chance(1))
         )
         reference = ServiceReference(namespace="ns", name="s", port=found.port)

@@ -14,7 +14,7 @@ from kube.apiserver.aggregator.extension_server import ExtensionServer
 from kube.apiserver.http.messages import HttpRequest, HttpResponse
 from kube.apiserver.pki import FRONT_PROXY, CertificateAuthority
 from kube.apiserver.registry.api_services import with_outcome
-from kube.apiserver.webhook.client import Client
+from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.services import ServiceResolver
 from kube.base.chance import Chance
 from tests.apiserver.aggregator.test_availability import Objects
@@ -36,7 +36,7 @@ async def test_the_client_cannot_name_its_user(server):
     service = Service(
         metadata=ObjectMeta(name="metrics"), spec=ServiceSpec(type="ExternalName", external_name="localhost")
     )
-    client = Client(ServiceResolver(Objects(service), Objects(), Chance(1)))
+    client = WebhookClient(ServiceResolver(Objects(service), Objects(), Chance(1)))
     reference = ServiceReference(namespace="ns", name="metrics", port=server.port)
     spec = APIServiceSpec(group="m", version="v1", service=reference, ca_bundle=server.ca)
     api_service = APIService(metadata=ObjectMeta(name="v1.m"), spec=spec)

@@ -22,7 +22,7 @@ from kube.apiserver.local import LocalTransport
 from kube.apiserver.pki import FRONT_PROXY, CertificateAuthority
 from kube.apiserver.registry.api_services import with_outcome
 from kube.apiserver.registry.rest import Registry, Resources
-from kube.apiserver.webhook.client import Client
+from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.services import ServiceResolver
 from kube.base.chance import Chance
 from kube.base.clock import SystemClock
@@ -65,7 +65,7 @@ async def extension() -> AsyncIterator[Extension]:
             metadata=ObjectMeta(name="metrics"),
             spec=ServiceSpec(type="ExternalName", external_name="localhost"),
         )
-        client = Client(ServiceResolver(Objects(service), Objects(), Chance(1)))
+        client = WebhookClient(ServiceResolver(Objects(service), Objects(), Chance(1)))
         reference = ServiceReference(namespace="ns", name="metrics", port=server.port)
         spec = APIServiceSpec(
             group="metrics.k8s.io", version="v1beta1", service=reference, ca_bundle=server.ca

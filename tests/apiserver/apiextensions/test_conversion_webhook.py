@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.webhook.client import Client
+from kube.apiserver.webhook.client import WebhookClient
 from kube.client.interface import Options, Patch, Request
 from tests.apiserver.apiextensions.conftest import CustomApi, definition
 from tests.apiserver.webhook.servers import HTTPSServer, Received, answer, serve
@@ -55,7 +55,7 @@ async def server(webhook) -> AsyncIterator[HTTPSServer]:
 @pytest.fixture
 async def custom(api, server) -> AsyncIterator[CustomApi]:
     """Widgets are stored as v1 and served as v1 and v2."""
-    client = Client(None)
+    client = WebhookClient(None)
     custom = CustomApi(api, client)
     await custom.controller.start()
     tree = definition(_schema("size"), selectableFields=[{"jsonPath": ".spec.size"}])

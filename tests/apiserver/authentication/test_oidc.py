@@ -12,7 +12,7 @@ from kube.apiserver.authentication.configuration_file import read
 from kube.apiserver.authentication.interface import InvalidCredentialsError
 from kube.apiserver.authentication.oidc import WELL_KNOWN, OpenIDTokens
 from kube.apiserver.pki import token_key
-from kube.apiserver.webhook.client import Client
+from kube.apiserver.webhook.client import WebhookClient
 from kube.base.chance import Chance
 from kube.base.clock import FakeClock
 from tests.apiserver.webhook.servers import answer, serve
@@ -39,7 +39,7 @@ async def provider():
 
 @pytest.fixture
 async def client():
-    client = Client(None)
+    client = WebhookClient(None)
     yield client
     await client.aclose()
 

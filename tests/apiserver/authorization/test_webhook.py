@@ -18,7 +18,7 @@ from kube.apiserver.authorization.interface import (
 )
 from kube.apiserver.authorization.options import WebhookAuthorization
 from kube.apiserver.authorization.webhook import WebhookAuthorizer
-from kube.apiserver.webhook.client import Client
+from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.review import Reviewer, ReviewWebhook
 from kube.apiserver.webhook.target import Target
 from kube.apiserver.webhook.tls import Trust
@@ -45,7 +45,7 @@ async def webhook():
     async with serve(reply) as server:
         server.answers = answers
         server.clock = FakeClock()
-        client = Client(None)
+        client = WebhookClient(None)
         target = Target(url=server.url, trust=Trust(ca=server.ca))
         server.webhook = ReviewWebhook(target=target)
         server.reviewer = Reviewer(server.webhook, "group", "Review", lambda: client, server.clock)

@@ -11,7 +11,7 @@ from multidict import CIMultiDict
 from kube.apimachinery.errors import service_unavailable
 from kube.apiserver.http.forward import forward
 from kube.apiserver.http.messages import HttpRequest, HttpResponse
-from kube.apiserver.webhook.client import Client
+from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.errors import OutgoingError
 from kube.apiserver.webhook.services import Address
 from kube.apiserver.webhook.target import ServiceReference, Target
@@ -38,8 +38,8 @@ def services() -> Services:
 
 
 @pytest.fixture
-async def client(services: Any) -> AsyncIterator[Client]:
-    client = Client(services)
+async def client(services: Any) -> AsyncIterator[WebhookClient]:
+    client = WebhookClient(services)
     yield client
     await client.aclose()
 
@@ -48,7 +48,7 @@ async def echo(request: Received) -> bytes:
     return answer(request.body)
 
 
-async def test_a_loopback_address_in_the_url_is_the_target(client: Client) -> None:
+async def test_a_loopback_address_in_the_url_is_the_target(client: WebhookClient) -> None:
     async with serve(echo) as server:
         target = Target(url=f"{server.url}/validate", trust=Trust(ca=server.ca))
         for _ in range(2):
@@ -58,7 +58,9 @@ async def test_a_loopback_address_in_the_url_is_the_target(client: Client) -> No
         assert server.connections == 1
 
 
-async def test_credentials_of_the_caller_are_dropped_and_the_targets_own_are_sent(client: Client) -> None:
+async def test_credentials_of_the_caller_are_dropped_and_the_targets_own_are_sent(
+    client: WebhookClient,
+) -> None:
     async with serve(echo) as server:
         own = (("Authorization", "Bearer of-the-server"),)
         target = Target(url=server.url, trust=Trust(ca=server.ca), headers=own)
@@ -74,7 +76,7 @@ async def test_credentials_of_the_caller_are_dropped_and_the_targets_own_are_sen
         assert not {"cookie", "proxy-authorization"} & got.keys()
 
 
-async def test_a_proxy_of_the_environment_is_not_used(client: Client, monkeypatch: Any) -> None:
+async def test_a_proxy_of_the_environment_is_not_used(client: WebhookClient, monkeypatch: Any) -> None:
     async with serve(echo) as proxy, serve(echo) as server:
         monkeypatch.setenv("HTTPS_PROXY", proxy.url)
         await client.request(Target(url=server.url, trust=Trust(ca=server.ca)), "GET", seconds=5)
@@ -83,7 +85,7 @@ async def test_a_proxy_of_the_environment_is_not_used(client: Client, monkeypatc
 
 async def test_requests_are_counted_by_their_answer_and_host(services: Any) -> None:
     metrics = Metrics()
-    client = Client(services, metrics)
+    client = WebhookClient(services, metrics)
     async with serve(echo) as server:
         url = server.url.replace("//", "//jane:secret@")
         await client.request(Target(url=url, trust=Trust(ca=server.ca)), "POST", seconds=5)
@@ -94,7 +96,7 @@ async def test_requests_are_counted_by_their_answer_and_host(services: Any) -> N
     assert "rest_client_request_duration_seconds_count" in text
 
 
-async def test_a_redirect_is_an_answer(client: Client) -> None:
+async def test_a_redirect_is_an_answer(client: WebhookClient) -> None:
     async def redirect(_: Received) -> bytes:
         return answer(b"", "307 Temporary Redirect", f"Location: {other.url}/")
 
@@ -106,7 +108,7 @@ async def test_a_redirect_is_an_answer(client: Client) -> None:
 
 
 async def test_a_service_is_reached_at_its_endpoint_under_its_own_name(
-    client: Client, services: Services
+    client: WebhookClient, services: Services
 ) -> None:
     async with serve(echo, names=["hook.operators.svc"]) as server:
         services.address = Address("127.0.0.1", server.port)
@@ -117,7 +119,7 @@ async def test_a_service_is_reached_at_its_endpoint_under_its_own_name(
         assert (got.target, got.headers["host"]) == ("/mutate", "hook.operators.svc:8443")
 
 
-async def test_a_certificate_for_another_name_is_refused(client: Client, services: Services) -> None:
+async def test_a_certificate_for_another_name_is_refused(client: WebhookClient, services: Services) -> None:
     async with serve(echo, names=["hook.operators.svc"]) as server:
         services.address = Address("127.0.0.1", server.port)
         target = Target(service=ServiceReference("operators", "other"), trust=Trust(ca=server.ca))
@@ -128,7 +130,9 @@ async def test_a_certificate_for_another_name_is_refused(client: Client, service
         assert server.received == []
 
 
-async def test_an_unknown_authority_is_refused_unless_certificates_do_not_matter(client: Client) -> None:
+async def test_an_unknown_authority_is_refused_unless_certificates_do_not_matter(
+    client: WebhookClient,
+) -> None:
     async with serve(echo) as server:
         why = "tls: failed to verify certificate: x509: certificate signed by unknown authority"
         with pytest.raises(OutgoingError, match=f'^Get "{server.url}": {why}$'):
@@ -137,7 +141,7 @@ async def test_an_unknown_authority_is_refused_unless_certificates_do_not_matter
         assert (await client.request(target, "GET", seconds=5)).status == 200
 
 
-async def test_a_name_that_stands_for_this_host_is_refused(client: Client, monkeypatch: Any) -> None:
+async def test_a_name_that_stands_for_this_host_is_refused(client: WebhookClient, monkeypatch: Any) -> None:
     """Only the addresses of the name count, not the name: a server of this test listens there."""
 
     async def getaddrinfo(_host: str, port: int, **_: Any) -> Any:
@@ -180,7 +184,7 @@ async def _flood(_: Received) -> bytes:
     ],
     ids=["hangs", "closes", "babbles", "floods"],
 )
-async def test_a_server_that(handler: Any, text: str, client: Client) -> None:
+async def test_a_server_that(handler: Any, text: str, client: WebhookClient) -> None:
     async with serve(handler) as server:
         target = Target(url=server.url, trust=Trust(ca=server.ca))
         with pytest.raises(OutgoingError, match=text) as caught:
@@ -189,7 +193,7 @@ async def test_a_server_that(handler: Any, text: str, client: Client) -> None:
 
 
 async def test_a_request_in_flight_is_unanswered_only_once_it_is_overdue(
-    client: Client, monkeypatch: Any
+    client: WebhookClient, monkeypatch: Any
 ) -> None:
     seen = []
 
@@ -205,7 +209,7 @@ async def test_a_request_in_flight_is_unanswered_only_once_it_is_overdue(
     assert client.unanswered == []
 
 
-async def test_a_refused_connection_names_its_address(client: Client) -> None:
+async def test_a_refused_connection_names_its_address(client: WebhookClient) -> None:
     async with serve(echo) as server:
         pass
     with pytest.raises(OutgoingError) as caught:
@@ -219,13 +223,13 @@ async def test_a_refused_connection_names_its_address(client: Client) -> None:
     ("url", "why"),
     [("https://127.0.0.1:99999", "dial tcp: address 99999: invalid port"), ("https://a..b/", "")],
 )
-async def test_a_host_that_cannot_be_is_told(client: Client, url: str, why: str) -> None:
+async def test_a_host_that_cannot_be_is_told(client: WebhookClient, url: str, why: str) -> None:
     with pytest.raises(OutgoingError) as caught:
         await client.request(Target(url=url), "GET", seconds=5)
     assert str(caught.value).startswith(f'Get "{url}": {why}')
 
 
-async def test_a_service_without_endpoints_says_so(client: Client) -> None:
+async def test_a_service_without_endpoints_says_so(client: WebhookClient) -> None:
     target = Target(service=ServiceReference("operators", "hook"), path="/mutate")
     with pytest.raises(OutgoingError) as caught:
         await client.request(target, "POST", seconds=5)
@@ -234,14 +238,14 @@ async def test_a_service_without_endpoints_says_so(client: Client) -> None:
     )
 
 
-async def test_a_stream_is_read_by_its_caller(client: Client) -> None:
+async def test_a_stream_is_read_by_its_caller(client: WebhookClient) -> None:
     async with serve(echo) as server:
         target = Target(url=server.url, trust=Trust(ca=server.ca))
         async with await client.open(target, "POST", body=b"a\nb") as response:
             assert [line async for line in response.content] == [b"a\n", b"b"]
 
 
-async def test_a_request_can_be_forwarded(client: Client) -> None:
+async def test_a_request_can_be_forwarded(client: WebhookClient) -> None:
     """As to extension servers: the client's request arrives with other headers and without its credentials."""
     async with serve(echo) as server:
         target = Target(url=server.url, trust=Trust(ca=server.ca))
@@ -272,7 +276,7 @@ def resolve_all_names_to_loopback(monkeypatch: Any) -> None:
 
 
 async def test_the_administrators_name_may_stand_for_this_host_and_a_users_still_may_not(
-    client: Client, monkeypatch: Any
+    client: WebhookClient, monkeypatch: Any
 ) -> None:
     resolve_all_names_to_loopback(monkeypatch)
     monkeypatch.setenv("NO_PROXY", "*")
@@ -283,7 +287,7 @@ async def test_the_administrators_name_may_stand_for_this_host_and_a_users_still
             await client.request(guarded, "GET", seconds=5)
 
 
-async def test_redirects_are_followed_and_credentials_stay_with_their_server(client: Client) -> None:
+async def test_redirects_are_followed_and_credentials_stay_with_their_server(client: WebhookClient) -> None:
     async def moved(request: Received) -> bytes:
         status, to = {"/a": (307, "b"), "/b": (302, f"{other.url}/c")}.get(request.target, (301, "/loop"))
         return answer(b"", f"{status} Moved", f"Location: {to}")
@@ -309,7 +313,7 @@ async def test_redirects_are_followed_and_credentials_stay_with_their_server(cli
     ],
 )
 async def test_the_environments_proxy_is_used_for_the_administrators_server(
-    client: Client, monkeypatch: Any, proxy: str, scheme: str, first: bytes
+    client: WebhookClient, monkeypatch: Any, proxy: str, scheme: str, first: bytes
 ) -> None:
     received = []
 
