@@ -42,7 +42,45 @@ if TYPE_CHECKING:
     from kube.tracing.options import TracingOptions
     from kube.why.answer import why as ask_why
 else:
-    __getattr__ = lazy_exports(__name__)
+    _ORIGINS = {
+        "AlreadyExistsError": "kube.apimachinery.errors",
+        "ApiError": "kube.apimachinery.errors",
+        "AuditOptions": "kube.apiserver.audit.options",
+        "AuthenticationOptions": "kube.apiserver.authentication.options",
+        "AuthorizationOptions": "kube.apiserver.authorization.options",
+        "Client": "kube.sdk.client",
+        "Cluster": "kube.actors.cluster.cluster",
+        "ClusterConfig": "kube.actors.cluster.config",
+        "ConfigurationError": "kube.apimachinery.config_files",
+        "ConflictError": "kube.apimachinery.errors",
+        "ConnectionFailedError": "kube.client.errors",
+        "Dashboard": "kube.dashboard.server",
+        "DataDirectoryError": "kube.store.wal.disk",
+        "ElectionConfig": "kube.client.leaderelection.candidate",
+        "Etcd3Config": "kube.etcd.client.config",
+        "ForbiddenError": "kube.apimachinery.errors",
+        "ImageRule": "kube.cri.programs.rules",
+        "Informer": "kube.client.cache.informer",
+        "InvalidError": "kube.apimachinery.errors",
+        "Kubeconfig": "kube.client.kubeconfig.kubeconfig",
+        "KubeconfigError": "kube.client.errors",
+        "KubeletConfig": "kube.kubelet.config",
+        "ListenError": "kube.apiserver.server",
+        "NotFoundError": "kube.apimachinery.errors",
+        "PodProgram": "kube.cri.programs.program",
+        "Snapshot": "kube.actors.snapshots.snapshot",
+        "SnapshotError": "kube.actors.snapshots.snapshot",
+        "TracingOptions": "kube.tracing.options",
+        "WatchFellBehindError": "kube.client.errors",
+        "ask_why": "kube.why.answer:why",
+        "from_dict": "kube.client.objects.convert",
+        "load_kubeconfig": "kube.client.kubeconfig.kubeconfig:load",
+        "simulate": "kube.simulation.scenario.run",
+        "to_dict": "kube.client.objects.convert",
+        "to_yaml": "kube.client.objects.convert",
+        "write_kubeconfig": "kube.client.kubeconfig.kubeconfig:write",
+    }
+    __getattr__ = lazy_exports(__name__, _ORIGINS)
 
 __all__ = [
     "AlreadyExistsError",

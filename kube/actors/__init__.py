@@ -33,7 +33,38 @@ if TYPE_CHECKING:
     from kube.client.workqueue import NotYetError, Result
     from kube.controllers.framework.interface import Environment, Watch, own_key
 else:
-    __getattr__ = lazy_exports(__name__)
+    _ORIGINS = {
+        "Actor": "kube.actors.runtime.actor",
+        "ActorError": "kube.actors.runtime.errors",
+        "ActorFailedError": "kube.actors.runtime.errors",
+        "ActorStoppedError": "kube.actors.runtime.errors",
+        "ActorSystem": "kube.actors.runtime.system",
+        "AskCycleError": "kube.actors.runtime.errors",
+        "AskTimeoutError": "kube.actors.runtime.errors",
+        "Backoff": "kube.base.backoff",
+        "Context": "kube.actors.runtime.context",
+        "ControllerManager": "kube.actors.controller_manager",
+        "Environment": "kube.controllers.framework.interface",
+        "Explain": "kube.actors.scheduler.actor",
+        "InformerFactory": "kube.actors.informer",
+        "MailboxFullError": "kube.actors.runtime.errors",
+        "MailboxSpec": "kube.actors.runtime.mailbox",
+        "NotYetError": "kube.client.workqueue",
+        "Overflow": "kube.actors.runtime.mailbox",
+        "Ref": "kube.actors.runtime.ref",
+        "Reply": "kube.actors.runtime.ask",
+        "Request": "kube.actors.runtime.ask",
+        "Restart": "kube.actors.runtime.supervision",
+        "Result": "kube.client.workqueue",
+        "StopTimeoutError": "kube.actors.runtime.errors",
+        "Strategy": "kube.actors.runtime.supervision",
+        "Supervision": "kube.actors.runtime.supervision",
+        "Tell": "kube.actors.informer",
+        "Watch": "kube.controllers.framework.interface",
+        "because": "kube.base.cause",
+        "own_key": "kube.controllers.framework.interface",
+    }
+    __getattr__ = lazy_exports(__name__, _ORIGINS)
 
 __all__ = [
     "Actor",

@@ -19,7 +19,22 @@ if TYPE_CHECKING:
     from kube.kubelet.simulated.pod_rules import PodRule
     from kube.simulation.loop import run
 else:
-    __getattr__ = lazy_exports(__name__)
+    _ORIGINS = {
+        "ClusterScript": "kube.kubelet.simulated.cluster_script",
+        "Exponential": "kube.cri.simulated.distributions",
+        "ImageScript": "kube.cri.simulated.image_rules",
+        "LogNormal": "kube.cri.simulated.distributions",
+        "LoopClock": "kube.base.clock",
+        "NodeFailure": "kube.kubelet.simulated.node_failures",
+        "NodeGroup": "kube.kubelet.simulated.node_groups",
+        "Normal": "kube.cri.simulated.distributions",
+        "PodRule": "kube.kubelet.simulated.pod_rules",
+        "Script": "kube.cri.simulated.scripts",
+        "Uniform": "kube.cri.simulated.distributions",
+        "Weighted": "kube.cri.simulated.distributions",
+        "run": "kube.simulation.loop",
+    }
+    __getattr__ = lazy_exports(__name__, _ORIGINS)
 
 __all__ = [
     "ClusterScript",

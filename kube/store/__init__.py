@@ -27,7 +27,25 @@ if TYPE_CHECKING:
         prefix_end,
     )
 else:
-    __getattr__ = lazy_exports(__name__)
+    _ORIGINS = {
+        "CompactedError": "kube.store.errors",
+        "Compare": "kube.store.kv",
+        "CompareResult": "kube.store.kv",
+        "CompareTarget": "kube.store.kv",
+        "DeleteRange": "kube.store.kv",
+        "Event": "kube.store.kv",
+        "EventType": "kube.store.kv",
+        "KeyValue": "kube.store.kv",
+        "Put": "kube.store.kv",
+        "Range": "kube.store.kv",
+        "Store": "kube.store.kv",
+        "StoreError": "kube.store.errors",
+        "Txn": "kube.store.kv",
+        "WatchBatch": "kube.store.kv",
+        "WatchStream": "kube.store.kv",
+        "prefix_end": "kube.store.kv",
+    }
+    __getattr__ = lazy_exports(__name__, _ORIGINS)
 
 __all__ = [
     "CompactedError",

@@ -14,7 +14,23 @@ if TYPE_CHECKING:
     from kube.testing.shaking import shake
     from kube.testing.thread import BlockingClient, KubeServer, cluster_in_thread
 else:
-    __getattr__ = lazy_exports(__name__)
+    _ORIGINS = {
+        "BlockingClient": "kube.testing.thread",
+        "Faults": "kube.apiserver.testbench.faults",
+        "Finding": "kube.shake.core.report",
+        "KubeServer": "kube.testing.thread",
+        "LoggedRequest": "kube.apiserver.request_log",
+        "Prepare": "kube.testing.prepare",
+        "RequestLog": "kube.apiserver.request_log",
+        "Rule": "kube.apiserver.testbench.faults",
+        "ServingCertificate": "kube.testing.certificates",
+        "ShakeResult": "kube.shake.core.report",
+        "ShakeSetupError": "kube.shake.settings",
+        "cluster_in_thread": "kube.testing.thread",
+        "serving_certificate": "kube.testing.certificates",
+        "shake": "kube.testing.shaking",
+    }
+    __getattr__ = lazy_exports(__name__, _ORIGINS)
 
 __all__ = [
     "BlockingClient",

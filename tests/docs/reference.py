@@ -10,8 +10,6 @@ from functools import cache
 from importlib import import_module
 from pathlib import Path
 
-from kube.base.exports import origins
-
 PUBLIC = ("kube", "kube.testing", "kube.simulation", "kube.scheduler", "kube.actors", "kube.store")
 API_TYPES = re.compile(r"kube\.api\.types\.\w+|kube\.apimachinery\.meta\.v1")
 INTERNAL = {
@@ -160,6 +158,16 @@ def _members(cls: type) -> Iterator[str]:
             if text and name not in seen and (name == "__init__" or not name.startswith("_")):
                 yield text
             seen.add(name)
+
+
+@cache
+def origins(package: str) -> dict[str, tuple[str, str]]:
+    """The module and the name there of everything that ``package`` imports under ``if TYPE_CHECKING``."""
+    tree = ast.parse(inspect.getsource(import_module(package)))
+    (block,) = [node for node in tree.body if isinstance(node, ast.If)]
+    return {
+        alias.asname or alias.name: (node.module, alias.name) for node in block.body for alias in node.names
+    }
 
 
 def _entry(package: str, name: str) -> tuple[str, str]:

@@ -10,8 +10,7 @@ from pathlib import Path
 import pytest
 
 from kube.base.aliases import MOVED
-from kube.base.exports import origins
-from tests.docs.reference import API_TYPES, PUBLIC, page
+from tests.docs.reference import API_TYPES, PUBLIC, origins, page
 from tests.docs.test_documents import SNIPPETS
 from tests.e2e.harness import REPOSITORY
 
@@ -21,8 +20,9 @@ RELEASED = Path(__file__).with_name("released_imports.txt")
 @pytest.mark.parametrize("package", PUBLIC)
 def test_a_public_module_has_the_same_names_for_type_checkers_and_programs(package: str) -> None:
     module = import_module(package)
-    assert set(module.__all__) - {"__version__"} == origins(package).keys()
-    assert all(getattr(module, name) is not None for name in module.__all__)
+    assert set(module.__all__) - {"__version__"} == origins(package).keys() == module._ORIGINS.keys()
+    for name, (origin, original) in origins(package).items():
+        assert getattr(module, name) is getattr(import_module(origin), original)
     with pytest.raises(AttributeError, match="has no attribute 'Nothing'"):
         _ = module.Nothing
 
