@@ -1,23 +1,12 @@
 """Durations as the writers of tests give them: seconds, a timedelta, or a text such as 500ms, 1h30m or 2 days."""
 
-import re
 from datetime import timedelta
 from typing import Final
 
+from kube.apimachinery.durations import parse_seconds
+
 Span = float | str | timedelta
 
-_NAMES: Final = {
-    1e-9: "ns",
-    1e-6: "us µs",
-    1e-3: "ms",
-    1: "s sec secs second seconds",
-    60: "m min mins minute minutes",
-    3600: "h hr hrs hour hours",
-    86400: "d day days",
-    7 * 86400: "w week weeks",
-}
-_UNITS: Final = {name: seconds for seconds, names in _NAMES.items() for name in names.split()}
-_TERM: Final = re.compile(r"(\d+(?:\.\d*)?|\.\d+) *([a-zµ]+) *")
 _LONGEST: Final = 1e9
 
 
@@ -46,9 +35,7 @@ def _seconds(given: object) -> float | None:
         return None
     except ValueError:
         text = str(given).strip()
-    unsigned = text[1:] if text[:1] in ("+", "-") else text
-    terms = _TERM.findall(unsigned)
-    if not terms or _TERM.sub("", unsigned) or any(unit not in _UNITS for _, unit in terms):
+    try:
+        return -parse_seconds(text[1:]) if text.startswith("-") else parse_seconds(text.removeprefix("+"))
+    except ValueError:
         return None
-    total = sum(float(number) * _UNITS[unit] for number, unit in terms)
-    return -total if text[0] == "-" else total

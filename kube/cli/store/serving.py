@@ -2,11 +2,11 @@
 
 import contextlib
 import os
-import re
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from kube.apimachinery.time import TimeError, duration_nanoseconds
 from kube.base.clock import Clock
 from kube.cli.errors import CommandError
 from kube.etcd.server.auto_compaction import compact_periodically, compact_revisions
@@ -21,8 +21,6 @@ KEEPALIVE_INTERVAL: Final = 7_200.0
 """The interval in seconds if the flag is 0: etcd uses gRPC's default then."""
 _CLIENTS: Final = "--listen-client-urls"
 _METRICS: Final = "--listen-metrics-urls"
-_NUMBER: Final = r"(\d+(?:\.\d+)?)"
-_DURATION: Final = re.compile(rf"(?:{_NUMBER}h)?(?:{_NUMBER}m)?(?:{_NUMBER}s)?(?:{_NUMBER}ms)?")
 _UNIX: Final = ("unix", "unixs")
 
 
@@ -144,11 +142,10 @@ def seconds(text: str) -> float:
     """
     if text.isdecimal():
         return int(text) * 3600.0
-    match = _DURATION.fullmatch(text)
-    if not text or match is None:
-        raise CommandError(f"{text!r} is not a duration: write 1h, 30m, 90s, 500ms or a number of hours")
-    hours, minutes, whole, thousandths = (float(each or 0) for each in match.groups())
-    return hours * 3600 + minutes * 60 + whole + thousandths / 1000
+    with contextlib.suppress(TimeError):
+        if not text.startswith("-"):
+            return duration_nanoseconds(text) / 1e9
+    raise CommandError(f"{text!r} is not a duration: write 1h, 30m, 90s, 500ms or a number of hours")
 
 
 def listen_urls(text: str, flag: str) -> Sequence[Address | SocketFile]:

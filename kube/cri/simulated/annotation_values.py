@@ -8,6 +8,7 @@ at the first start of the container, not at the third.
 import re
 from typing import Final
 
+from kube.apimachinery.durations import NUMBER, TERM, parse_seconds
 from kube.apimachinery.quantity import Quantity, parse_quantity
 from kube.base.cache import memoize
 
@@ -17,23 +18,6 @@ MAX_EXIT_CODE: Final = 255
 Span = tuple[float, float]
 """The shortest and the longest duration in seconds. The actual one is chosen at random between them."""
 
-_UNITS: Final = {
-    spelling: seconds
-    for seconds, spellings in (
-        (1e-9, "ns"),
-        (1e-6, "us \u03bcs"),
-        (1e-3, "ms msec msecs millisecond milliseconds"),
-        (1.0, "s sec secs second seconds"),
-        (60.0, "m min mins minute minutes"),
-        (3600.0, "h hr hrs hour hours"),
-        (86400.0, "d day days"),
-    )
-    for spelling in spellings.split()
-}
-_NUMBER: Final = r"(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)"
-_PLAIN: Final = re.compile(_NUMBER)
-_TERM: Final = re.compile(rf"({_NUMBER})\s*([a-z\u03bc]+)\s*")
-_TERMS: Final = re.compile(rf"(?:{_NUMBER}\s*[a-z\u03bc]+\s*)+")
 _CODE: Final = re.compile(r"[0-9]{1,3}")
 _COUNT: Final = re.compile(r"[0-9]{1,18}")
 _SIGNAL_NAMES: Final = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM"
@@ -53,7 +37,7 @@ def _span(text: str) -> Span:
         seconds = _seconds(text)
         return seconds, seconds
     last = _seconds(high)
-    if _PLAIN.fullmatch(low.strip()) and (unit := _TERM.fullmatch(high.strip())):
+    if NUMBER.fullmatch(low.strip()) and (unit := TERM.fullmatch(high.strip())):
         low = f"{low}{unit[2]}"
     first = _seconds(low)
     if not first <= last < FOREVER:
@@ -62,19 +46,7 @@ def _span(text: str) -> Span:
 
 
 def _seconds(text: str) -> float:
-    text = text.strip()
-    if text in ("forever", "never"):
-        return FOREVER
-    if _PLAIN.fullmatch(text):
-        return float(text)
-    if not _TERMS.fullmatch(text):
-        raise ValueError(text)
-    total = 0.0
-    for number, unit in _TERM.findall(text):
-        if unit not in _UNITS:
-            raise ValueError(text)
-        total += float(number) * _UNITS[unit]
-    return round(total, 9)
+    return FOREVER if text.strip() in ("forever", "never") else parse_seconds(text)
 
 
 def exit_code(text: str) -> int:

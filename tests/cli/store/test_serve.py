@@ -200,13 +200,15 @@ def test_without_the_extra_the_command_that_installs_it_is_named() -> None:
         ("10m5s", 605),
         ("1.5h", 5400),
         ("1s500ms", 1.5),
+        ("500ms1s", 1.5),
+        ("1.h", 3600),
     ],
 )
 def test_durations(text: str, wanted: float) -> None:
     assert seconds(text) == wanted
 
 
-@pytest.mark.parametrize("text", ["", "h", "1x", "-1h", "1.h", "\u00b2", "5ms1s"])
+@pytest.mark.parametrize("text", ["", "h", "1x", "-1h", "1d", "\u00b2", "5s1"])
 def test_what_is_no_duration(text: str) -> None:
     with pytest.raises(CommandError, match="is not a duration"):
         seconds(text)
