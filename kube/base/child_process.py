@@ -7,6 +7,7 @@ event loop is blocked. Python's subprocess module does without the copy (vfork).
 import asyncio
 import os
 import subprocess
+from contextlib import suppress
 from typing import IO, Any, cast
 
 
@@ -17,13 +18,20 @@ class _UvloopPipe:
 
     def __init__(self, pipe: IO[bytes]) -> None:
         self._number = os.dup(pipe.fileno())
+        self._status = os.fstat(self._number)
         pipe.close()
 
     def fileno(self) -> int:
         return self._number
 
     def close(self) -> None:
-        pass
+        """Check that uvloop has closed the descriptor. The loop's exception handler gets the error."""
+        with suppress(OSError):
+            if os.path.samestat(os.fstat(self._number), self._status):
+                raise RuntimeError(
+                    "this version of uvloop does not close the descriptors of pipes itself, so each child "
+                    "process leaks some. Use uvloop 0.23 or a newer kube-actors."
+                )
 
 
 def _is_uvloop(loop: asyncio.AbstractEventLoop) -> bool:

@@ -6,6 +6,7 @@ decides a run.
 
 import asyncio
 import itertools
+import sys
 from collections import deque
 from collections.abc import Callable, Coroutine
 from contextvars import Context, copy_context
@@ -66,6 +67,16 @@ class _Callback(asyncio.TimerHandle):
         return f"<{type(self).__name__} {self._callback} {self._args}>"
 
 
+def _missing_internals(loop: asyncio.BaseEventLoop) -> list[str]:
+    """The private names of asyncio that this module uses or overrides, and that this Python does not have."""
+    needed = (
+        (asyncio.TimerHandle, ("_args", "_callback", "_cancelled", "_context", "_loop", "_when")),
+        (asyncio.BaseEventLoop, ("_run_once", "_timer_handle_cancelled", "_write_to_self")),
+        (loop, ("_stopping",)),
+    )
+    return [name for owner, names in needed for name in names if not hasattr(owner, name)]
+
+
 class VirtualTimeLoop(asyncio.BaseEventLoop):
     """Callbacks run in the order in which they became ready. ``time`` starts at 0 and changes only between
     turns.
@@ -75,6 +86,12 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
 
     def __init__(self) -> None:
         super().__init__()
+        if missing := _missing_internals(self):
+            self.close()
+            raise RuntimeError(
+                f"virtual time needs private parts of asyncio that Python {sys.version.split()[0]} lacks: "
+                f"{', '.join(missing)}. Use an older Python or a newer kube-actors."
+            )
         self._now = 0.0
         self.turns = 0
         self.max_turns = 1_000_000

@@ -15,7 +15,7 @@ if sys.platform == "win32":
 
 import uvloop
 
-from kube.base.child_process import output_of, start_process
+from kube.base.child_process import _UvloopPipe, output_of, start_process
 
 
 @pytest.mark.parametrize("has_pidfd", [True, False])
@@ -49,7 +49,7 @@ async def test_a_program_whose_output_is_no_longer_wanted_is_killed(start):
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux lists the open files")
-def test_uvloop_leaves_no_pipe_open():
+def test_uvloop_leaves_no_pipe_open(caplog):
     async def run() -> None:
         for _ in range(3):
             process = await start_process("true", stdin=PIPE, stdout=PIPE, stderr=PIPE)
@@ -63,6 +63,17 @@ def test_uvloop_leaves_no_pipe_open():
             runner.run(run())
             counts.append(len(list(Path("/proc/self/fd").iterdir())))
     assert counts[0] == counts[1]
+    assert caplog.messages == []
+
+
+def test_a_uvloop_that_no_longer_closes_a_pipe_itself_is_reported():
+    reading, writing = os.pipe()
+    os.close(writing)
+    pipe = _UvloopPipe(os.fdopen(reading, "rb"))
+    with pytest.raises(RuntimeError, match="uvloop does not close the descriptors"):
+        pipe.close()
+    os.close(pipe.fileno())
+    pipe.close()
 
 
 @pytest.mark.parametrize("turns", [1, 3, 5])

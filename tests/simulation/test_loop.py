@@ -112,3 +112,10 @@ def test_calls_from_other_threads_are_refused() -> None:
 
     loop.run(main())
     assert len(refused) == 1
+
+
+@pytest.mark.parametrize(("owner", "name"), [(asyncio.BaseEventLoop, "_run_once"), (asyncio.Handle, "_args")])
+def test_a_python_without_the_private_parts_of_asyncio_is_refused(monkeypatch, owner, name) -> None:
+    monkeypatch.delattr(owner, name)
+    with pytest.raises(RuntimeError, match=f"lacks: {name}. Use an older Python"):
+        VirtualTimeLoop()
