@@ -37,7 +37,7 @@ _EARLY_READERS: Final = (
 """These modules read $KUBECONFIG only when they are imported."""
 _BLOCKED: Final = (
     "A blocking call waited for the API server of kube_cluster, which runs on the event loop that the call blocked. "
-    "Its connection was refused. Use the fixture kube_server, which has a thread of its own, or make the call with "
+    "Its connection was closed. Use the fixture kube_server, which has a thread of its own, or make the call with "
     "await asyncio.to_thread(...)."
 )
 
@@ -186,24 +186,26 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
         # Only now, because a test can request a fixture while it runs.
         if why := _why_marker_is_idle(item):
             item.warn(pytest.PytestWarning(f"The marker kube_cluster has no effect: {why}."))
-    if _was_blocked(item):
-        item.warn(pytest.PytestWarning(_BLOCKED))
+    if deadlock := _describe_deadlock(item):
+        item.warn(pytest.PytestWarning(deadlock))
 
 
 def _naming_deadlock(item: pytest.Item) -> Generator[None, None, None]:
-    """The error of a client whose connection the watchdog has refused says nothing about the cause."""
+    """The error of a client whose connection the watchdog has closed says nothing about the cause."""
     __tracebackhide__ = True
     try:
         yield
     except Exception as error:
-        if _was_blocked(item):
-            failure = RuntimeError(f"{_BLOCKED}\nThe call has raised: {error!r}")
+        if deadlock := _describe_deadlock(item):
+            failure = RuntimeError(f"{deadlock}The call has raised: {error!r}")
             raise failure.with_traceback(error.__traceback__) from None
         raise
 
 
-def _was_blocked(item: pytest.Item) -> bool:
-    return _WATCHDOG in item.stash and item.stash[_WATCHDOG].has_refused
+def _describe_deadlock(item: pytest.Item) -> str:
+    """Empty unless the watchdog has ended one."""
+    stack = item.stash[_WATCHDOG].stack if _WATCHDOG in item.stash else ""
+    return stack and f"{_BLOCKED}\nThe loop was blocked here:\n{stack}"
 
 
 def _why_marker_is_idle(item: pytest.Item) -> str:

@@ -168,3 +168,4 @@ def test_a_blocking_call_to_the_server_on_the_same_loop_is_reported(
         session.warnings["test_ignored"],
     ):
         assert "Use the fixture kube_server" in text
+        assert re.search(r"blocked here:.*line \d+, in test_", text, re.DOTALL)
