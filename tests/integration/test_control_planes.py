@@ -255,6 +255,6 @@ async def test_a_start_that_takes_too_long_names_the_missing_part(
     monkeypatch.setattr(
         cluster_module, "asyncio", SimpleNamespace(**vars(asyncio) | {"timeout": lambda _: limit})
     )
-    monkeypatch.setattr(cluster_module, "is_node_ready", is_node_ready)
+    monkeypatch.setattr("kube.actors.cluster.readiness.is_node_ready", is_node_ready)
     with pytest.raises(TimeoutError, match=r"the nodes were not ready within \d+ s"):
         await Cluster(store=store, nodes=1).start()

@@ -6,14 +6,12 @@ task, thread, socket or file behind.
 
 import asyncio
 import inspect
-from collections.abc import Callable, Sequence
-from contextlib import AsyncExitStack, suppress
+from collections.abc import Callable
+from contextlib import AsyncExitStack
 from datetime import datetime
 from functools import cached_property
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, Self, TypeVar, cast
-
-from msgspec.structs import replace
 
 from kube.actors.cluster.api import ClusterApi
 from kube.actors.cluster.components import (
@@ -24,23 +22,20 @@ from kube.actors.cluster.components import (
 )
 from kube.actors.cluster.config import ClusterConfig, inherit
 from kube.actors.cluster.nodes import ClusterNodes, describe_runtime
+from kube.actors.cluster.out_of_service import return_to_service, take_out_of_service
 from kube.actors.cluster.preload import preload
-from kube.actors.cluster.start import Steps
+from kube.actors.cluster.readiness import is_election, wait_until_usable
+from kube.actors.cluster.registration import register
+from kube.actors.cluster.start import START_SECONDS, Steps
 from kube.actors.cluster.store import ClusterStore
-from kube.actors.controller_manager import WaitSynced
-from kube.actors.elected import Candidacy, new_identity
+from kube.actors.elected import Candidacy
 from kube.actors.node.kubelet import Kubelet as KubeletActor
 from kube.actors.node.machine import KubeletNode, SimulatedNodes
-from kube.actors.runtime.errors import ActorStoppedError
 from kube.actors.runtime.system import ActorSystem
 from kube.api.helpers.nodes import is_node_ready
-from kube.api.helpers.taints import NOT_READY, OUT_OF_SERVICE
 from kube.api.types.authentication_v1 import UserInfo
-from kube.api.types.core_v1 import ConfigMap, Namespace, Node, Pod, ServiceAccount, Taint
+from kube.api.types.core_v1 import Node
 from kube.apimachinery.arguments import checked
-from kube.apimachinery.errors import ConflictError, NotFoundError
-from kube.apiserver.bootstrap.objects import NAMESPACES
-from kube.apiserver.coordination.control_planes import ControlPlane, Register
 from kube.apiserver.coordination.fenced_store import FencedStore
 from kube.apiserver.coordination.session import Session
 from kube.apiserver.endpoints.pods.kubelets import Kubelet
@@ -51,17 +46,13 @@ from kube.base.chance import Chance
 from kube.base.clock import JumpingClock, StallGuard, SystemClock, without_jumps
 from kube.base.metrics import Metrics
 from kube.base.on_demand import Deferred, OnDemand
-from kube.base.processes import process_mark
 from kube.base.tasks import TaskOwner
-from kube.client.interface import Request, Transport
+from kube.client.interface import Transport
 from kube.client.typed import TypedClient
-from kube.client.wait import until_seen
 from kube.controllers.initializers import Settings, initializers
 from kube.controllers.names import enabled
-from kube.controllers.root_ca_certificate_publisher import CONFIG_MAP
-from kube.controllers.serviceaccount import DEFAULT_NAME
-from kube.kubelet.config import KubeletConfig, node_number
-from kube.store.kv import Store, prefix_end
+from kube.kubelet.config import KubeletConfig
+from kube.store.kv import Store
 
 if TYPE_CHECKING:
     from kube.actors.cluster import copies
@@ -84,10 +75,7 @@ __all__ = ("Cluster", "ClusterConfig")
 P = ParamSpec("P")
 T = TypeVar("T")
 
-START_SECONDS: Final = 60.0
-"""The longest time that a start may take."""
 _DEFAULT_NAMESPACE: Final = b"/registry/namespaces/default"
-_NODES: Final = b"/registry/minions/"
 
 
 def _with_arguments_of(
@@ -207,8 +195,8 @@ class Cluster:
     async def _start_clients(self, system: ActorSystem, store: Store, chance: Chance) -> None:
         """Start the components and the nodes, and wait until pods can be created and bound."""
         steps = self._steps
-        steps.begin("the controllers were", _is_election)
-        configs, candidacy = await self._register(store, chance)
+        steps.begin("the controllers were", is_election)
+        configs, candidacy = await register(self.config, store, self._session, system.clock, chance)
         machines = self._machines = ClusterNodes(
             self.config,
             system,
@@ -232,23 +220,13 @@ class Cluster:
         if self._controllers:
             await steps.wait(self.start_component(CONTROLLER_MANAGER_NAME))
         if self.config.scheduler:
-            steps.begin("the scheduler was", _is_election)
+            steps.begin("the scheduler was", is_election)
             await steps.wait(self.start_component(SCHEDULER_NAME))
         steps.begin("the containers' runtimes were")
         await self._start_nodes(machines)
         if self.config.publish or self.config.load_balancers:
             await self._start_host_access(machines, candidacy)
-        steps.begin("the controllers' caches were", lambda request: request.verb in ("list", "watch"))
-        await steps.wait(self._caches_synced())
-        late = dict.fromkeys((config.node_name for config in configs), "is not registered")
-        steps.begin(
-            "the nodes were",
-            lambda request: request.resource.plural in ("nodes", "leases"),
-            lambda: next((f"node {name} {why}" for name, why in late.items()), ""),
-        )
-        await steps.wait(self._nodes_usable(late))
-        steps.begin("the system namespaces were", _fills_namespace)
-        await steps.wait(self._namespaces_usable())
+        await wait_until_usable(steps, system, self.reader, self._controllers, configs)
 
     async def stop(self) -> None:
         """Stop everything, within two seconds. Idempotent.
@@ -325,32 +303,6 @@ class Cluster:
 
     # -- parts
 
-    async def _register(
-        self, store: Store, chance: Chance
-    ) -> tuple[Sequence[KubeletConfig], Candidacy | None]:
-        """Register among the control planes of the store. Returns this one's nodes, and its candidacy in elections."""
-        config, identity = self.config, new_identity(chance.fork("identity"))
-        configs = config.node_configs()
-        predecessors: tuple[str, ...] = ()
-        if config.is_kept:
-            register = Register(store, self._session, self.system.clock)
-            process = process_mark() if config.clock is None else ""
-            me = ControlPlane(identity=identity, place=config.place(), process=process)
-            wanted = len(config.numbered_runtimes())
-            entered = await register.enter(me, wanted, self._numbered_nodes)
-            configs = config.node_configs(entered.numbers())
-            predecessors = entered.predecessors
-        election = config.election()
-        if election is None:
-            return configs, None
-        return configs, Candidacy(identity=identity, config=election, predecessors=predecessors)
-
-    async def _numbered_nodes(self) -> set[int]:
-        """Reads only keys, so that a Node that can't be decoded does not stop the start."""
-        found = await self.store.range(_NODES, prefix_end(_NODES), keys_only=True)
-        names = [kv.key.removeprefix(_NODES).decode() for kv in found.kvs]
-        return {number for name in names if (number := node_number(name)) is not None}
-
     async def start_component(self, name: str) -> None:
         """Start ``scheduler`` or ``controller-manager`` with empty caches, and with leader election if
         several processes share the store. Raises KeyError, and NameTakenError if it runs already.
@@ -401,40 +353,6 @@ class Cluster:
 
     def _find_kubelet(self, node: str) -> Kubelet | None:
         return None if self._machines is None else self._machines.find_kubelet(node)
-
-    async def _caches_synced(self) -> None:
-        manager = self.system.lookup(f"/{CONTROLLER_MANAGER_NAME}")
-        if manager is not None:  # else another process runs it
-            with suppress(ActorStoppedError):  # another process has taken over meanwhile
-                await manager.ask(WaitSynced(), timeout=START_SECONDS)
-
-    async def _nodes_usable(self, late: dict[str, str]) -> None:
-        """Wait until these nodes are Ready and have lost their first taint, if the controllers that do this are enabled.
-        Meanwhile ``late`` says what each of the remaining nodes lacks.
-        """
-        tainted, ranged = "nodelifecycle" in self._controllers, "nodeipam" in self._controllers
-
-        def is_usable(node: Node) -> bool:
-            name = node.metadata.name
-            # Without that controller, a node becomes Ready when the user gives it a range of addresses.
-            if name in late and (ranged or node.spec.pod_cidr) and (why := _lack(node, tainted=tainted)):
-                late[name] = why
-                return False
-            late.pop(name, None)
-            return True
-
-        await until_seen(self.reader, Node, [("", name) for name in late], is_usable)
-
-    async def _namespaces_usable(self) -> None:
-        """Wait until the system namespaces have the objects that pods need, if their controllers are enabled."""
-        reader, spaces = self.reader, set(NAMESPACES)
-        if self._steps.has_data:  # users can delete one of them
-            found = (await reader.list(Namespace)).items
-            spaces &= {each.metadata.name for each in found if each.status.phase == "Active"}
-        if "serviceaccount" in self._controllers:
-            await until_seen(reader, ServiceAccount, ((space, DEFAULT_NAME) for space in spaces))
-        if "root-ca-certificate-publisher" in self._controllers:
-            await until_seen(reader, ConfigMap, ((space, CONFIG_MAP) for space in spaces))
 
     # -- use
 
@@ -539,21 +457,7 @@ class Cluster:
         """
         await _running(self._machines).kill(name)
         if evict:
-            await self._set_out_of_service(
-                name, Taint(key=OUT_OF_SERVICE, value="nodeshutdown", effect="NoExecute")
-            )
-            for pod in await self.reader.list(Pod, field_selector=f"spec.nodeName={name}"):
-                with suppress(NotFoundError):
-                    meta = pod.metadata
-                    await self.reader.delete(Pod, meta.name, namespace=meta.namespace, grace_period_seconds=0)
-
-    async def _set_out_of_service(self, name: str, *taints: Taint) -> None:
-        while True:
-            with suppress(ConflictError):
-                node = await self.reader.get(Node, name)
-                others = (each for each in node.spec.taints if each.key != OUT_OF_SERVICE)
-                await self.reader.update(replace(node, spec=replace(node.spec, taints=(*others, *taints))))
-                return
+            await take_out_of_service(self.reader, name)
 
     async def fail_node(self, name: str, kind: "FailureKind" = "power", *, delay: float = 1.0) -> None:
         """Let a simulated node fail until ``mend_node``. ``NodeFailure`` describes the kinds; ``delay`` is for ``slow``.
@@ -566,7 +470,7 @@ class Cluster:
         machines = _running(self._machines)
         if kind == "power" and (config := machines.killed(name)) is not None:
             await self.add_node(config)
-            await self._set_out_of_service(name)
+            await return_to_service(self.reader, name)
         else:
             await machines.failures().end(name, kind)
 
@@ -575,26 +479,6 @@ def _running(part: T | None) -> T:
     if part is None:
         raise RuntimeError("the cluster is not running")
     return part
-
-
-def _lack(node: Node, *, tainted: bool) -> str:
-    """Why no pod can be bound to a new node yet, or ""."""
-    if not is_node_ready(node):
-        said = "".join(f": {each.message}" for each in node.status.conditions if each.type == "Ready")
-        return f"is not Ready{said}"
-    if tainted and any(taint.key == NOT_READY for taint in node.spec.taints):
-        return f"still has the taint {NOT_READY}"
-    return ""
-
-
-def _is_election(request: Request) -> bool:
-    return request.resource.plural == "leases" and request.namespace == "kube-system"
-
-
-def _fills_namespace(request: Request) -> bool:
-    """Whether the default accounts and the published authority depend on a request."""
-    is_content = request.resource.plural in ("serviceaccounts", "configmaps")
-    return (is_content and request.namespace in ("", *NAMESPACES)) or _is_election(request)
 
 
 preload()

@@ -14,6 +14,8 @@ from kube.apiserver.obstacles import Concerns, Obstacles
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner, ended
 
+START_SECONDS: Final = 60.0
+"""The longest time that a start may take."""
 LOOK_SECONDS: Final = 1.0
 """A step is blocked if one of its requests is refused or waits for an overdue webhook at two checks, this far apart."""
 TIMEOUT_SECONDS: Final = 20.0

@@ -1,0 +1,98 @@
+"""The last steps of a cluster's start, which wait until pods can be created and bound."""
+
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+
+from kube.actors.cluster.components import CONTROLLER_MANAGER_NAME
+from kube.actors.cluster.start import START_SECONDS, Steps
+from kube.actors.controller_manager import WaitSynced
+from kube.actors.runtime.errors import ActorStoppedError
+from kube.actors.runtime.system import ActorSystem
+from kube.api.helpers.nodes import is_node_ready
+from kube.api.helpers.taints import NOT_READY
+from kube.api.types.core_v1 import ConfigMap, Namespace, Node, ServiceAccount
+from kube.apiserver.bootstrap.objects import NAMESPACES
+from kube.client.interface import Request
+from kube.client.typed import TypedClient
+from kube.client.wait import until_seen
+from kube.controllers.root_ca_certificate_publisher import CONFIG_MAP
+from kube.controllers.serviceaccount import DEFAULT_NAME
+from kube.kubelet.config import KubeletConfig
+
+
+async def wait_until_usable(
+    steps: Steps,
+    system: ActorSystem,
+    reader: TypedClient,
+    controllers: Collection[str],
+    nodes: Sequence[KubeletConfig],
+) -> None:
+    """``controllers`` names the enabled controllers. The work of disabled ones is not awaited."""
+    steps.begin("the controllers' caches were", lambda request: request.verb in ("list", "watch"))
+    await steps.wait(_wait_for_caches(system))
+    late = dict.fromkeys((config.node_name for config in nodes), "is not registered")
+    steps.begin(
+        "the nodes were",
+        lambda request: request.resource.plural in ("nodes", "leases"),
+        lambda: next((f"node {name} {why}" for name, why in late.items()), ""),
+    )
+    await steps.wait(_wait_for_nodes(reader, controllers, late))
+    steps.begin("the system namespaces were", _fills_namespace)
+    await steps.wait(_wait_for_namespaces(reader, controllers, has_data=steps.has_data))
+
+
+async def _wait_for_caches(system: ActorSystem) -> None:
+    manager = system.lookup(f"/{CONTROLLER_MANAGER_NAME}")
+    if manager is not None:  # else another process runs it
+        with suppress(ActorStoppedError):  # another process has taken over meanwhile
+            await manager.ask(WaitSynced(), timeout=START_SECONDS)
+
+
+async def _wait_for_nodes(reader: TypedClient, controllers: Collection[str], late: dict[str, str]) -> None:
+    """Wait until these nodes are Ready and have lost their first taint. Meanwhile ``late`` says what each of the
+    remaining nodes lacks.
+    """
+    tainted, ranged = "nodelifecycle" in controllers, "nodeipam" in controllers
+
+    def is_usable(node: Node) -> bool:
+        name = node.metadata.name
+        # Without that controller, a node becomes Ready when the user gives it a range of addresses.
+        if name in late and (ranged or node.spec.pod_cidr) and (why := _lack(node, tainted=tainted)):
+            late[name] = why
+            return False
+        late.pop(name, None)
+        return True
+
+    await until_seen(reader, Node, [("", name) for name in late], is_usable)
+
+
+async def _wait_for_namespaces(reader: TypedClient, controllers: Collection[str], *, has_data: bool) -> None:
+    """Wait until the system namespaces have the objects that pods need."""
+    spaces = set(NAMESPACES)
+    if has_data:  # users can delete one of them
+        found = (await reader.list(Namespace)).items
+        spaces &= {each.metadata.name for each in found if each.status.phase == "Active"}
+    if "serviceaccount" in controllers:
+        await until_seen(reader, ServiceAccount, ((space, DEFAULT_NAME) for space in spaces))
+    if "root-ca-certificate-publisher" in controllers:
+        await until_seen(reader, ConfigMap, ((space, CONFIG_MAP) for space in spaces))
+
+
+def _lack(node: Node, *, tainted: bool) -> str:
+    """Why no pod can be bound to a new node yet, or ""."""
+    if not is_node_ready(node):
+        said = "".join(f": {each.message}" for each in node.status.conditions if each.type == "Ready")
+        return f"is not Ready{said}"
+    if tainted and any(taint.key == NOT_READY for taint in node.spec.taints):
+        return f"still has the taint {NOT_READY}"
+    return ""
+
+
+def is_election(request: Request) -> bool:
+    return request.resource.plural == "leases" and request.namespace == "kube-system"
+
+
+def _fills_namespace(request: Request) -> bool:
+    """Whether the default ServiceAccounts and the published CA depend on a request."""
+    is_content = request.resource.plural in ("serviceaccounts", "configmaps")
+    return (is_content and request.namespace in ("", *NAMESPACES)) or is_election(request)

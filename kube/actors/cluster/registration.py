@@ -1,0 +1,44 @@
+"""Registers a starting cluster among the control planes of its store, which decides its node numbers and elections."""
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Final
+
+from kube.actors.cluster.config import ClusterConfig
+from kube.actors.elected import Candidacy, new_identity
+from kube.apiserver.coordination.control_planes import ControlPlane, Register
+from kube.apiserver.coordination.session import Session
+from kube.base.chance import Chance
+from kube.base.clock import Clock
+from kube.base.processes import process_mark
+from kube.kubelet.config import KubeletConfig, node_number
+from kube.store.kv import Store, prefix_end
+
+_NODES: Final = b"/registry/minions/"
+
+
+async def register(
+    config: ClusterConfig, store: Store, session: Session | None, clock: Clock, chance: Chance
+) -> tuple[Sequence[KubeletConfig], Candidacy | None]:
+    """Return the nodes of this control plane, and its candidacy in elections."""
+    identity = new_identity(chance.fork("identity"))
+    configs = config.node_configs()
+    predecessors: tuple[str, ...] = ()
+    if config.is_kept:
+        process = process_mark() if config.clock is None else ""
+        me = ControlPlane(identity=identity, place=config.place(), process=process)
+        wanted = len(config.numbered_runtimes())
+        entered = await Register(store, session, clock).enter(me, wanted, partial(_read_node_numbers, store))
+        configs = config.node_configs(entered.numbers())
+        predecessors = entered.predecessors
+    election = config.election()
+    if election is None:
+        return configs, None
+    return configs, Candidacy(identity=identity, config=election, predecessors=predecessors)
+
+
+async def _read_node_numbers(store: Store) -> set[int]:
+    """Reads only keys, so that a Node that can't be decoded does not stop the start."""
+    found = await store.range(_NODES, prefix_end(_NODES), keys_only=True)
+    names = [kv.key.removeprefix(_NODES).decode() for kv in found.kvs]
+    return {number for name in names if (number := node_number(name)) is not None}
