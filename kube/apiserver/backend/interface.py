@@ -50,11 +50,17 @@ class DirectBackend(Backend, Protocol):
         is_permitted: bool = False,
         observation: Observation | None = None,
     ) -> Result:
-        """``is_permitted``: the authorizer has allowed the request already, before its body was read."""
+        """``is_permitted``: the HTTP filter has authorized the request already."""
         ...
 
     async def watch(
-        self, request: Request, user: UserInfo, sink: EventSink, *, observation: Observation | None = None
+        self,
+        request: Request,
+        user: UserInfo,
+        sink: EventSink,
+        *,
+        is_permitted: bool = False,
+        observation: Observation | None = None,
     ) -> WatchHandle: ...
 
     async def connect(

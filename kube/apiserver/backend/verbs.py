@@ -113,10 +113,17 @@ class Verbs:
             raise interpret(error, request) from error
 
     async def watch(
-        self, request: Request, user: UserInfo, sink: EventSink, *, observation: Observation | None = None
+        self,
+        request: Request,
+        user: UserInfo,
+        sink: EventSink,
+        *,
+        is_permitted: bool = False,
+        observation: Observation | None = None,
     ) -> WatchHandle:
         ctx = self._context(request, user, [], "", observation)
-        await authorize(self._authorizer, ctx, "watch")
+        if not is_permitted:
+            await authorize(self._authorizer, ctx, "watch")
         target = self._target(request.resource, request.subresource)
         target.check_verb("watch")
         asked = request.options

@@ -59,18 +59,10 @@ REQUEST_TIMEOUT: Final = 60.0
 
 _AUDIT_ID: Final = "Audit-ID"
 _MAX_AUDIT_ID: Final = 64
-_ASKED_ONCE: Final = frozenset({"create", "update", "patch", "delete"})
-_CARRIES_BODY: Final = _ASKED_ONCE | {"deletecollection"}
-"""The permission for these verbs is needed before the body is read. The permission for deletecollection may depend on selectors, so
-the backend authorizes that verb again.
-"""
 _BOUNDED: Final = frozenset({"get", "list", "watch"})
 """These verbs have other limits: the store's deadline, or the time of a watch."""
-_ADVANCE: Final = "/testbench/advance"
-"""A jump of some days takes minutes. It ends when its client disconnects."""
 _LONG_RUNNING: Final = frozenset({"attach", "exec", "log", "portforward", "proxy"})
 """Subresources that are exempt from priority and fairness, because they can last as long as their client wants."""
-_MALFORMED: Final = (400, 406, 422)
 _PANIC: Final = "This request caused apiserver to panic. Look in the logs for details."
 _LOOPBACK: Final = ("127.0.0.1", "::1")
 _NO_CREDENTIAL: Final = StatusCause(
@@ -103,6 +95,8 @@ class Exchange(Struct, frozen=True):
     warnings: list[str]
     headers: list[tuple[str, str]]
     """Headers for the answer, even if it is an error."""
+    deadline: Deadline
+    """The time limit of writes. A handler that takes longer on purpose suspends it."""
     user: UserInfo = UserInfo()
     """Empty before authentication."""
 
@@ -160,8 +154,9 @@ class FilterChain:
             *test_bench,
             self._wait_for_seat,
             trace,
+            self._authorize,
         ]
-        self._chain: Inner = self._authorize_and_serve
+        self._chain: Inner = self._dispatch
         for each in reversed(filters):
             if each is not None:
                 self._chain = partial(each, self._chain)
@@ -172,7 +167,9 @@ class FilterChain:
         audit_id = request.header(_AUDIT_ID)[:_MAX_AUDIT_ID] or self._chance.uid()
         info = request_info(request.method, request.path, request.query)
         request.observation = Observation(decisions=DecisionTimer(self._access.stopwatch))
-        exchange = Exchange(request, info, audit_id, request.observation, [], [("Audit-Id", audit_id)])
+        exchange = Exchange(
+            request, info, audit_id, request.observation, [], [("Audit-Id", audit_id)], self._deadline
+        )
         with because(self._causes.root(f"{request.method} {request.path}")):
             answer = await self._chain(exchange)
         answer.headers += exchange.headers
@@ -233,9 +230,9 @@ class FilterChain:
         if "timeout" in exchange.request.query:
             async with asyncio.timeout(_time_allowed(exchange.request)):
                 return await inner(exchange)
-        if exchange.info.verb in _BOUNDED or exchange.request.path == _ADVANCE:
+        if exchange.info.verb in _BOUNDED:
             return await inner(exchange)
-        with self._deadline:
+        with exchange.deadline:
             return await inner(exchange)
 
     async def _authenticate(self, inner: Inner, exchange: Exchange) -> Answer:
@@ -295,13 +292,18 @@ class FilterChain:
             answer.body = self._flows.counted(flow, answer.body)
         return answer
 
-    async def _authorize_and_serve(self, exchange: Exchange) -> Answer:
-        """The end of the chain. The route decides whether the permission is checked here or by the backend."""
+    async def _authorize(self, inner: Inner, exchange: Exchange) -> Answer:
+        """Refuse before routing and before the body is read, so that a refused user learns and costs nothing."""
+        if exchange.request.audit is not None:
+            exchange.request.audit.is_decided = True
+        asked = attributes_of(exchange.user, exchange.info)
+        await permit(self._authorizer, asked, exchange.observation.decisions)
+        return await inner(exchange)
+
+    async def _dispatch(self, exchange: Exchange) -> Answer:
+        """The end of the chain: an extension server, a path that is no resource, or a resource of this server."""
         request, info, user = exchange.request, exchange.info, exchange.user
-        if request.audit is not None:
-            request.audit.is_decided = True
         if not info.is_resource_request:
-            await self._permit(exchange)
             match info.path.strip("/").split("/"):
                 case ["apis", group, version] if server := self._extension_server(group, version):
                     return await server.forward(request, user)
@@ -309,33 +311,18 @@ class FilterChain:
             return await self._paths.serve(request)
         server = self._extension_server(info.group, info.version)
         if server is not None:
-            await self._permit(exchange)
             return await server.forward(request, user)
         try:
             route = find_route(info, self._table)
         except ApiError as error:
-            await self._permit(exchange)
             is_unknown = error.code == 404 and not (error.details and error.details.kind)
             if is_unknown and not self._table.has_builtin_group(info.group):
                 return not_found()
             raise
         if route.resource.deprecation:
             self._metrics.deprecated(route.resource, info.subresource)
-        if info.verb in _CARRIES_BODY or (route.subresource is not None and route.subresource.is_connection):
-            await self._permit(exchange)
         request.served = True
-        try:
-            return await self._resources.handle(
-                request, info, route, user, exchange.warnings, is_permitted=info.verb in _ASKED_ONCE
-            )
-        except ApiError as error:
-            if error.code in _MALFORMED:  # raised before the backend has authorized the request
-                await self._permit(exchange)
-            raise
-
-    def _permit(self, exchange: Exchange) -> Awaitable[None]:
-        asked = attributes_of(exchange.user, exchange.info)
-        return permit(self._authorizer, asked, exchange.observation.decisions)
+        return await self._resources.handle(request, info, route, user, exchange.warnings)
 
 
 async def _audit_answer(auditor: "Auditor", inner: Inner, exchange: Exchange) -> Answer:
@@ -393,6 +380,8 @@ def attributes_of(user: UserInfo, info: RequestInfo) -> Attributes:
         resource=info.resource,
         subresource=info.subresource,
         name=info.name or info.selected_name,
+        label_selector=info.label_selector,
+        field_selector=info.field_selector,
     )
 
 

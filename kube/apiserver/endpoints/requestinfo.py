@@ -45,6 +45,9 @@ class RequestInfo(Struct, frozen=True, kw_only=True):
     name: str = ""
     selected_name: str = ""
     """The only name that the field selector of a list or watch allows. Rules for named objects apply to it."""
+    label_selector: str = ""
+    field_selector: str = ""
+    """The selectors of a list, watch or deletecollection. Permissions may depend on them."""
     rest: tuple[str, ...] = ()
 
     @property
@@ -103,6 +106,9 @@ def _resource_info(method: str, path: str, query: Query, group: str, parts: list
             verb = "watch" if watch and is_true(watch[0]) else "list"
         elif verb == "delete":
             verb = "deletecollection"
+    label_selector = field_selector = ""
+    if verb in _SELECTING or verb == "deletecollection":
+        label_selector, field_selector = first(query, "labelSelector"), first(query, "fieldSelector")
     return RequestInfo(
         path=path,
         verb=verb,
@@ -113,7 +119,9 @@ def _resource_info(method: str, path: str, query: Query, group: str, parts: list
         resource=parts[0],
         subresource=parts[2] if len(parts) > 2 else "",
         name=name,
-        selected_name=_selected_name(first(query, "fieldSelector")) if verb in _SELECTING else "",
+        selected_name=_selected_name(field_selector) if verb in _SELECTING else "",
+        label_selector=label_selector,
+        field_selector=field_selector,
         rest=tuple(parts[3:]),
     )
 

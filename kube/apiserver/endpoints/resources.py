@@ -72,16 +72,9 @@ class ResourceHandler:
         )
 
     async def handle(
-        self,
-        request: HttpRequest,
-        info: RequestInfo,
-        route: Route,
-        user: UserInfo,
-        warnings: list[str],
-        *,
-        is_permitted: bool = False,
+        self, request: HttpRequest, info: RequestInfo, route: Route, user: UserInfo, warnings: list[str]
     ) -> Answer:
-        """Raises ApiError. `warnings` is filled for the client."""
+        """Serve a request that has been authorized. `warnings` is filled for the client. Raises ApiError."""
         if route.resource.deprecation:  # the client gets the warning even if its body can't be read
             warnings.append(route.resource.deprecation)
             if request.audit is not None:
@@ -118,7 +111,7 @@ class ResourceHandler:
         call = _call(info, route, options, body)
         manager = user_agent_manager(request.header("User-Agent"))
         result = await self._backend.call(
-            call, user, warnings, manager, is_permitted=is_permitted, observation=request.observation
+            call, user, warnings, manager, is_permitted=True, observation=request.observation
         )
         # Operators such as Kueue ignore an object whose namespace their cache lacks. So the event of a new
         # namespace must not wait for a round that also has the events of its first objects.
@@ -180,7 +173,11 @@ class ResourceHandler:
         try:
             stream.started(
                 await self._backend.watch(
-                    _call(info, route, options, None), user, stream, observation=request.observation
+                    _call(info, route, options, None),
+                    user,
+                    stream,
+                    is_permitted=True,
+                    observation=request.observation,
                 )
             )
         except ApiError as error:

@@ -4,6 +4,8 @@ A timer for each request would cost more than most of its handling, because near
 """
 
 import asyncio
+from collections.abc import Iterator
+from contextlib import contextmanager
 from types import TracebackType
 from typing import Any, Final
 
@@ -27,6 +29,16 @@ class Deadline:
         self._ends[asyncio.current_task(loop)] = loop.time() + self._seconds
         if self._timer is None:
             self._timer = loop.call_later(SWEEP_SECONDS, self._sweep, loop)
+
+    @contextmanager
+    def suspended(self) -> Iterator[None]:
+        """The current task has no deadline in this block. If it had one, its time starts again afterwards."""
+        had_deadline = self._ends.pop(asyncio.current_task(), None) is not None
+        try:
+            yield
+        finally:
+            if had_deadline:
+                self.__enter__()
 
     def _sweep(self, loop: asyncio.AbstractEventLoop) -> None:
         for task, end in tuple(self._ends.items()):

@@ -1,6 +1,7 @@
 """The test bench over HTTP, below /testbench/, for administrators."""
 
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import nullcontext
 from datetime import datetime
 from typing import Any, Final
 
@@ -147,8 +148,10 @@ async def serve(
             raise errors.method_not_allowed()
         raise ApiError(404, errors.NOT_FOUND, f"there is no such route: {hint(name, names, 'routes')}")
     query, body = {key: first(request.query, key) for key in request.query}, await request.body()
+    # A jump of some days takes minutes.
+    time_limit = exchange.deadline.suspended() if name == "advance" else nullcontext()
     try:
-        with request.ending_with_client():
+        with request.ending_with_client(), time_limit:
             answer = await route(query, body)
     except ValueError as error:
         raise errors.bad_request(str(error)) from None

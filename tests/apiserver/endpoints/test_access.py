@@ -154,3 +154,28 @@ async def test_a_blank_too_many_makes_a_token_void(api):
     reply = await api.get("/version", headers={"Authorization": "Bearer  root"})
     assert "extra space before the bearer token, and is ignored" in reply.headers["Warning"]
     assert (await api.get(CONFIG_MAPS, headers={"Authorization": "Bearer  root"})).status == 403
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "status", "selector"),
+    [
+        ("GET", f"{CONFIG_MAPS}/absent?labelSelector=a", 404, ""),
+        ("GET", f"{CONFIG_MAPS}?labelSelector=a", 200, "a"),
+        ("GET", f"{CONFIG_MAPS}?labelSelector=a&limit=many", 400, "a"),
+        ("GET", f"{CONFIG_MAPS}?labelSelector=a&watch=1", 200, "a"),
+        ("DELETE", f"{CONFIG_MAPS}?labelSelector=a", 200, "a"),
+        ("POST", CONFIG_MAPS, 415, ""),
+        ("GET", "/api/v1/unknown", 404, ""),
+        ("GET", "/version", 200, ""),
+    ],
+)
+async def test_a_request_is_authorized_once_with_its_selectors(
+    api, monkeypatch, method, path, status, selector
+):
+    bind(api.policy, "all", "jane", rule("*", "*"))
+    asked, authorize = [], api.policy.authorize
+    monkeypatch.setattr(api.policy, "authorize", lambda each: asked.append(each) or authorize(each))
+    headers = {"Authorization": "Bearer jane", "Content-Type": "text/plain"}
+    async with api.session.request(method, api.url + path, headers=headers) as response:
+        assert response.status == status
+    assert [each.label_selector for each in asked] == [selector]

@@ -47,3 +47,22 @@ async def test_another_cancellation_goes_through():
 async def test_an_error_of_the_block_goes_through():
     with pytest.raises(KeyError), Deadline(60):
         raise KeyError("x")
+
+
+async def test_a_suspended_deadline_starts_again_afterwards():
+    deadline, reached = Deadline(0.01), []
+
+    async def expire():
+        with pytest.raises(TimeoutError), deadline:
+            await asyncio.Event().wait()
+
+    async def outlast():
+        with deadline:
+            with deadline.suspended():
+                await asyncio.ensure_future(expire())
+            reached.append(True)
+            await asyncio.Event().wait()
+
+    with pytest.raises(TimeoutError):
+        await outlast()
+    assert reached
