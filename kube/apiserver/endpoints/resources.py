@@ -65,8 +65,7 @@ class ResourceHandler:
         self._connections = connections
         self._bodies = bodies
         self._clock = clock
-        self._flusher = Flusher()
-        self._watches_first = watches_first
+        self._flusher = Flusher(watches_first=watches_first)
         self._events = metrics.counter(
             "apiserver_watch_events_total", "Events sent to watches.", ("group", "version", "resource")
         )
@@ -88,24 +87,9 @@ class ResourceHandler:
         options = parse_options(info.verb, request.query)
         body: Any = None
         if info.verb in _BODIES:
-            row = route.subresource or route.resource
-            data, content_type = await request.body(), request.header("Content-Type")
-            read = partial(
-                self._bodies.read_object, data, content_type, row, options.field_validation, warnings
-            )
-            try:
-                body = await read()
-            except ApiError as error:
-                if error.code != 413 or info.verb != "update":
-                    raise
-                body = await read(stored=await self._stored(info, route, user))
-            if request.audit is not None:
-                request.audit.sends(row.objects, body)
+            body = await self._read_object(request, info, route, user, options=options, warnings=warnings)
         elif info.verb == "patch":
-            data, content_type = await request.body(), request.header("Content-Type")
-            body = await self._bodies.read_patch(data, content_type, is_custom=route.resource.is_custom)
-            if request.audit is not None:
-                request.audit.sends_patch(body)
+            body = await self._read_patch(request, route)
         elif info.verb in ("delete", "deletecollection"):
             options = await self._with_delete_options(request, options)
         call = _call(info, route, options, body)
@@ -113,9 +97,7 @@ class ResourceHandler:
         result = await self._backend.call(
             call, user, warnings, manager, is_permitted=True, observation=request.observation
         )
-        # Operators such as Kueue ignore an object whose namespace their cache lacks. So the event of a new
-        # namespace must not wait for a round that also has the events of its first objects.
-        if self._watches_first or (info.verb == "create" and route.resource.kind == "Namespace"):
+        if self._flusher.goes_before_response(call):
             await self._flusher.flush()
         if form.transform == "Table" and isinstance(result, ListResult):
             result = await in_order_of_rows(route.resource.printer, result)
@@ -127,6 +109,36 @@ class ResourceHandler:
                 request.audit, result, route.resource, form, include=include, now=now
             )
         return HttpResponse(status_of(result), answer, form.content_type, document=document)
+
+    async def _read_object(
+        self,
+        request: HttpRequest,
+        info: RequestInfo,
+        route: Route,
+        user: UserInfo,
+        *,
+        options: Options,
+        warnings: list[str],
+    ) -> Any:
+        row = route.subresource or route.resource
+        data, content_type = await request.body(), request.header("Content-Type")
+        read = partial(self._bodies.read_object, data, content_type, row, options.field_validation, warnings)
+        try:
+            body = await read()
+        except ApiError as error:
+            if error.code != 413 or info.verb != "update":
+                raise
+            body = await read(stored=await self._stored(info, route, user))
+        if request.audit is not None:
+            request.audit.sends(row.objects, body)
+        return body
+
+    async def _read_patch(self, request: HttpRequest, route: Route) -> Any:
+        data, content_type = await request.body(), request.header("Content-Type")
+        patch = await self._bodies.read_patch(data, content_type, is_custom=route.resource.is_custom)
+        if request.audit is not None:
+            request.audit.sends_patch(patch)
+        return patch
 
     async def _stored(self, info: RequestInfo, route: Route, user: UserInfo) -> bytes:
         """The JSON of the object that an update replaces, if there is one. It may be beyond the limits for bodies.

@@ -30,7 +30,7 @@ from kube.base.byte_limit import ByteLimit
 from kube.base.cause import Tracer
 from kube.base.logging import get_logger
 from kube.base.metrics import Counter
-from kube.client.interface import WatchHandle
+from kube.client.interface import Request, WatchHandle
 
 MAX_PENDING: Final = 10_000
 """The most events that wait for a slow client, not counting the initial state."""
@@ -180,7 +180,8 @@ class Flusher:
     the cost per event falls with the load.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, *, watches_first: bool = False) -> None:
+        self._watches_first = watches_first
         self._due: deque[WatchStream] = deque()
         """The streams of this round."""
         self._next: list[WatchStream] = []
@@ -196,6 +197,14 @@ class Flusher:
         if not self._scheduled:
             self._scheduled = True
             asyncio.get_running_loop().call_soon(self._begin)
+
+    def goes_before_response(self, call: Request) -> bool:
+        """Whether waiting events must be flushed before this request gets its response.
+
+        Operators such as Kueue ignore an object whose namespace their cache lacks. So the event of a new
+        namespace must not wait for a round that also has the events of its first objects.
+        """
+        return self._watches_first or (call.verb == "create" and call.resource.kind == "Namespace")
 
     async def flush(self) -> None:
         """Put the events that wait for a round on their sockets now, as far as the clients accept them."""
