@@ -204,11 +204,6 @@ def _rows(package: str, name: str) -> tuple[list[str], ...]:
     return tuple(rows)
 
 
-def packages() -> tuple[str, ...]:
-    """Every Go package of the table, as ``apps/v1``, in the table's order."""
-    return tuple(dict.fromkeys(package for package, _ in _types()))
-
-
 def types_of(package: str) -> tuple[str, ...]:
     """The names of the types declared in ``package``, in the table's order."""
     return tuple(name for where, name in _types() if where == package)

@@ -1,12 +1,7 @@
 """Field selectors: `metadata.name=x,status.phase!=Running`.
 
-Each resource has a table of the fields that can be selected. `Selector.transform` uses it to check and rename
-fields.
-
 Semantics: k8s.io/apimachinery/pkg/fields.
 """
-
-from __future__ import annotations
 
 import re
 from collections.abc import Callable
@@ -26,9 +21,6 @@ MAX_LENGTH: Final = 10_000
 
 FieldGetter = Callable[[str], str]
 """Reads a selectable field of an object by name. An absent field is ""."""
-
-Transform = Callable[[str, str], tuple[str, str]]
-"""Turns a field and a value into the field and the value to compare, or raises."""
 
 
 class FieldRequirement(msgspec.Struct, frozen=True):
@@ -50,24 +42,12 @@ class Selector(msgspec.Struct, frozen=True):
     def matches(self, get: FieldGetter) -> bool:
         return all((get(term.field) == term.value) is term.equal for term in self.requirements)
 
-    @property
-    def empty(self) -> bool:
-        return not self.requirements
-
     def requires_exact_match(self, field: str) -> str | None:
         """The only value that the field may have, or None."""
         for term in self.requirements:
             if term.equal and term.field == field:
                 return term.value
         return None
-
-    def transform(self, function: Transform) -> Selector:
-        """The selector with the function applied to every field and value."""
-        terms: list[FieldRequirement] = []
-        for term in self.requirements:
-            field, value = function(term.field, term.value)
-            terms.append(FieldRequirement(field, term.equal, value))
-        return Selector(tuple(terms))
 
     def __str__(self) -> str:
         return ",".join(map(str, self.requirements))

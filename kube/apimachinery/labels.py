@@ -181,13 +181,6 @@ class Selector:
         """Whether it matches everything."""
         return self.selectable and not self.requirements
 
-    def requires_exact_match(self, key: str) -> str | None:
-        """The only value that the label may have, or None."""
-        for term in self.requirements:
-            if term.key == key:
-                return term.values[0] if term.operator in _ONE_OF and len(term.values) == 1 else None
-        return None
-
     def add(self, *requirements: Requirement) -> Selector:
         return Selector((*self.requirements, *requirements)) if self.selectable else self
 

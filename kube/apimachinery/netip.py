@@ -171,3 +171,8 @@ _FAULTS: Final[dict[str, Callable[[str], _Fault]]] = {
     "": lambda _: _Fault("unable to parse IP"),
 }
 """By the first punctuation mark of the text."""
+
+
+def join_host_port(host: str, port: int) -> str:
+    """``host:port``, with an IPv6 address in brackets (Go's ``net.JoinHostPort``)."""
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -178,9 +178,6 @@ class CertificateAuthority:
     def scheduler(self, now: float) -> KeyPair:
         return self.client("system:kube-scheduler", (), now)
 
-    def controller_manager(self, now: float) -> KeyPair:
-        return self.client("system:kube-controller-manager", (), now)
-
     def node(self, name: str, now: float) -> KeyPair:
         return self.client(f"system:node:{name}", (NODES,), now)
 

@@ -7,6 +7,7 @@ import ssl
 from contextlib import suppress
 from typing import Final
 
+from kube.apimachinery.netip import join_host_port
 from kube.apiserver.http.connection import Connection, Shared
 from kube.apiserver.http.messages import Handler
 from kube.base.acceptor import Acceptor
@@ -51,8 +52,7 @@ class Server:
 
     @property
     def url(self) -> str:
-        host = f"[{self._host}]" if ":" in self._host else self._host
-        return f"{'http' if self._tls is None else 'https'}://{host}:{self.port}"
+        return f"{'http' if self._tls is None else 'https'}://{join_host_port(self._host, self.port)}"
 
     def sockets(self) -> list[socket.socket]:
         """The listening sockets and those of the connections."""

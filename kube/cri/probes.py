@@ -11,6 +11,7 @@ from typing import Final
 from urllib.parse import quote, urljoin, urlsplit
 
 from kube.api.types.core_v1 import HTTPGetAction, HTTPHeader, Probe
+from kube.apimachinery.netip import join_host_port
 from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.cri import grpc_health
 from kube.cri.interface import RuntimeServiceError
@@ -54,7 +55,7 @@ async def http_get(action: HTTPGetAction, pod_ip: str, dial: Dial, purpose: str)
     """The status of the answer. Redirects are followed while they lead to the same host. Raises OSError, ValueError."""
     host, scheme = action.host or pod_ip, (action.scheme or "HTTP").lower()
     path = action.path if action.path.startswith("/") else f"/{action.path}"
-    url = f"{scheme}://{_joined(host, _number(action.port))}{path}"
+    url = f"{scheme}://{join_host_port(host, _number(action.port))}{path}"
     for _ in range(MAX_REDIRECTS):
         try:
             status, location = await _get(url, action.http_headers, dial, purpose)
@@ -106,17 +107,13 @@ async def _connect(host: str, port: int, dial: Dial) -> Streams:
         return await dial(host, port)
     except OSError as error:
         why = "connection refused" if error.errno == _REFUSED else error.strerror or str(error)
-        raise OSError(f"dial tcp {_joined(host, port)}: connect: {why}") from None
+        raise OSError(f"dial tcp {join_host_port(host, port)}: connect: {why}") from None
 
 
 async def _close(streams: Streams) -> None:
     streams[1].close()
     with suppress(OSError):
         await streams[1].wait_closed()
-
-
-def _joined(host: str, port: int) -> str:
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
 def _number(port: int | str) -> int:

@@ -61,17 +61,6 @@ def test_an_absent_field_is_empty(text, matched):
     assert parse(text).matches(lambda field: "x" if field == "metadata.name" else "") is matched
 
 
-def test_a_table_may_rename_and_refuse_fields():
-    def table(field, value):
-        if field != "name":
-            raise ValueError(f"field label not supported: {field}")
-        return "metadata.name", value
-
-    assert str(parse("name!=x").transform(table)) == "metadata.name!=x"
-    with pytest.raises(ValueError, match=r"^field label not supported: spec\.foo$"):
-        parse("spec.foo=x").transform(table)
-
-
 def test_exact_match_can_be_asked_for():
     selector = parse("a=1,b!=2")
     assert [selector.requires_exact_match(field) for field in "abc"] == ["1", None, None]

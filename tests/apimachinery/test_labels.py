@@ -199,11 +199,6 @@ def test_format_label_selector():
     assert labels.format_label_selector(LabelSelector(match_labels={"a": "b"})) == "a=b"
 
 
-def test_exact_match_can_be_asked_for():
-    selector = parse("a=b,c in (d),e in (f,g),h")
-    assert [selector.requires_exact_match(key) for key in "acehx"] == ["b", "d", None, None, None]
-
-
 keys = st.from_regex(r"\A[a-z]([-a-z0-9]{0,5}[a-z0-9])?\Z")
 values = st.from_regex(r"\A([A-Za-z0-9]([-A-Za-z0-9_.]{0,5}[A-Za-z0-9])?)?\Z")
 requirements = st.one_of(

@@ -34,11 +34,10 @@ def subject(pair: KeyPair):
     [
         (lambda ca: ca.admin(NOW), ("kubernetes-admin", ("system:masters",))),
         (lambda ca: ca.scheduler(NOW), ("system:kube-scheduler", ())),
-        (lambda ca: ca.controller_manager(NOW), ("system:kube-controller-manager", ())),
         (lambda ca: ca.node("n1", NOW), ("system:node:n1", ("system:nodes",))),
         (lambda ca: ca.client("jane", ("dev", "ops"), NOW), ("jane", ("dev", "ops"))),
     ],
-    ids=["admin", "scheduler", "controller-manager", "node", "groups"],
+    ids=["admin", "scheduler", "node", "groups"],
 )
 def test_client_certificates_name_user_and_groups(authority, make, expected):
     assert subject(make(authority)) == expected

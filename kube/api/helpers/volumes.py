@@ -154,3 +154,8 @@ def bound_volume(volume: PersistentVolume, claim: PersistentVolumeClaim) -> Pers
         resource_version=claim.metadata.resource_version,
     )
     return replace(volume, metadata=metadata, spec=replace(volume.spec, claim_ref=reference))
+
+
+def claim_keys(pod: Pod) -> list[str]:
+    """The keys of the pod's PVCs."""
+    return [f"{pod.metadata.namespace}/{name}" for name, _ in claims_of(pod)]

@@ -21,6 +21,7 @@ from kube.api.types import networking_v1
 from kube.api.types.core_v1 import Endpoints, Service, ServicePort
 from kube.api.types.discovery_v1 import EndpointPort
 from kube.apimachinery.labels import format_label_selector
+from kube.apimachinery.netip import join_host_port
 
 
 def _ingress_points(points: Iterable[tuple[str, str]]) -> str:
@@ -46,10 +47,6 @@ def _service_port(port: ServicePort) -> str:
     )
 
 
-def _host_port(ip: str, port: int) -> str:
-    return f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"
-
-
 def _endpoints(obj: Endpoints) -> str:
     if not obj.subsets:
         return NONE
@@ -58,7 +55,7 @@ def _endpoints(obj: Endpoints) -> str:
         if not subset.ports:
             texts += [address.ip for address in subset.addresses]
         for port in subset.ports:
-            texts += [_host_port(address.ip, port.port) for address in subset.addresses]
+            texts += [join_host_port(address.ip, port.port) for address in subset.addresses]
     return abridged(texts) if texts else ""
 
 

@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from kube.api.helpers.resource_names import DEVICE_CLASS_PREFIX, OF_EXTENDED_RESOURCE, REQUESTS_PREFIX
 from kube.api.helpers.resources import Amounts, add_amounts, max_amounts
-from kube.apimachinery.meta.accessor import controller_of
+from kube.apimachinery.meta.accessor import controller_of, is_controlled_by
 
 if TYPE_CHECKING:
     from kube.api.types.core_v1 import Pod
@@ -80,17 +80,14 @@ def is_made_for(claim: "ResourceClaim", pod: "Pod", others: Iterable["ResourceCl
     """Whether the claim has the devices for the pod's extended resources. Each pod has only one such claim: the one that its
     status names or, before that, the oldest one.
     """
-    if not _is_owned(claim, pod):
+    if not is_controlled_by(claim, pod):
         return False
     status = pod.status.extended_resource_claim_status
     if status is not None:
         return status.resource_claim_name == claim.metadata.name
-    return not any(_is_owned(each, pod) and _age(each) < _age(claim) for each in others if maker_of(each))
-
-
-def _is_owned(claim: "ResourceClaim", pod: "Pod") -> bool:
-    owner = controller_of(claim.metadata)
-    return owner is not None and owner.uid == pod.metadata.uid
+    return not any(
+        is_controlled_by(each, pod) and _age(each) < _age(claim) for each in others if maker_of(each)
+    )
 
 
 def _age(claim: "ResourceClaim") -> tuple[str, str]:

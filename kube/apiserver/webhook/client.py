@@ -12,6 +12,7 @@ from urllib.parse import urljoin, urlsplit
 
 from msgspec.structs import replace
 
+from kube.apimachinery.netip import join_host_port
 from kube.apiserver.webhook.addresses import is_address
 from kube.apiserver.webhook.errors import DEADLINE, OutgoingError, TrustError
 from kube.apiserver.webhook.services import ServiceResolver
@@ -188,8 +189,7 @@ class WebhookClient:
                 raise OutgoingError(f"dial tcp: address {port}: invalid port")
             return target.url, host, parts.hostname
         address = await self.services.resolve(service.namespace, service.name, service.port)
-        host = f"[{address.host}]" if ":" in address.host else address.host
-        url = f"https://{host}:{address.port}{target.path}"
+        url = f"https://{join_host_port(address.host, address.port)}{target.path}"
         return url, f"{service.host}:{service.port}", service.host
 
     @contextmanager

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from kube.apimachinery.netip import join_host_port
 from kube.apimachinery.time import TimeError, duration_nanoseconds
 from kube.base.clock import Clock
 from kube.cli.errors import CommandError
@@ -101,8 +102,7 @@ class Api:
             raise CommandError(
                 f"cannot listen at {where}: {why}; choose another address with {flag}"
             ) from None
-        shown = f"[{host}]" if ":" in host else host
-        return f"{'https' if url.secure else 'http'}://{shown}:{port}"
+        return f"{'https' if url.secure else 'http'}://{join_host_port(host, port)}"
 
 
 def _tls_files(flags: dict[str, Any], *, secure: bool) -> TLSFiles | None:

@@ -4,17 +4,12 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
 from kube.api.helpers.pods import is_pod_terminal
-from kube.api.helpers.volumes import claims_of
+from kube.api.helpers.volumes import claim_keys
 from kube.api.types.core_v1 import PersistentVolumeClaim, Pod
 from kube.client.cache.lister import Lister
 from kube.client.keys import meta_namespace_key
 
 BY_CLAIM: Final = "claim"
-
-
-def claim_keys(pod: Pod) -> Iterable[str]:
-    """The keys of the pod's claims."""
-    return [f"{pod.metadata.namespace}/{name}" for name, _ in claims_of(pod)]
 
 
 INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {BY_CLAIM: claim_keys}

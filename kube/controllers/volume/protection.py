@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.volumes import BOUND, claims_of
+from kube.api.helpers.volumes import BOUND, claim_keys, claims_of
 from kube.api.types.core_v1 import (
     PersistentVolume,
     PersistentVolumeClaim,
@@ -25,7 +25,7 @@ from kube.apimachinery.time import from_seconds
 from kube.client.cache.lister import Lister
 from kube.client.keys import HasMetadata
 from kube.controllers.framework.interface import NOT_CACHED, Environment, Result, Watch, own_key
-from kube.controllers.volume.pods import BY_CLAIM, INDEX, claim_keys, is_shut_down, is_terminated
+from kube.controllers.volume.pods import BY_CLAIM, INDEX, is_shut_down, is_terminated
 
 CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
 VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"

@@ -217,10 +217,6 @@ class Listener:
         self._closed = False
         self._strangers = _Strangers(clock.monotonic)
 
-    @property
-    def incoming(self) -> tuple[Incoming, ...]:
-        return tuple(self._incoming)
-
     async def listen(self, urls: tuple[str, ...]) -> tuple[str, ...]:
         """Returns the URLs with the actual ports in place of 0. Raises ListenError."""
         return tuple([await self._listen(url) for url in urls])

@@ -3,7 +3,6 @@
 ``peer.tcp`` implements it over TCP, and a simulation has its own implementation.
 """
 
-from collections.abc import Callable
 from typing import Protocol, TypeAlias
 
 import msgspec
@@ -20,8 +19,6 @@ class PeerDisconnected(msgspec.Struct, frozen=True):
 
 
 Talk: TypeAlias = Forward | Forwarded | Question | Answer
-
-TalkInbox: TypeAlias = Callable[[Talk | PeerDisconnected], bool]
 
 
 class PeerNetwork(Transport, Protocol):

@@ -6,6 +6,7 @@ Semantics: pkg/kubelet/envvars, and ``getServiceEnvVarMap`` of pkg/kubelet/kubel
 from collections.abc import Iterable
 
 from kube.api.types.core_v1 import Service
+from kube.apimachinery.netip import join_host_port
 
 MASTER = ("default", "kubernetes")
 """The namespace and name of the Service for which every container gets variables."""
@@ -34,11 +35,10 @@ def _variable(name: str) -> str:
 
 def _of_service(service: Service) -> dict[str, str]:
     name, ip = _variable(service.metadata.name), service.spec.cluster_ip
-    host = f"[{ip}]" if ":" in ip else ip
     found = {f"{name}_SERVICE_HOST": ip}
     for index, port in enumerate(service.spec.ports):
         protocol, number = port.protocol or "TCP", str(port.port)
-        url = f"{protocol.lower()}://{host}:{number}"
+        url = f"{protocol.lower()}://{join_host_port(ip, port.port)}"
         if not index:
             found |= {f"{name}_SERVICE_PORT": number, f"{name}_PORT": url}
         if port.name:

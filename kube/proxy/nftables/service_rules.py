@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from kube.apimachinery.netip import join_host_port
 from kube.cri.network.nftables import Chain, Set
 from kube.proxy.endpoints import Address
 from kube.proxy.service_port import ServicePortName
@@ -106,17 +107,12 @@ def _with_affinity(own: dict[str, Address], protocol: str, ip: str) -> tuple[str
     If a set is full, its rule does not match; in the end the client gets any endpoint, without affinity.
     """
     lead = {
-        name: f"update @{name} {{ {ip} saddr }} meta l4proto {protocol} dnat to {_host_port(endpoint)}"
+        name: f"update @{name} {{ {ip} saddr }} meta l4proto {protocol} dnat to {join_host_port(*endpoint)}"
         for name, endpoint in own.items()
     }
     known = (f"{ip} saddr @{name} {rule}" for name, rule in lead.items())
     new = (f"numgen random mod {len(lead) - i} 0 {rule}" for i, rule in enumerate(lead.values()))
     return (*known, *new, _at_random(tuple(own.values()), protocol, ip))
-
-
-def _host_port(endpoint: Address) -> str:
-    ip, port = endpoint
-    return f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"
 
 
 def _external(names: _Names, server: VirtualServer, settings: Settings) -> tuple[str, ...]:

@@ -3,14 +3,10 @@
 from collections.abc import Iterable
 from typing import Final
 
-from kube.api.helpers.volumes import claims_of
+from kube.api.helpers.volumes import claim_keys
 from kube.api.types.core_v1 import Pod
 
 _NOWHERE: Final[dict[int, int]] = {}
-
-
-def claim_keys(pod: Pod) -> Iterable[str]:
-    return [f"{pod.metadata.namespace}/{name}" for name, _ in claims_of(pod)]
 
 
 class PodVolumes:

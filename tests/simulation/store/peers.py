@@ -7,11 +7,11 @@ messages in one direction, and both ends learn when it has ended.
 
 import asyncio
 import random
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from msgspec import Struct
 
-from kube.etcd.peer.network import PeerDisconnected, Talk, TalkInbox
+from kube.etcd.peer.network import PeerDisconnected, Talk
 from kube.store.membership import MemberTable
 from kube.store.raft.messages import InstallSnapshot, Message
 from kube.store.transport import Inbox, PeerUnreachable, SnapshotReported
@@ -208,7 +208,7 @@ class PeerEndpoint:
         self.closed = False
         self._fabric = fabric
         self._member = member
-        self._inbox: TalkInbox | None = None
+        self._inbox: Callable[[Talk | PeerDisconnected], bool] | None = None
 
     def take(self, parcel: object) -> bool:
         return not self.closed and self._inbox is not None and self._inbox(parcel)  # type: ignore[arg-type]  # it takes talk and deliveries

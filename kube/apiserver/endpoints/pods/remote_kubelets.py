@@ -22,6 +22,7 @@ from kube.apimachinery.errors import (
     not_found,
     service_unavailable,
 )
+from kube.apimachinery.netip import join_host_port
 from kube.apiserver.endpoints.pods.remote_ports import RemotePorts
 from kube.apiserver.http.forward import Streams, forward
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse
@@ -161,7 +162,7 @@ class RemoteKubelets:
 
 
 def _shown(address: Address) -> str:
-    return f"[{address.host}]:{address.port}" if ":" in address.host else f"{address.host}:{address.port}"
+    return join_host_port(address.host, address.port)
 
 
 async def _once(body: Any) -> AsyncGenerator[bytes, None]:
