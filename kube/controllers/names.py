@@ -24,6 +24,7 @@ LONG_NAMES: Final[Mapping[str, str]] = {
 """The name in today's documentation, if it is not ``NAME-controller``. Both are accepted."""
 
 EVENT_SOURCES: Final[Mapping[str, str]] = {
+    "cluster-autoscaler": "cluster-autoscaler",
     "replicationcontroller": "replication-controller",
     "nodelifecycle": "node-controller",
     "endpointslice": "endpoint-slice-controller",
@@ -43,6 +44,7 @@ EVENT_SOURCES: Final[Mapping[str, str]] = {
 
 SERVICE_ACCOUNTS: Final[Mapping[str, str]] = {
     "bootstrapsigner": "bootstrap-signer",
+    "cluster-autoscaler": "cluster-autoscaler",
     "csrapproving": "certificate-controller",
     "csrcleaner": "certificate-controller",
     "csrsigning": "certificate-controller",

@@ -15,11 +15,12 @@ if TYPE_CHECKING:
     from kube.cri.simulated.scripts import Script
     from kube.kubelet.simulated.cluster_script import ClusterScript
     from kube.kubelet.simulated.node_failures import NodeFailure
-    from kube.kubelet.simulated.node_groups import NodeGroup
+    from kube.kubelet.simulated.node_groups import AutoscalerOptions, NodeGroup
     from kube.kubelet.simulated.pod_rules import PodRule
     from kube.simulation.loop import run
 else:
     _ORIGINS = {
+        "AutoscalerOptions": "kube.kubelet.simulated.node_groups",
         "ClusterScript": "kube.kubelet.simulated.cluster_script",
         "Exponential": "kube.cri.simulated.distributions",
         "ImageScript": "kube.cri.simulated.image_rules",
@@ -37,6 +38,7 @@ else:
     __getattr__ = lazy_exports(__name__, _ORIGINS)
 
 __all__ = [
+    "AutoscalerOptions",
     "ClusterScript",
     "Exponential",
     "ImageScript",

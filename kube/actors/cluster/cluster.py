@@ -212,11 +212,13 @@ class Cluster:
             self._api,
             self.component_transport,
             machines=cast("Machines", Deferred(machines.fake_nodes)),
+            cloud=machines.cloud,
             candidacy=candidacy,
             scheduler=self._scheduler_configuration,
         )
         if (original := self.config.original) is not None:
             await machines.resume(original.killed)
+        await machines.recover_autoscaled()
         if self._controllers:
             await steps.wait(self.start_component(CONTROLLER_MANAGER_NAME))
         if self.config.scheduler:

@@ -27,6 +27,7 @@ from kube.controllers.initializers import Settings, initializers
 from kube.kubelet.config import SteadyNodeConfig
 
 if TYPE_CHECKING:
+    from kube.autoscaler.provider import CloudProvider
     from kube.controllers.kwok.controller import Machines
     from kube.scheduler.config.load import SchedulerConfiguration
 
@@ -47,6 +48,7 @@ class ClusterComponents:
         transport: Callable[[str, UserInfo], Transport],
         *,
         machines: "Machines",
+        cloud: "CloudProvider | None",
         candidacy: Candidacy | None,
         scheduler: "SchedulerConfiguration | None",
     ) -> None:
@@ -58,6 +60,7 @@ class ClusterComponents:
         self._api = api
         self._transport = transport
         self._machines = machines
+        self._cloud = cloud
         self._activated: set[str] = set()
         self._running: dict[str, Ref[Any]] = {}
 
@@ -130,6 +133,8 @@ class ClusterComponents:
         )
         if not config.load_balancers:
             table["service"] = _service_controller
+        if self._cloud is not None:
+            table["cluster-autoscaler"] = partial(self._autoscaler, self._cloud)
         return ControllerManager(
             transport,
             table,
@@ -138,6 +143,14 @@ class ClusterComponents:
             detector=self.detector,
             activated=self._activated,
         )
+
+    def _autoscaler(self, cloud: "CloudProvider", environment: Environment) -> Controller:
+        from kube.autoscaler.controller import ClusterAutoscaler  # noqa: PLC0415  # few clusters have one
+
+        found, script = self._scheduler_configuration, self._config.script
+        profiles = {} if found is None else {"profiles": found.profiles, "registry": found.registry}
+        options = None if script is None else script.autoscaler
+        return ClusterAutoscaler(environment, cloud, self._config.groups, options, **profiles)
 
 
 def _service_controller(environment: Environment) -> Controller:

@@ -35,8 +35,13 @@ if TYPE_CHECKING:
     from kube.actors.snapshots.snapshot import Snapshot
     from kube.cri.registries import RegistrySettings
     from kube.kubelet.simulated.cluster_script import ClusterScript
+    from kube.kubelet.simulated.node_groups import NodeGroup
 else:
-    ClusterScript, Snapshot = Struct, Any  # most clusters have none, so they don't import them
+    ClusterScript, NodeGroup, Snapshot = (
+        Struct,
+        Struct,
+        Any,
+    )  # most clusters have none, so they don't import them
 
 RUNTIMES: Final = ("simulated", "process", "oci", "containerd", "auto")
 
@@ -177,6 +182,10 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """
     simulation: ClusterScript | Configuration | None = None
     """What simulated nodes and pods do."""
+    node_groups: Sequence[NodeGroup] = ()
+    """Groups of nodes besides those of ``nodes``. The autoscaler resizes the groups that have ``max``. A node of
+    ``nodes`` or of the snapshot takes the place of a group's node with the same name.
+    """
     tracing: TracingOptions | Configuration | None = None
     """Where OpenTelemetry's traces go, and which requests begin one. A string such as
     ``http://localhost:4318`` is an OTLP receiver that gets a trace of every request, so a file is given as a ``Path``.
@@ -232,6 +241,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         self.registries()  # raises for a mistake
         if self._has_groups and self.nodes != (1 if self.snapshot is None else 0):
             raise ValueError("the simulation has nodes: leave out the other argument nodes")
+        self._check_groups()
         self._check_api_server()
         self._check_publish()
         for version in self.runtime_config:
@@ -243,6 +253,17 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         if not (self.store is None or isinstance(self.store, (str, Etcd3Config, Store))):
             raise TypeError(
                 f"a store is an etcd's URL, an Etcd3Config or an object with kube.store.kv.Store's methods, not {self.store!r}"
+            )
+
+    def _check_groups(self) -> None:
+        if self.node_groups:
+            from kube.kubelet.simulated.cluster_script import ClusterScript  # noqa: PLC0415  # most clusters have no groups
+
+            ClusterScript(nodes=self.groups, autoscaler=(self.script or ClusterScript()).autoscaler)
+        if self.autoscales and (self.is_shared or "*" not in self.controllers):
+            raise ValueError(
+                "a node group with max needs a cluster with its own store and the default controllers: "
+                "leave out store and etcd_listen, and have * among the controllers"
             )
 
     def _check_api_server(self) -> None:
@@ -283,6 +304,15 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     @property
     def _has_groups(self) -> bool:
         return self.script is not None and bool(self.script.nodes)
+
+    @property
+    def groups(self) -> tuple[NodeGroup, ...]:
+        """Those of the simulation and of ``node_groups``."""
+        return *(() if self.script is None else self.script.nodes), *self.node_groups
+
+    @property
+    def autoscales(self) -> bool:
+        return any(group.max is not None for group in self.groups)
 
     @property
     def is_shared(self) -> bool:
@@ -342,6 +372,10 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         first ones.
         """
         given, original = self._given_nodes(numbers), self.original
+        for group in self.node_groups:
+            names = {each.node_name for each in given}
+            own = group.configs(len(given), partial(node_config, grace_period=self.node_monitor_grace_period))
+            given += tuple(each for each in own if each.node_name not in names)
         if original is None:
             return given
         names = {each.node_name for each in (*original.nodes, *original.killed)}

@@ -2,8 +2,9 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, TypeVar, cast
 
 from kube.actors.cluster.api import ClusterApi
 from kube.actors.cluster.config import RUNTIMES, ClusterConfig, node_config
@@ -11,7 +12,7 @@ from kube.actors.node.machine import KubeletNode, SimulatedNodes
 from kube.actors.runtime.system import ActorSystem
 from kube.api.helpers.pods import is_mirror_pod
 from kube.api.types.authentication_v1 import UserInfo
-from kube.api.types.core_v1 import Pod
+from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import ApiError, is_too_many_requests
 from kube.apiserver.authentication.interface import NODE_REGISTRAR, PROXY, component_user, node_user
 from kube.apiserver.endpoints.pods import kubelets
@@ -27,6 +28,7 @@ from kube.kubelet.server.streams import KubeletServer
 from kube.kubelet.simulated.node_connection import NodeConnection
 
 if TYPE_CHECKING:
+    from kube.actors.node.cloud import Cloud
     from kube.actors.node.container_node import ContainerNodes
     from kube.actors.node.failures import NodeFailures
     from kube.actors.node.fake_nodes import FakeNodes
@@ -34,6 +36,7 @@ if TYPE_CHECKING:
     from kube.cri.programs.rules import ImageRule
     from kube.cri.programs.runner import HostPrograms
 
+T = TypeVar("T", Node, Pod)
 TransportOf = Callable[[str, UserInfo], Transport]
 """Returns the transport of a component, by its name and user."""
 
@@ -81,6 +84,38 @@ class ClusterNodes:
             simulation=self._config.script,
         )
         """The parts that all nodes share."""
+        self.cloud = self._make_cloud(chance) if config.autoscales else None
+
+    def _make_cloud(self, chance: Chance) -> "Cloud":
+        from kube.actors.node.cloud import Cloud  # noqa: PLC0415  # few clusters have an autoscaler
+
+        async def start(config: KubeletConfig) -> None:
+            node = self._nodes[config.node_name] = await self.node(config, self.shared)
+            node.spawn(self._system)
+            self.plan_failures((config.node_name,))
+
+        original = self._config.original
+        return Cloud(
+            self._config.groups,
+            (*self.configs, *(() if original is None else original.killed)),
+            self._nodes,
+            clock=self._system.clock,
+            chance=chance.fork("cloud"),
+            make=partial(node_config, grace_period=self._config.node_monitor_grace_period),
+            start=start,
+            stop=self._discard,
+        )
+
+    async def _discard(self, name: str) -> None:
+        self._killed.pop(name, None)
+        if self._fakes is not None:
+            await self._fakes.leave(name)
+        if name in self._nodes:
+            await self._nodes.pop(name).kill()
+
+    async def recover_autoscaled(self) -> None:
+        if self.cloud is not None and self._config.data_dir is not None:
+            self.cloud.recover(await self._stored(Node))
 
     def first_ranges(self) -> Iterator[str]:
         """The ranges of pod addresses that the controller would give to the first nodes of a new cluster. With them, the nodes
@@ -132,15 +167,15 @@ class ClusterNodes:
     async def resume(self, killed: Iterable[KubeletConfig]) -> None:
         """Prepare the nodes of a copy before they start: the containers of the stored pods are there already."""
         self._killed |= {config.node_name: self.shared.node(config) for config in killed}
-        for pod in await self._stored_pods():
+        for pod in await self._stored(Pod):
             if pod.spec.node_name not in ("", *self._killed) and not is_mirror_pod(pod):
                 self.shared.resumed.setdefault(pod.spec.node_name, []).append(pod)
 
-    async def _stored_pods(self) -> Iterable[Pod]:
+    async def _stored(self, kind: type[T]) -> Iterable[T]:
         """On a busy machine, the watch cache may need longer to fill than a request waits for it."""
         while True:
             try:
-                return await TypedClient(self._loopback.admin(KUBELET)).list(Pod)
+                return await TypedClient(self._loopback.admin(KUBELET)).list(kind)
             except ApiError as error:
                 if not is_too_many_requests(error):
                     raise
@@ -217,7 +252,9 @@ class ClusterNodes:
         )
 
     async def end_failures(self) -> None:
-        """Call this before the actors stop, because planned failures stop and start them."""
+        """Call this before the actors stop, because planned failures and the cloud stop and start them."""
+        if self.cloud is not None:
+            await self.cloud.aclose()
         if self._failures is not None:
             await self._failures.aclose()
 

@@ -239,6 +239,10 @@ CONTROLLERS: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
         rule(f"{READ} update", "storage.k8s.io", "volumeattributesclasses"),
         EVENTS,
     ),
+    "cluster-autoscaler": (
+        rule("update delete", "core", "nodes"),
+        rule("create", "core", "pods/eviction"),
+    ),
     "kwok-controller": (
         rule(f"{READ} patch update delete", "core", "nodes nodes/status pods pods/status"),
         rule("get create update", "coordination.k8s.io", "leases"),

@@ -13,7 +13,7 @@ from kube.cri.simulated.image_rules import ImageScript
 from kube.cri.wildcard import fits
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.node_failures import NodeFailure
-from kube.kubelet.simulated.node_groups import NodeGroup
+from kube.kubelet.simulated.node_groups import AutoscalerOptions, NodeGroup
 from kube.kubelet.simulated.pod_rules import PodRule, scripted
 
 
@@ -28,11 +28,19 @@ class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     pods: tuple[PodRule, ...] = ()
     """Scripts for pods without annotations of their own."""
     images: tuple[ImageScript, ...] = ()
+    autoscaler: AutoscalerOptions = AutoscalerOptions()
+    """For the groups that have ``max``."""
 
     def __post_init__(self) -> None:
         names = [group.name for group in self.nodes]
         if twice := next((name for name in names if names.count(name) > 1), None):
             raise FieldError("nodes", f"two groups have the name {twice}")
+        if "price" in self.autoscaler.expanders:
+            for group in self.nodes:
+                if group.max is not None and group.price is None:
+                    raise FieldError(
+                        "autoscaler", f"the expander price needs the price of the group {group.name}"
+                    )
 
     @classmethod
     def read(cls, path: Path | str) -> Self:

@@ -1,7 +1,9 @@
 """Groups of equal simulated nodes, as the file of ``kube up --simulation`` and programs describe them. Pure."""
 
-from collections.abc import Callable, Iterator, Mapping
-from typing import TYPE_CHECKING, Annotated, Any, Final
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from math import inf
+from typing import TYPE_CHECKING, Annotated, Any, Final, cast
 
 from msgspec import Meta, Struct
 from msgspec.structs import force_setattr, replace
@@ -13,7 +15,9 @@ from kube.api.validation.resources import container_resource_name_complaints
 from kube.apimachinery.config_files import FieldError
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.quantity import Quantity, QuantityError
+from kube.cri.simulated.distributions import Distribution
 from kube.kubelet.config import DEFAULT_CAPACITY, KubeletConfig
+from kube.kubelet.simulated.node_failures import AnyTime, read_time
 
 if TYPE_CHECKING:
     Amounts = Mapping[str, str | float]
@@ -24,6 +28,9 @@ else:
 
 MOST_NODES: Final = 100_000
 """A larger number is probably a typing mistake, and would fill the memory."""
+MAX_BOOT: Final = 900.0
+"""The autoscaler deletes a machine that is not Ready after so many seconds (--max-node-provision-time)."""
+EXPANDERS: Final = ("least-waste", "least-nodes", "most-pods", "price", "priority", "random")
 _PODS: Final = "pods"
 """The only resource of nodes that pods don't request."""
 _EFFECTS: Final = (NO_SCHEDULE, PREFER_NO_SCHEDULE, NO_EXECUTE)
@@ -33,7 +40,8 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The names of the nodes are the group's with a number: ``web-0``. Raises FieldError."""
 
     name: str = "node"
-    count: Annotated[int, Meta(ge=1, le=MOST_NODES)] = 1
+    count: Annotated[int, Meta(ge=0, le=MOST_NODES)] = 1
+    """The number of nodes at the start, unless ``min`` is higher."""
     capacity: Amounts = EMPTY_MAP
     """Additions to the 32 processors, 256Gi of memory and 110 pods that a simulated node has, and amounts that replace
     these.
@@ -46,8 +54,20 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """As ``kubectl taint`` takes them: ``key=value:NoSchedule``."""
     zones: tuple[str, ...] = ()
     """The nodes are spread over these in turn."""
+    min: Annotated[int, Meta(ge=0)] = 0
+    max: Annotated[int, Meta(ge=1, le=MOST_NODES)] | None = None
+    """With a maximum, the autoscaler adds and removes nodes."""
+    price: Annotated[float, Meta(ge=0)] | None = None
+    """Of one node for an hour."""
+    boot: AnyTime = 0.0
+    """From the autoscaler's request until the Node is registered."""
+    priority: int = 0
+    """The expander ``priority`` prefers the group with the highest."""
+    adopt: Mapping[str, str] = EMPTY_MAP
+    """Nodes with these labels belong to the group too, such as those of a dump."""
 
     def __post_init__(self) -> None:
+        self._check_scaling()
         for field in ("capacity", "reserved"):
             amounts = {
                 resource: _amount(field, resource, given) for resource, given in getattr(self, field).items()
@@ -60,19 +80,85 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
             _try("zones", labels={ZONE_LABEL: zone})
         _try("name", node_name=f"{self.name}-0")
 
+    def _check_scaling(self) -> None:
+        force_setattr(self, "boot", read_time("boot", self.boot))
+        if isinstance(self.boot, int | float) and self.boot >= MAX_BOOT:
+            raise FieldError("boot", "the autoscaler gives up on a node after 15m, so it must boot sooner")
+        if self.price is not None and not 0 <= self.price < inf:
+            raise FieldError("price", f"the price of a node for an hour is 0 or more, not {self.price}")
+        if self.max is None:
+            for name in filter(lambda name: getattr(self, name), ("min", "boot", "priority")):
+                raise FieldError(name, "it is for a group that grows and shrinks: give max, too")
+            if self.count < 1 and not self.adopt:
+                raise FieldError("count", "a group without max has at least 1 node")
+        else:
+            for name in filter(lambda name: getattr(self, name) > self.max, ("min", "count")):
+                raise FieldError(name, f"{getattr(self, name)} is above max, which is {self.max}")
+
     def configs(self, first: int, make: Callable[[int], KubeletConfig]) -> Iterator[KubeletConfig]:
         """``make`` returns the configuration of a usual node by its number, and ``first`` is that of the first node."""
-        for number in range(self.count):
-            zone = {ZONE_LABEL: self.zones[number % len(self.zones)]} if self.zones else {}
-            yield replace(
-                make(first + number),
-                node_name=f"{self.name}-{number}",
-                capacity=self.capacity,
-                reserved=self.reserved,
-                labels={**zone, **self.labels},
-                annotations=self.annotations,
-                taints=self.taints,
-            )
+        for number in range(self.count if self.adopt else max(self.count, self.min)):
+            zone = self.zones[number % len(self.zones)] if self.zones else ""
+            yield self.config(f"{self.name}-{number}", zone, make(first + number))
+
+    def config(self, name: str, zone: str, usual: KubeletConfig) -> KubeletConfig:
+        return replace(
+            usual,
+            node_name=name,
+            capacity=self.capacity,
+            reserved=self.reserved,
+            labels={**({ZONE_LABEL: zone} if zone else {}), **self.adopt, **self.labels},
+            annotations=self.annotations,
+            taints=self.taints,
+        )
+
+    def emptiest_zones(self, nodes: Counter[str]) -> list[str]:
+        """The zones for a new node, by the number of nodes that they have. "" stands for no zone."""
+        return sorted(self.zones or ("",), key=nodes.__getitem__)
+
+
+def group_of(groups: Iterable[NodeGroup], name: str, labels: Mapping[str, str]) -> NodeGroup | None:
+    """The group of the node with this name and these labels."""
+    prefix, _, number = name.rpartition("-")
+    adopter = None
+    for group in groups:
+        if group.name == prefix and number.isdecimal():
+            return group
+        if adopter is None and group.adopt and group.adopt.items() <= labels.items():
+            adopter = group
+    return adopter
+
+
+class AutoscalerOptions(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, rename="kebab"):
+    """The flags of cluster-autoscaler with these names. Raises FieldError."""
+
+    expander: str = "least-waste"
+    """Several are separated by commas. Each decides the ties of the one before."""
+    scale_down_utilization_threshold: Annotated[float, Meta(ge=0, le=1)] = 0.5
+    scale_down_unneeded_time: AnyTime = 600.0
+    scale_down_delay_after_add: AnyTime = 600.0
+
+    def __post_init__(self) -> None:
+        for name in self.expanders:
+            if name not in EXPANDERS:
+                raise FieldError("expander", f"an expander is one of {', '.join(EXPANDERS)}, not {name!r}")
+        for name in ("scale_down_unneeded_time", "scale_down_delay_after_add"):
+            key = name.replace("_", "-")
+            if isinstance(seconds := read_time(key, getattr(self, name)), Distribution):
+                raise FieldError(key, "it is a fixed time such as 10m")
+            force_setattr(self, name, seconds)
+
+    @property
+    def expanders(self) -> list[str]:
+        return [name.strip() for name in self.expander.split(",")]
+
+    @property
+    def unneeded_time(self) -> float:
+        return cast("float", self.scale_down_unneeded_time)
+
+    @property
+    def delay_after_add(self) -> float:
+        return cast("float", self.scale_down_delay_after_add)
 
 
 def _amount(field: str, resource: str, given: object) -> str:

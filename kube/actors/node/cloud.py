@@ -1,0 +1,92 @@
+"""The machines of the node groups that grow and shrink. Implements ``kube.autoscaler.provider.CloudProvider``."""
+
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import count
+
+from kube.actors.node.machine import KubeletNode
+from kube.api.helpers.nodes import ZONE_LABEL
+from kube.api.types.core_v1 import Node
+from kube.autoscaler.provider import Upcoming, template
+from kube.base.chance import Chance
+from kube.base.clock import Clock
+from kube.base.tasks import TaskOwner
+from kube.cri.simulated.distributions import drawn
+from kube.kubelet.config import KubeletConfig
+from kube.kubelet.simulated.node_groups import NodeGroup, group_of
+
+
+class Cloud:
+    def __init__(
+        self,
+        groups: Sequence[NodeGroup],
+        first: Iterable[KubeletConfig],
+        nodes: Mapping[str, KubeletNode],
+        *,
+        clock: Clock,
+        chance: Chance,
+        make: Callable[[int], KubeletConfig],
+        start: Callable[[KubeletConfig], Awaitable[None]],
+        stop: Callable[[str], Awaitable[None]],
+    ) -> None:
+        """``first`` are the nodes that the cluster starts with, and ``nodes`` those that run. ``make`` returns the
+        configuration of a usual node by its number.
+        """
+        self._groups = groups
+        self._nodes = nodes
+        self._clock = clock
+        self._chance = chance
+        self._make = make
+        self._start = start
+        self._stop = stop
+        self._tasks = TaskOwner("cloud")
+        self.aclose = self._tasks.aclose
+        self.upcoming: dict[str, Upcoming] = {}
+        self._addresses: dict[str, str] = {}
+        """Of all machines that exist, by name."""
+        self._last: dict[str, int] = {}
+        """The highest number in the names of each group. A name is never used twice."""
+        for config in first:
+            self._note(config)
+            group = group_of(groups, config.node_name, config.labels)
+            if group is not None and group.max is not None and config.register_node:
+                self.upcoming[config.node_name] = Upcoming(template(config), clock.monotonic())
+
+    def create(self, group: NodeGroup, zones: Sequence[str]) -> None:
+        for zone, usual in zip(zones, self._unused(), strict=False):
+            name = f"{group.name}-{self._last.get(group.name, -1) + 1}"
+            self._launch(group.config(name, zone, usual), drawn(group.boot, self._chance))
+
+    def recover(self, nodes: Iterable[Node]) -> None:
+        """Start the machines of the Nodes that were added in an earlier run of the cluster."""
+        unused = self._unused()
+        for node in nodes:
+            name, zone = node.metadata.name, node.metadata.labels.get(ZONE_LABEL, "")
+            group = group_of(self._groups, name, {})
+            if group is not None and group.max is not None and name not in self._addresses:
+                self._launch(group.config(name, zone, next(unused)), 0.0)
+
+    async def delete(self, name: str) -> None:
+        self.upcoming.pop(name, None)
+        self._addresses.pop(name, None)
+        await self._stop(name)
+
+    def _unused(self) -> Iterator[KubeletConfig]:
+        taken = {*self._addresses.values(), *(node.config.node_ip for node in self._nodes.values())}
+        return (each for each in map(self._make, count(len(taken))) if each.node_ip not in taken)
+
+    def _note(self, config: KubeletConfig) -> None:
+        self._addresses[config.node_name] = config.node_ip
+        group, _, number = config.node_name.rpartition("-")
+        if number.isdecimal():
+            self._last[group] = max(int(number), self._last.get(group, -1))
+
+    def _launch(self, config: KubeletConfig, boot: float) -> None:
+        if not self._tasks.closed:
+            self._note(config)
+            self.upcoming[config.node_name] = Upcoming(template(config), self._clock.monotonic())
+            self._tasks.start(self._boot(config, boot), name=config.node_name)
+
+    async def _boot(self, config: KubeletConfig, seconds: float) -> None:
+        await self._clock.sleep(seconds)
+        if config.node_name in self._addresses:  # else it was deleted meanwhile
+            await self._start(config)

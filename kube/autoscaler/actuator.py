@@ -1,0 +1,126 @@
+"""Marks unneeded nodes, and drains and deletes them. Semantics: cluster-autoscaler's core/scaledown/actuation."""
+
+from collections.abc import Iterable, Sequence
+from math import inf
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kube.api.helpers.pods import is_pod_terminal
+from kube.api.helpers.taints import NO_SCHEDULE, PREFER_NO_SCHEDULE
+from kube.api.types.core_v1 import Node, Pod, Taint
+from kube.api.types.policy_v1 import Eviction
+from kube.apimachinery.errors import ApiError, ignoring, is_conflict, is_not_found
+from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
+from kube.autoscaler.provider import CloudProvider
+from kube.autoscaler.scale_down import belongs_to_node
+from kube.autoscaler.snapshot import is_expendable
+from kube.client.events import NORMAL, WARNING
+from kube.controllers.framework.interface import Environment, Result
+from kube.controllers.nodelifecycle.pods import BY_NODE
+
+TO_BE_DELETED: Final = "ToBeDeletedByClusterAutoscaler"
+DELETION_CANDIDATE: Final = "DeletionCandidateOfClusterAutoscaler"
+UNREMOVABLE: Final = "autoscaler.kube-actors.dev/unremovable"
+"""The annotation that says why an underused node stays. Cluster-autoscaler only logs that."""
+_EFFECTS: Final = {TO_BE_DELETED: NO_SCHEDULE, DELETION_CANDIDATE: PREFER_NO_SCHEDULE}
+
+_STEP: Final = 5.0
+"""--node-delete-delay-after-taint, and the time between two looks at a node that is being drained."""
+_MAX_EVICTION_TIME: Final = 120.0
+_MAX_GRACEFUL_TERMINATION: Final = 600
+_HEADROOM: Final = 30.0
+
+
+class Deletion(Struct, frozen=True):
+    since: float
+    is_drain: bool
+
+
+class Actuator:
+    def __init__(self, environment: Environment, provider: CloudProvider) -> None:
+        self._environment = environment
+        self._provider = provider
+        self._nodes = environment.listers.lister(Node)
+        self._pods = environment.listers.lister(Pod)
+        self.deletions: dict[str, Deletion] = {}
+        self.last_failure = -inf
+
+    async def mark(self, node: Node, taint: str, unremovable: str = "") -> bool:
+        """Give the node this one of the autoscaler's taints, or none. Returns whether a write was needed and made."""
+        spec, metadata = node.spec, node.metadata
+        own = [each.key for each in spec.taints if each.key in _EFFECTS]
+        if own == ([taint] if taint else []) and metadata.annotations.get(UNREMOVABLE, "") == unremovable:
+            return False
+        taints = [each for each in spec.taints if each.key not in _EFFECTS]
+        if taint:
+            taints.append(Taint(key=taint, value=str(int(self._environment.now())), effect=_EFFECTS[taint]))
+        is_cordoned = taint == TO_BE_DELETED or (spec.unschedulable and TO_BE_DELETED not in own)
+        annotations = {key: value for key, value in metadata.annotations.items() if key != UNREMOVABLE}
+        if unremovable:
+            annotations[UNREMOVABLE] = unremovable
+        spec = replace(spec, taints=tuple(taints), unschedulable=is_cordoned)
+        with ignoring(is_conflict, is_not_found):  # the next scan tries again
+            await self._environment.client.update(
+                replace(node, metadata=replace(metadata, annotations=annotations), spec=spec)
+            )
+            return True
+        return False
+
+    async def start_deletion(self, node: Node, *, is_drain: bool) -> None:
+        if await self.mark(node, TO_BE_DELETED):
+            self.deletions[node.metadata.name] = Deletion(self._environment.monotonic(), is_drain)
+            self._environment.recorder.event(
+                node, NORMAL, "ScaleDown", "marked the node as toBeDeleted/unschedulable"
+            )
+            self._environment.enqueue_after(node.metadata.name, _STEP)
+
+    async def continue_deletion(self, name: str) -> Result:
+        node, deletion = self._nodes.get("", name), self.deletions.get(name)
+        if deletion is None:
+            return Result()
+        pods = [pod for pod in self._pods.by_index(BY_NODE, name) if not is_pod_terminal(pod)]
+        awaited = [pod for pod in pods if not belongs_to_node(pod) and not is_expendable(pod)]
+        if node is None or not awaited:
+            await self.delete(name)
+            del self.deletions[name]
+            return Result()
+        refusals = await self._evict(pod for pod in awaited if not pod.metadata.deletion_timestamp)
+        passed = self._environment.monotonic() - deletion.since
+        if passed < (_MAX_EVICTION_TIME if refusals else _MAX_GRACEFUL_TERMINATION + _HEADROOM):
+            return Result(_STEP)
+        why = refusals[0] if refusals else "pods remain after their grace period"
+        self._environment.recorder.event(node, WARNING, "ScaleDownFailed", f"failed to drain the node: {why}")
+        self.last_failure = self._environment.monotonic()
+        del self.deletions[name]  # the next scan removes the taint
+        return Result()
+
+    async def delete(self, name: str) -> None:
+        await self._provider.delete(name)
+        with ignoring(is_not_found):
+            await self._environment.client.delete(Node, name)
+
+    async def _evict(self, pods: Iterable[Pod]) -> Sequence[str]:
+        """Returns the reasons for the evictions that were refused."""
+        refusals = []
+        for pod in pods:
+            name, namespace, asked = (
+                pod.metadata.name,
+                pod.metadata.namespace,
+                pod.spec.termination_grace_period_seconds,
+            )
+            options = DeleteOptions(
+                grace_period_seconds=min(30 if asked is None else asked, _MAX_GRACEFUL_TERMINATION)
+            )
+            eviction = Eviction(metadata=ObjectMeta(name=name, namespace=namespace), delete_options=options)
+            try:
+                await self._environment.client.create_subresource(
+                    Pod, name, "eviction", eviction, namespace=namespace
+                )
+            except ApiError as error:
+                if not is_not_found(error):
+                    refusals.append(f"pod {namespace}/{name}: {error.message}")
+            else:
+                self._environment.recorder.event(pod, NORMAL, "ScaleDown", "deleting pod for node scale down")
+        return refusals

@@ -1,0 +1,233 @@
+"""The autoscaler's scan: scale up for unschedulable pods, then scale down.
+
+Semantics: RunOnce of cluster-autoscaler 1.34, with its default flags.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from math import inf
+from typing import Any, Final
+
+from kube.api.helpers.nodes import ZONE_LABEL, is_node_ready
+from kube.api.helpers.taints import NO_SCHEDULE, NOT_READY, has_taint
+from kube.api.types import apps_v1, core_v1, resource_v1, storage_v1
+from kube.api.types.core_v1 import Node, Pod
+from kube.api.types.policy_v1 import PodDisruptionBudget
+from kube.autoscaler import scale_up
+from kube.autoscaler.actuator import DELETION_CANDIDATE, Actuator
+from kube.autoscaler.provider import CloudProvider
+from kube.autoscaler.scale_down import Planner, pods_to_move
+from kube.autoscaler.snapshot import Snapshot
+from kube.base.logging import get_logger
+from kube.client.events import NORMAL
+from kube.controllers.framework.interface import Environment, Result, Watch
+from kube.controllers.nodelifecycle.pods import INDEX
+from kube.kubelet.simulated.node_groups import MAX_BOOT, AutoscalerOptions, NodeGroup, group_of
+
+SCAN: Final = "/scan"
+"""The key of a scan. The other keys are the names of nodes that are being deleted."""
+SCAN_INTERVAL: Final = 10.0
+_NEW_POD_BUFFER: Final = 2.0
+"""If all unschedulable pods are younger, more are likely to follow, and the scale-up waits for the next scan."""
+_UNREADY_TIME: Final = 1200.0
+_DELAY_AFTER_FAILURE: Final = 180.0
+_MAX_DELETIONS: Final = 10
+_MAX_MARKS_PER_SCAN: Final = 10
+_OK_UNREADY_COUNT: Final = 3
+_MAX_UNREADY_SHARE: Final = 0.45
+
+_READ_IN_SIMULATIONS: Final = (
+    *(apps_v1.DaemonSet, PodDisruptionBudget, core_v1.Namespace),
+    *(core_v1.PersistentVolume, core_v1.PersistentVolumeClaim, storage_v1.StorageClass),
+    *(storage_v1.CSIDriver, storage_v1.CSINode, storage_v1.CSIStorageCapacity, storage_v1.VolumeAttachment),
+    *(resource_v1.DeviceClass, resource_v1.ResourceClaim, resource_v1.ResourceSlice),
+)
+
+_LOG: Final = get_logger(__name__)
+
+Members = Mapping[str, Sequence[Node]]
+"""The nodes of each group, with those that are starting and without those that are being deleted."""
+
+
+class ClusterAutoscaler:
+    name = "cluster-autoscaler"
+    workers = 1
+
+    def __init__(
+        self,
+        environment: Environment,
+        provider: CloudProvider,
+        groups: Sequence[NodeGroup],
+        options: AutoscalerOptions | None,
+        **profiles: Any,
+    ) -> None:
+        """``profiles`` are arguments of ``Scheduler``."""
+        self._environment = environment
+        self._provider = provider
+        self._all_groups = groups
+        self._groups = [group for group in groups if group.max is not None]
+        self._options = options = options or AutoscalerOptions()
+        listers = environment.listers
+        self._snapshot = Snapshot(listers.lister, environment.rest, **profiles)
+        self._planner = Planner(
+            self._snapshot, listers.lister(PodDisruptionBudget), options.scale_down_utilization_threshold
+        )
+        self._actuator = Actuator(environment, provider)
+        self._last_scale_up = -inf
+        self._unhelped: set[str] = set()
+        """The uids of the pods that have had the event NotTriggerScaleUp."""
+        self._has_changed = self._is_scanning = False
+        self._is_healthy = True
+
+    def watches(self) -> Sequence[Watch[Any]]:
+        others = (Watch[Any](kind, self._wake) for kind in _READ_IN_SIMULATIONS)
+        return (Watch(Node, self._node_changed), Watch(Pod, self._wake, INDEX), *others)
+
+    def _node_changed(self, old: Node | None, new: Node | None) -> Iterable[str]:
+        if new is None or (is_node_ready(new) and not has_taint(new.spec.taints, NOT_READY, NO_SCHEDULE)):
+            node = new or old
+            assert node is not None
+            self._provider.upcoming.pop(node.metadata.name, None)
+        return self._wake(old, new)
+
+    def _wake(self, _old: object, _new: object) -> Iterable[str]:
+        self._has_changed = True
+        if not self._is_scanning:
+            self._is_scanning = True
+            self._environment.enqueue_after(SCAN, SCAN_INTERVAL)
+        return ()
+
+    async def reconcile(self, key: str) -> Result:
+        if key != SCAN:
+            return await self._actuator.continue_deletion(key)
+        self._has_changed = False
+        is_waiting = await self._scan()
+        # Scans pause while they would find nothing new, so that an idle cluster costs nothing.
+        self._is_scanning = bool(
+            is_waiting
+            or self._has_changed
+            or self._provider.upcoming
+            or self._actuator.deletions
+            or self._planner.unneeded
+            or self._planner.unremovable
+        )
+        return Result(SCAN_INTERVAL if self._is_scanning else None)
+
+    async def _scan(self) -> bool:
+        """Returns whether pods are waiting for a node."""
+        snapshot, upcoming = self._snapshot, self._provider.upcoming
+        for name, each in tuple(upcoming.items()):
+            if self._environment.monotonic() - each.since > MAX_BOOT:
+                await self._actuator.delete(name)
+        starting = {name: each.node for name, each in upcoming.items()}
+        await snapshot.update()
+        members = self._members(starting)
+        if not self._check_health(starting):
+            self._planner.unneeded = {}
+            return False
+        pods = list(filter(scale_up.is_unschedulable, snapshot.pods()))
+        with snapshot.fork():
+            for name, node in starting.items():
+                snapshot.remove_node(name)
+                snapshot.add_node(node)
+            if not await self._scale_up(members, await scale_up.filter_out_schedulable(snapshot, pods)):
+                self._restore_minimum(members)
+            await self._scale_down(members, starting)
+        return bool(pods)
+
+    def _members(self, starting: Mapping[str, Node]) -> Members:
+        members: dict[str, list[Node]] = {group.name: [] for group in self._groups}
+        for name, node in (
+            {each.metadata.name: each for each in self._snapshot.nodes()} | {**starting}
+        ).items():
+            group = group_of(self._all_groups, name, node.metadata.labels)
+            if group is not None and group.name in members and name not in self._actuator.deletions:
+                members[group.name].append(node)
+        return members
+
+    def _check_health(self, starting: Mapping[str, Node]) -> bool:
+        nodes = self._snapshot.nodes()
+        unready = sum(not is_node_ready(node) and node.metadata.name not in starting for node in nodes)
+        is_healthy = unready <= max(_OK_UNREADY_COUNT, _MAX_UNREADY_SHARE * len(nodes))
+        if self._is_healthy and not is_healthy:
+            _LOG.warning("the autoscaler pauses, because too many nodes are not Ready", unready=unready)
+        self._is_healthy = is_healthy
+        return is_healthy
+
+    async def _scale_up(self, members: Members, pods: Sequence[Pod]) -> bool:
+        """Let one group grow, and return whether one did."""
+        now, recorder = self._environment.now(), self._environment.recorder
+        pods = [pod for pod in pods if not scale_up.is_delayed(pod, now)]
+        if all(scale_up.age(pod, now) < _NEW_POD_BUFFER for pod in pods):
+            return False
+        full = [group for group in self._groups if len(members[group.name]) >= (group.max or 0)]
+        options = [
+            await scale_up.estimate(self._snapshot, group, _zones(members[group.name]), pods)
+            for group in self._groups
+            if group not in full
+        ]
+        if not (options := [option for option in options if option.pods]):
+            counts = {
+                "max node group size reached": len(full),
+                "node group(s) didn't fit": len(self._groups) - len(full),
+            }
+            reasons = ", ".join(f"{count} {reason}" for reason, count in counts.items() if count)
+            for pod in pods:
+                if pod.metadata.uid not in self._unhelped:
+                    recorder.event(
+                        pod, NORMAL, "NotTriggerScaleUp", f"pod didn't trigger scale-up: {reasons}"
+                    )
+            self._unhelped = {pod.metadata.uid for pod in pods}
+            return False
+        best = scale_up.expand(options, self._options.expanders, self._environment.chance)
+        group, size = best.group, len(members[best.group.name])
+        self._provider.create(group, best.zones)
+        self._last_scale_up = self._environment.monotonic()
+        change = f"[{{{group.name} {size}->{size + len(best.zones)} (max: {group.max})}}]"
+        for pod in best.pods:
+            recorder.event(pod, NORMAL, "TriggeredScaleUp", f"pod triggered scale-up: {change}")
+        return True
+
+    def _restore_minimum(self, members: Members) -> None:
+        """Replace the nodes that others have deleted, as a cloud's scaling group does."""
+        for group in self._groups:
+            zones = _zones(members[group.name])
+            while zones.total() < group.min:
+                zone = group.emptiest_zones(zones)[0]
+                zones[zone] += 1
+                self._provider.create(group, (zone,))
+
+    async def _scale_down(self, members: Members, starting: Mapping[str, Node]) -> None:
+        planner, actuator, now = self._planner, self._actuator, self._environment.now()
+        spare = {group.name: len(members[group.name]) - group.min for group in self._groups}
+        nodes = {
+            node.metadata.name: (node, group)
+            for group, each in members.items()
+            for node in each
+            if node.metadata.name not in starting
+        }
+        await planner.update(
+            (node for node, group in nodes.values() if spare[group] > 0), actuator.deletions, now
+        )
+        cool_down_end = max(
+            self._last_scale_up + self._options.delay_after_add, actuator.last_failure + _DELAY_AFTER_FAILURE
+        )
+        for name, since in planner.unneeded.items() if self._environment.monotonic() >= cool_down_end else ():
+            node, group = nodes[name]
+            is_due = now - since >= (self._options.unneeded_time if is_node_ready(node) else _UNREADY_TIME)
+            is_drain = bool(pods_to_move(self._snapshot.pods_on(name)))
+            is_busy = len(actuator.deletions) >= _MAX_DELETIONS or (
+                is_drain and any(each.is_drain for each in actuator.deletions.values())
+            )
+            if is_due and not is_busy and spare[group] > 0:
+                spare[group] -= 1
+                await actuator.start_deletion(node, is_drain=is_drain)
+        writes = 0
+        for name, (node, _) in nodes.items():
+            if name not in actuator.deletions and writes < _MAX_MARKS_PER_SCAN:
+                taint = DELETION_CANDIDATE if name in planner.unneeded else ""
+                writes += await actuator.mark(node, taint, planner.unremovable.get(name, ("",))[0])
+
+
+def _zones(nodes: Iterable[Node]) -> Counter[str]:
+    return Counter(node.metadata.labels.get(ZONE_LABEL, "") for node in nodes)

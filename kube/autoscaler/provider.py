@@ -1,0 +1,34 @@
+"""What the autoscaler needs from a cloud."""
+
+from collections.abc import Sequence
+from typing import Protocol
+
+from msgspec import Struct
+
+from kube.api.types.core_v1 import Node
+from kube.kubelet.config import KubeletConfig
+from kube.kubelet.node.status import initial_node
+from kube.kubelet.simulated.node_groups import NodeGroup
+
+
+class Upcoming(Struct, frozen=True):
+    """A machine whose Node is not Ready yet. ``since`` is the monotonic time of the request."""
+
+    node: Node
+    since: float
+
+
+class CloudProvider(Protocol):
+    upcoming: dict[str, Upcoming]
+    """By node name. The autoscaler removes an entry when its Node is Ready."""
+
+    def create(self, group: NodeGroup, zones: Sequence[str]) -> None:
+        """Start one machine in each of the zones."""
+
+    async def delete(self, name: str) -> None:
+        """Stop a machine for good. Its Node stays."""
+
+
+def template(config: KubeletConfig) -> Node:
+    """The Node that a machine will register."""
+    return initial_node(config, "", 0.0)

@@ -1,0 +1,147 @@
+"""Which nodes are unneeded, and since when.
+
+Semantics: cluster-autoscaler's core/scaledown/planner and simulator/drainability.
+"""
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Final
+
+from kube.api.helpers.pods import is_mirror_pod
+from kube.api.helpers.resource_names import CPU, MEMORY
+from kube.api.types.core_v1 import Node, Pod
+from kube.api.types.policy_v1 import PodDisruptionBudget
+from kube.apimachinery.labels import from_stored_selector
+from kube.apimachinery.meta.accessor import controller_of
+from kube.autoscaler.scale_up import age, amount
+from kube.autoscaler.snapshot import Snapshot
+from kube.client.cache.lister import Lister
+
+_PREFIX: Final = "cluster-autoscaler.kubernetes.io"
+SAFE_TO_EVICT: Final = f"{_PREFIX}/safe-to-evict"
+SCALE_DOWN_DISABLED: Final = f"{_PREFIX}/scale-down-disabled"
+_SAFE_VOLUMES: Final = f"{_PREFIX}/safe-to-evict-local-volumes"
+_REPLICATED: Final = frozenset({"ReplicationController", "Job", "ReplicaSet", "StatefulSet"})
+
+RECHECK_TIMEOUT: Final = 300.0
+"""--unremovable-node-recheck-timeout"""
+SYSTEM_POD_TIMEOUT: Final = 3600.0
+"""A pod in kube-system without a PodDisruptionBudget blocks its node until it is this old."""
+_NEW_PER_SCAN: Final = 20
+"""The most nodes that become unneeded in one scan."""
+
+
+def belongs_to_node(pod: Pod) -> bool:
+    """Whether the pod ends with its node instead of moving."""
+    owner = controller_of(pod.metadata)
+    return is_mirror_pod(pod) or (owner is not None and owner.kind == "DaemonSet")
+
+
+def pods_to_move(pods: Iterable[Pod]) -> list[Pod]:
+    return [pod for pod in pods if not belongs_to_node(pod) and not pod.metadata.deletion_timestamp]
+
+
+def utilization(snapshot: Snapshot, node: Node) -> float:
+    """The requested share of a node's GPUs, or else the higher one of CPU and memory."""
+    allocatable = node.status.allocatable
+    gpus = [name for name in allocatable if name.endswith("/gpu") and amount(allocatable, name)]
+    requests = [snapshot.requests(pod) for pod in snapshot.pods_on(node.metadata.name)]
+    return max(
+        sum(each.get(resource, 0) for each in requests) / (amount(allocatable, resource) or 1)
+        for resource in gpus or (CPU, MEMORY)
+    )
+
+
+def why_blocking(pod: Pod, budgets: Mapping[str, int], now: float) -> str:
+    """Why the pod must not be evicted, or "". ``budgets`` has the disruptions that each of its budgets allows."""
+    annotations, owner = pod.metadata.annotations, controller_of(pod.metadata)
+    if annotations.get(SAFE_TO_EVICT) == "true":
+        return ""
+    if owner is None or owner.kind not in _REPLICATED:
+        return "is not replicated"
+    if pod.metadata.namespace == "kube-system" and not budgets and age(pod, now) <= SYSTEM_POD_TIMEOUT:
+        return "is in kube-system and has no PodDisruptionBudget"
+    if annotations.get(SAFE_TO_EVICT) == "false":
+        return f"has the annotation {SAFE_TO_EVICT}=false"
+    safe = annotations.get(_SAFE_VOLUMES, "").split(",")
+    for volume in pod.spec.volumes:
+        is_on_disk = volume.empty_dir is not None and volume.empty_dir.medium != "Memory"
+        if (is_on_disk or volume.host_path is not None) and volume.name not in safe:
+            return f"has the local volume {volume.name}"
+    exhausted = (name for name, allowed in budgets.items() if allowed < 1)
+    return next((f"is protected by PodDisruptionBudget {name}" for name in exhausted), "")
+
+
+class Planner:
+    def __init__(self, snapshot: Snapshot, budgets: Lister[PodDisruptionBudget], threshold: float) -> None:
+        self._snapshot = snapshot
+        self._budgets = budgets
+        self._threshold = threshold
+        self.unneeded: dict[str, float] = {}
+        """Since when each node is unneeded. All of them can be removed together."""
+        self.unremovable: dict[str, tuple[str, float]] = {}
+        """Underused nodes that must stay: the reason, and the time of the next check."""
+
+    async def update(self, candidates: Iterable[Node], leaving: Collection[str], now: float) -> None:
+        """``leaving`` are the nodes that are being drained. Their pods need room, too."""
+        snapshot, before = self._snapshot, self.unneeded
+        underused = [
+            node.metadata.name
+            for node in candidates
+            if node.metadata.annotations.get(SCALE_DOWN_DISABLED) != "true"
+            and utilization(snapshot, node) <= self._threshold
+        ]
+        # Earlier candidates go first, so that the same nodes stay unneeded from scan to scan.
+        rank = {name: index for index, name in enumerate(before)}
+        underused.sort(
+            key=lambda name: (bool(pods_to_move(snapshot.pods_on(name))), rank.get(name, len(rank)))
+        )
+        unneeded: dict[str, float] = {}
+        known, self.unremovable = self.unremovable, {}
+        disrupted: Counter[str] = Counter()
+        destinations = {node.metadata.name for node in snapshot.nodes()} - set(leaving)
+        with snapshot.fork():
+            for name in leaving:
+                pods = pods_to_move(snapshot.pods_on(name))
+                snapshot.remove_node(name)
+                await snapshot.schedule_all(pods, destinations)
+            for name in underused:
+                if name in known and now < known[name][1]:
+                    self.unremovable[name] = known[name]
+                elif len(unneeded) < len(before) + _NEW_PER_SCAN:
+                    if reason := await self._simulate_removal(name, destinations, disrupted, now):
+                        self.unremovable[name] = reason, now + RECHECK_TIMEOUT
+                    else:
+                        unneeded[name] = before.get(name, now)
+        self.unneeded = unneeded
+
+    async def _simulate_removal(
+        self, name: str, destinations: set[str], disrupted: Counter[str], now: float
+    ) -> str:
+        """Move the node's pods in the snapshot and count them in ``disrupted``, or return what prevents that."""
+        snapshot = self._snapshot
+        pods = pods_to_move(snapshot.pods_on(name))
+        uids: list[str] = []
+        for pod in pods:
+            budgets = self._budgets_of(pod)
+            left = {
+                each.metadata.name: each.status.disruptions_allowed - disrupted[each.metadata.uid]
+                for each in budgets
+            }
+            if reason := why_blocking(pod, left, now):
+                return f"pod {pod.metadata.namespace}/{pod.metadata.name} {reason}"
+            uids += (each.metadata.uid for each in budgets)
+        mark = snapshot.mark()
+        snapshot.remove_node(name)
+        if (stuck := await snapshot.schedule_all(pods, destinations)) is not None:
+            snapshot.revert(mark)
+            return f"pod {stuck.metadata.namespace}/{stuck.metadata.name} fits on no other node"
+        disrupted.update(uids)
+        return ""
+
+    def _budgets_of(self, pod: Pod) -> Sequence[PodDisruptionBudget]:
+        return [
+            budget
+            for budget in self._budgets.of_namespace(pod.metadata.namespace).values()
+            if from_stored_selector(budget.spec.selector).matches(pod.metadata.labels)
+        ]

@@ -1,0 +1,139 @@
+"""Which group should grow by how many nodes. Semantics: cluster-autoscaler's estimator and expander packages."""
+
+import random
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from typing import Final
+
+from msgspec import Struct
+
+from kube.api.helpers.resource_names import CPU, MEMORY
+from kube.api.types.core_v1 import Node, Pod
+from kube.apimachinery.meta.accessor import find_condition
+from kube.apimachinery.quantity import parse_quantity
+from kube.apimachinery.time import duration_nanoseconds, to_seconds
+from kube.autoscaler.provider import template
+from kube.autoscaler.snapshot import Snapshot, is_expendable
+from kube.kubelet.config import KubeletConfig
+from kube.kubelet.simulated.node_groups import NodeGroup
+from kube.scheduler.cache.pod_facts import units
+
+MAX_NODES_PER_SCALE_UP: Final = 1000
+_DELAY_ANNOTATION: Final = "cluster-autoscaler.kubernetes.io/pod-scale-up-delay"
+_BYTES_PER_MILLICORE: Final = 8_000_000
+"""So much memory costs as much as a millicore, in the prices that cluster-autoscaler has for GCE."""
+
+
+class Option(Struct, frozen=True):
+    """A way to help ``pods``: one new node in each of ``zones``. The amounts are totals of CPU and memory."""
+
+    group: NodeGroup
+    zones: Sequence[str]
+    pods: Sequence[Pod]
+    requested: Mapping[str, int]
+    capacity: Mapping[str, int]
+
+
+def is_unschedulable(pod: Pod) -> bool:
+    """Whether the scheduler has found no node for the pod, and a new node may be added for it."""
+    if pod.spec.node_name or pod.status.nominated_node_name or pod.metadata.deletion_timestamp:
+        return False
+    condition = find_condition(pod.status.conditions, "PodScheduled")
+    return condition is not None and condition.reason == "Unschedulable" and not is_expendable(pod)
+
+
+def age(pod: Pod, now: float) -> float:
+    created = pod.metadata.creation_timestamp
+    return now - to_seconds(created) if created else 0.0
+
+
+def is_delayed(pod: Pod, now: float) -> bool:
+    with suppress(KeyError, ValueError):
+        return age(pod, now) <= duration_nanoseconds(pod.metadata.annotations[_DELAY_ANNOTATION]) / 1e9
+    return False
+
+
+def amount(amounts: Mapping[str, str], resource: str) -> int:
+    return units(resource, parse_quantity(amounts.get(resource, "0")))
+
+
+async def filter_out_schedulable(snapshot: Snapshot, pods: Iterable[Pod]) -> list[Pod]:
+    """Put pods on the nodes that exist or are starting, and return the others."""
+
+    def order(pod: Pod) -> tuple[int, int]:
+        return -(pod.spec.priority or 0), -_worth(snapshot.requests(pod))
+
+    return [pod for pod in sorted(pods, key=order) if not await snapshot.schedule(pod)]
+
+
+async def estimate(snapshot: Snapshot, group: NodeGroup, zones: Counter[str], pods: Iterable[Pod]) -> Option:
+    """Pack the pods into new nodes of the group, first fit decreasing. ``zones`` counts the nodes that it has."""
+    assert group.max is not None
+    limit = min(group.max - zones.total(), MAX_NODES_PER_SCALE_UP)
+    sample = _new_node(group, 0, "").status
+    zones, added, helped = zones.copy(), dict[str, str](), list[Pod]()
+    hopeless: set[object] = set()
+    sizes = {resource: amount(sample.allocatable, resource) or 1 for resource in (CPU, MEMORY)}
+
+    def share(pod: Pod) -> float:
+        return sum(snapshot.requests(pod).get(resource, 0) / size for resource, size in sizes.items())
+
+    async def schedule_on_new_node(pod: Pod) -> bool:
+        for zone in group.emptiest_zones(zones) if len(added) < limit else ():
+            mark, node = snapshot.mark(), _new_node(group, len(added), zone)
+            snapshot.add_node(node)
+            if await snapshot.schedule(pod, (node.metadata.name,)):
+                added[node.metadata.name] = zone
+                zones[zone] += 1
+                return True
+            snapshot.revert(mark)
+        return False
+
+    with snapshot.fork():
+        for pod in sorted(pods, key=share, reverse=True):
+            if (signature := snapshot.signature(pod)) in hopeless:
+                continue
+            if await snapshot.schedule(pod, added) or await schedule_on_new_node(pod):
+                helped.append(pod)
+            else:
+                hopeless.add(signature)
+    return Option(
+        group,
+        tuple(added.values()),
+        helped,
+        {resource: sum(snapshot.requests(pod).get(resource, 0) for pod in helped) for resource in sizes},
+        {resource: len(added) * amount(sample.capacity, resource) for resource in sizes},
+    )
+
+
+def _new_node(group: NodeGroup, number: int, zone: str) -> Node:
+    name = f"template-node-{number}"
+    return template(group.config(name, zone, KubeletConfig(node_name=name)))
+
+
+def _worth(requests: Mapping[str, int]) -> int:
+    """CPU and memory as one number, in bytes."""
+    return requests.get(CPU, 0) * _BYTES_PER_MILLICORE + requests.get(MEMORY, 0)
+
+
+def _waste(option: Option) -> float:
+    return sum(1 - option.requested[name] / total for name, total in option.capacity.items() if total)
+
+
+_SCORES: Final[Mapping[str, Callable[[Option], float]]] = {
+    "random": lambda _: 0,
+    "most-pods": lambda option: -len(option.pods),
+    "least-waste": _waste,
+    "least-nodes": lambda option: len(option.zones),
+    "price": lambda option: len(option.zones) * (option.group.price or 0) / (_worth(option.requested) or 1),
+    "priority": lambda option: -option.group.priority,
+}
+"""Each expander keeps the options with the lowest score."""
+
+
+def expand(options: Sequence[Option], expanders: Iterable[str], chance: random.Random) -> Option:
+    for score in map(_SCORES.__getitem__, expanders):
+        best = min(map(score, options))
+        options = [option for option in options if score(option) == best]
+    return chance.choice(options)

@@ -1,0 +1,181 @@
+"""A copy of the cluster in the scheduler's core, in which nodes and pods can be moved and the moves undone.
+
+Only the Filter plugins decide, as in cluster-autoscaler's simulator/clustersnapshot.
+"""
+
+import random
+from collections.abc import Awaitable, Callable, Container, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from functools import partial
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from kube.api.defaults import default
+from kube.api.helpers.pods import is_pod_terminal
+from kube.api.types.apps_v1 import DaemonSet
+from kube.api.types.core_v1 import Node, Pod, PodSpec
+from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.client.cache.lister import Lister
+from kube.client.cache.store import Indexer
+from kube.controllers.daemonset import placement
+from kube.scheduler.cache.pod_facts import PodInfo
+from kube.scheduler.framework.handle import ListerOf
+from kube.scheduler.schedule_one import Rejected, SchedulingCycle
+from kube.scheduler.scheduler import Scheduler
+
+EXPENDABLE_BELOW: Final = -10
+"""--expendable-pods-priority-cutoff"""
+
+
+def is_expendable(pod: Pod) -> bool:
+    return (pod.spec.priority or 0) < EXPENDABLE_BELOW
+
+
+class Snapshot:
+    def __init__(self, lister: ListerOf, rest: Callable[[], Awaitable[None]], **profiles: Any) -> None:
+        """``rest`` lets other tasks run. ``profiles`` are arguments of ``Scheduler``."""
+        self._lister = lister
+        self._rest = rest
+        self._copies: dict[type[Any], Indexer[Any]] = {Node: Indexer(), Pod: Indexer()}
+        """The objects as of the last ``update``, so that they don't change during a simulation."""
+        self._undo: list[Callable[[], object]] = []
+        self._scheduler = Scheduler(random.Random(0), lister=self._copy_of, **profiles)
+        self._cache = self._scheduler.cache
+
+    def _copy_of(self, kind: type[Any]) -> Lister[Any]:
+        if kind not in self._copies:
+            objects = self._lister(kind).list()
+            copy = self._copies[kind] = Indexer()
+            tuple(copy.replace(objects))
+        return self._copies[kind]
+
+    async def update(self) -> None:
+        """Apply what has changed in the cluster since the last call."""
+        for kind, copy in tuple(self._copies.items()):
+            for old, new in copy.replace(self._lister(kind).list()):
+                if kind is Node:
+                    self._scheduler.node_changed(old, new, 0.0)
+                elif kind is Pod:
+                    self._update_pod(old, new)
+                else:
+                    self._scheduler.object_changed(old, new, 0.0)
+                await self._rest()
+
+    def _update_pod(self, old: Pod | None, new: Pod | None) -> None:
+        """A pod that waits for a preemption counts on its nominated node."""
+        node = "" if new is None else new.spec.node_name or new.status.nominated_node_name
+        if new is not None and node and not is_pod_terminal(new) and not is_expendable(new):
+            self._cache.put_pod(_on_node(new, node))
+        elif old is not None:
+            self._cache.remove_pod(old.metadata.uid)
+
+    # Reading
+
+    def nodes(self) -> tuple[Node, ...]:
+        """The Nodes of the cluster, without simulated changes."""
+        return self._copies[Node].list()
+
+    def pods(self) -> tuple[Pod, ...]:
+        """The pods of the cluster, without simulated changes."""
+        return self._copies[Pod].list()
+
+    def pods_on(self, node: str) -> tuple[Pod, ...]:
+        columns = self._cache.columns
+        return tuple(columns.pods[columns.row_of[node]].values()) if node in columns.row_of else ()
+
+    def requests(self, pod: Pod) -> Mapping[str, int]:
+        """In the scheduler's units: millicores and bytes."""
+        known = self._cache.get(pod.metadata.uid)
+        return (self._cache.facts.of(pod) if known is None else known.facts).requests
+
+    def signature(self, pod: Pod) -> object:
+        """Equal for pods that fit on the same nodes."""
+        return self._cycle(pod).framework.sign(PodInfo(pod, self._cache.facts.of(pod))) or pod.metadata.uid
+
+    def _cycle(self, pod: Pod) -> SchedulingCycle:
+        """The first profile stands in for other schedulers."""
+        cycles = self._scheduler.cycles
+        cycle = cycles.get(pod.spec.scheduler_name) or next(iter(cycles.values()))
+        if cycle.framework.admit(pod):
+            self._cache.columns.structure += 1  # cached results lack the new plugins
+        return cycle
+
+    # Simulated changes
+
+    @contextmanager
+    def fork(self) -> Iterator[None]:
+        """Undo the block's changes at its end."""
+        mark = self.mark()
+        try:
+            yield
+        finally:
+            self.revert(mark)
+
+    def mark(self) -> int:
+        return len(self._undo)
+
+    def revert(self, mark: int) -> None:
+        while len(self._undo) > mark:
+            self._undo.pop()()
+
+    def add_node(self, node: Node) -> None:
+        """Add a new node with the pods that DaemonSets will put on it."""
+        name = node.metadata.name
+        self._cache.put_node(node)
+        self._undo.append(partial(self._cache.remove_node, name))
+        for daemon_set in self._copy_of(DaemonSet):
+            if placement.should_run(daemon_set, node)[0]:
+                owner, pod = daemon_set.metadata, daemon_set.spec.template
+                metadata = ObjectMeta(
+                    name=owner.name,
+                    namespace=owner.namespace,
+                    uid=f"{owner.uid} on {name}",
+                    labels=pod.metadata.labels,
+                )
+                self._add_pod(Pod(metadata=metadata, spec=_with_default_requests(pod.spec)), name)
+
+    def remove_node(self, name: str) -> None:
+        """Remove a node with its pods. It is no error if there is none."""
+        columns = self._cache.columns
+        if name in columns.row_of and (node := columns.nodes[columns.row_of[name]]) is not None:
+            for pod in self.pods_on(name):
+                self._cache.remove_pod(pod.metadata.uid)
+                self._undo.append(partial(self._cache.put_pod, pod))
+            self._cache.remove_node(name)
+            self._undo.append(partial(self._cache.put_node, node))
+
+    async def schedule(self, pod: Pod, among: Container[str] | None = None) -> str:
+        """Put a pod that is on no node of the snapshot on the first one that fits, and return its name or ""."""
+        await self._rest()
+        if not self._cache.columns.count:
+            return ""
+        pod = _on_node(pod, "")
+        evaluation = self._cycle(pod).evaluate(PodInfo(pod, self._cache.facts.of(pod)))
+        if not isinstance(evaluation, Rejected):
+            for row in evaluation.rows_that_fit().tolist():
+                name: str = self._cache.columns.names[row]
+                if among is None or name in among:
+                    self._add_pod(pod, name)
+                    return name
+        return ""
+
+    async def schedule_all(self, pods: Iterable[Pod], among: Container[str]) -> Pod | None:
+        """Returns the first pod that fits nowhere."""
+        for pod in pods:
+            if not await self.schedule(pod, among):
+                return pod
+        return None
+
+    def _add_pod(self, pod: Pod, node: str) -> None:
+        self._cache.put_pod(_on_node(pod, node))
+        self._undo.append(partial(self._cache.remove_pod, pod.metadata.uid))
+
+
+def _on_node(pod: Pod, node: str) -> Pod:
+    return pod if pod.spec.node_name == node else replace(pod, spec=replace(pod.spec, node_name=node))
+
+
+def _with_default_requests(spec: PodSpec) -> PodSpec:
+    """The API server copies limits to missing requests in pods, but not in their templates."""
+    return default(Pod(spec=spec)).spec
