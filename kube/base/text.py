@@ -50,7 +50,7 @@ def decode_table(data: bytes) -> tuple[str, int]:
     try:
         return decode(data), 0
     except EncodingError as error:
-        if _encoding(data) != "utf-8" or data.startswith(codecs.BOM_UTF8):
+        if encoding_of(data) != "utf-8" or data.startswith(codecs.BOM_UTF8):
             raise
         return decode(data.decode("cp1252", "replace")), error.line
 
@@ -71,13 +71,14 @@ def _checked(text: str) -> str:
     return text
 
 
-def _encoding(data: bytes) -> str:
+def encoding_of(data: bytes) -> str:
+    """The encoding of a text that begins with these bytes."""
     marked = next((name for mark, name in _MARKS if data.startswith(mark)), "")
     return marked or next((name for pattern, name in _UNMARKED if pattern.match(data)), "utf-8")
 
 
 def _decode(data: bytes) -> str:
-    encoding = _encoding(data)
+    encoding = encoding_of(data)
     try:
         return data.decode(encoding)
     except UnicodeDecodeError as error:

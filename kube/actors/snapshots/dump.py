@@ -38,6 +38,10 @@ from kube.store.lease import LeaseSnapshot
 
 _END_OF_LIST: Final = re.compile(r"^kind: List\n((?:metadata:.*\n)(?: .*\n)*)(?=apiVersion:)", re.MULTILINE)
 """Where a further ``kubectl get >> FILE`` begins. kubectl writes no separator there."""
+_OF_CLUSTER_INFO: Final = re.compile(rb'kind"?: *"?ReplicationControllerList')
+_NOT_IN_CLUSTER_INFO: Final = (
+    "StatefulSets, Jobs, PodDisruptionBudgets, volumes and their claims, autoscalers"
+)
 _GRADUATED: Final = {
     ("autoscaling/v2beta2", "HorizontalPodAutoscaler"): "autoscaling/v2",
     ("batch/v1beta1", "CronJob"): "batch/v1",
@@ -50,7 +54,20 @@ _EXAMPLE: Final = "kubectl get -A -o yaml all,nodes"
 
 def convert(data: bytes, name: str) -> tuple[Contents, list[str]]:
     """Return the contents, and the notes for the user. Raises ValueError, whose text calls the file ``name``."""
-    items, inventory = _items(data, name), Inventory()
+    return convert_all(((name, data),), name)
+
+
+def convert_all(
+    files: Iterable[tuple[str, bytes]], name: str, skipped: Iterable[str] = ()
+) -> tuple[Contents, list[str]]:
+    """Like ``convert``, for several texts with their names. ``skipped`` is read after ``files``."""
+    items, inventory = list[sources.Item](), Inventory()
+    for file, data in files:
+        items += _items(data, file)
+        if _OF_CLUSTER_INFO.search(data):
+            inventory.note("kubectl cluster-info dump leaves out these kinds", _NOT_IN_CLUSTER_INFO)
+    for file in skipped:
+        inventory.note("Left out, because they are not regular files named *.json or *.yaml", file)
     _load(inventory, (item for item in items if item.type == _DEFINITION))
     _serve_definitions(inventory)
     _load(inventory, (item for item in items if item.type != _DEFINITION))

@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import Mapping, Sequence
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any, Self, cast
 
@@ -38,17 +39,22 @@ class Snapshot:
 
     @classmethod
     def load(cls, path: str | os.PathLike[str]) -> Self:
-        """Read a saved snapshot, or a dump of a real cluster from ``kubectl get -A -o yaml`` or ``-o json``.
+        """Read a saved snapshot, or a dump of a real cluster from ``kubectl get -A -o yaml``, ``-o json``,
+        ``kubectl cluster-info dump`` or Velero. A dump may be a file, a folder, or a gzip or tar archive.
 
         Raises SnapshotError, and OSError for a file that can't be read.
         """
-        data = Path(path).expanduser().read_bytes()
+        name, path = os.fspath(path), Path(path).expanduser()
         try:
-            if data.startswith(MAGIC):
-                return cls(decode(data, os.fspath(path)))
-            from kube.actors.snapshots.dump import convert  # noqa: PLC0415  # with YAML and many kinds
+            with nullcontext() if path.is_dir() else path.open("rb") as file:
+                head = b"" if file is None else file.read(len(MAGIC))
+                if file is not None and head == MAGIC:
+                    return cls(decode(head + file.read(), name))
+                from kube.actors.snapshots import archives, dump  # noqa: PLC0415  # with YAML and many kinds
 
-            contents, notes = convert(data, os.fspath(path))
+                reader = archives.DumpReader(name)
+                texts = reader.read_folder(path) if file is None else reader.read_file(file, name, head)
+                contents, notes = dump.convert_all(texts, name, reader.skipped)
         except ValueError as error:
             raise SnapshotError(str(error)) from None
         return cls(contents, notes=notes)

@@ -85,9 +85,9 @@ GROUPS: Final = {
 @click.option(
     "--from",
     "original",
-    type=click.Path(path_type=Path, exists=True, dir_okay=False),
-    help="Start as a copy of a file from kube snapshot, or of kubectl get -A -o yaml of a real cluster. --nodes adds "
-    "to its nodes.",
+    type=click.Path(path_type=Path, exists=True),
+    help="Start as a copy of a file from kube snapshot, or of a real cluster's dump: kubectl get -A -o yaml, kubectl "
+    "cluster-info dump or a Velero backup, as a file, folder or .tar.gz. --nodes adds to its nodes.",
 )
 @click.option(
     "--etcd-port",

@@ -59,7 +59,7 @@ def test_groups_become_nodes():
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("nodes:\n- count: 0\n", "f:2: nodes[0].count: a whole number of 1 or more is expected"),
+        ("nodes:\n- count: 0\n", "f:2: nodes[0].count: a group without max has at least 1 node"),
         ("nodes:\n- capacity: {cpu: many}\n", "f:2: nodes[0].capacity.cpu: many is not an amount such as 16, 500m or 64Gi"),
         ("nodes:\n- capacity: {CPU: 4}\n", "f:2: nodes[0].capacity.CPU: no pod can request CPU: did you mean cpu?"),
         ("nodes:\n- capacity: {gpu: 4}\n", "f:2: nodes[0].capacity.gpu: no pod can request gpu: a device has a name such"),

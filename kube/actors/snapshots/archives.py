@@ -1,0 +1,161 @@
+"""Finds the texts of a dump in a file, a folder, or a gzip or tar archive. Nothing is unpacked to the disk."""
+
+import gzip
+import io
+import re
+import tarfile
+import zlib
+from collections.abc import Callable, Iterator
+from pathlib import Path, PurePath, PurePosixPath
+from typing import IO, Any, Final
+
+from kube.base import text as texts
+
+_SUFFIXES: Final = (".json", ".yaml", ".yml")
+_OTHER_ARCHIVES: Final = {
+    b"PK\x03\x04": "zip",
+    b"BZh": "bzip2",
+    b"\xfd7zXZ": "xz",
+    b"\x28\xb5\x2f\xfd": "zstd",
+}
+_EXPECTED: Final = re.compile(
+    r"""
+    (^|/)(logs\.txt|metadata/version)$
+    | (^|/)(\.[^./]|__MACOSX/)
+    # Velero has each object again in a folder for each API version.
+    | (^|/)resources/[^/]+/v\d[^/]*/(cluster|namespaces/[^/]+)/[^/]+\.json$
+    """,
+    re.VERBOSE,
+)
+"""The files that are skipped without a note."""
+_START_OF_LOG: Final = re.compile(r"==== START (logs for container \S+ of pod \S+ ====)$")
+_CHUNK: Final = 1 << 16
+_FREE_BYTES: Final = 32 << 20
+_MAX_RATIO: Final = 200
+"""Dumps shrink to between a tenth and a hundredth. Gzip can expand a thousandfold, and nested gzip without limit."""
+
+
+class _Counted(io.RawIOBase):
+    """A stream that reports how much is read, and whose first bytes are known in advance, also from a pipe."""
+
+    def __init__(
+        self, stream: IO[bytes] | gzip.GzipFile, count: Callable[[int], None], head: bytes = b""
+    ) -> None:
+        self._stream = stream
+        self._count = count
+        self.head = self._unread = head + stream.read(tarfile.BLOCKSIZE)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        data = self._unread[: len(buffer)] or self._stream.read(len(buffer))
+        self._unread = self._unread[len(data) :]
+        self._count(len(data))
+        buffer[: len(data)] = data
+        return len(data)
+
+
+class DumpReader:
+    """The methods yield the name and the content of each text, without the logs of ``kubectl cluster-info dump``.
+
+    They raise ValueError, and OSError for a file that can't be read.
+    """
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._allowance = _FREE_BYTES
+        self.skipped: list[str] = []
+        """The files that may have had objects, but were not read."""
+
+    def read_folder(self, folder: Path) -> Iterator[tuple[str, bytes]]:
+        for path in sorted(folder.rglob("*")):
+            if not path.is_dir() and self._is_wanted(path.relative_to(folder), is_regular=path.is_file()):
+                with path.open("rb") as file:
+                    yield from self.read_file(file, str(path))
+
+    def read_file(self, file: IO[bytes], name: str, head: bytes = b"") -> Iterator[tuple[str, bytes]]:
+        """``head`` has been read from the file already."""
+        try:
+            yield from self._read(_Counted(file, self._earn, head), name)
+        except EOFError:
+            raise ValueError(f"{name} is damaged: its end is missing") from None
+        except (gzip.BadGzipFile, zlib.error, tarfile.TarError, UnicodeError) as error:
+            raise ValueError(f"{name} is damaged: {error}") from None
+
+    def _earn(self, size: int) -> None:
+        self._allowance += size * _MAX_RATIO
+
+    def _spend(self, size: int) -> None:
+        self._allowance -= size
+        if self._allowance < 0:
+            raise ValueError(
+                f"{self._name} unpacks to more than {_MAX_RATIO} times its size: if you trust it, unpack it first"
+            )
+
+    def _read(self, raw: _Counted, name: str, *, is_member: bool = False) -> Iterator[tuple[str, bytes]]:
+        stream: IO[bytes] = io.BufferedReader(raw, _CHUNK)
+        if raw.head.startswith(b"\x1f\x8b"):
+            raw = _Counted(gzip.GzipFile(fileobj=stream), self._spend)
+            stream = io.BufferedReader(raw, _CHUNK)
+        for magic, kind in _OTHER_ARCHIVES.items():
+            if raw.head.startswith(magic):
+                raise ValueError(f"{name} is a {kind} archive: unpack it first. Only gzip and tar are read")
+        if raw.head[257:262] == b"ustar" and not is_member:
+            yield from self._read_tar(stream, name)
+        else:
+            yield name, _without_logs(stream, texts.encoding_of(raw.head), name)
+
+    def _read_tar(self, stream: IO[bytes], name: str) -> Iterator[tuple[str, bytes]]:
+        with tarfile.open(fileobj=stream, mode="r|", tarinfo=_StrictInfo) as archive:
+            for member in archive:
+                is_regular = member.isfile() and not member.issparse()
+                if not member.isdir() and self._is_wanted(PurePosixPath(member.name), is_regular=is_regular):
+                    file = archive.extractfile(member)
+                    assert file is not None
+                    yield from self._read(
+                        _Counted(file, lambda _: None), f"{name}: {member.name}", is_member=True
+                    )
+        while stream.read(_CHUNK):  # gzip's checksum is at the end
+            pass
+
+    def _is_wanted(self, path: PurePath, *, is_regular: bool) -> bool:
+        if _EXPECTED.search(path.as_posix()):
+            return False
+        if is_regular and path.name.lower().removesuffix(".gz").endswith(_SUFFIXES):
+            return True
+        self.skipped.append(str(path))
+        return False
+
+
+class _StrictInfo(tarfile.TarInfo):
+    """tarfile takes a missing or damaged header for the end of the archive, which would lose objects unnoticed."""
+
+    @classmethod
+    def fromtarfile(cls, archive: tarfile.TarFile) -> Any:
+        try:
+            return super().fromtarfile(archive)
+        except tarfile.HeaderError as error:
+            if str(error) == "end of file header":
+                raise
+            raise tarfile.ReadError(str(error)) from None
+
+
+def _without_logs(stream: IO[bytes], encoding: str, name: str) -> bytes:
+    """Return the text in UTF-8, with empty lines in place of logs. Those can be huge, and need not be text."""
+    lines = io.TextIOWrapper(stream, encoding, "surrogateescape" if encoding == "utf-8" else "strict")
+    kept = bytearray()
+    end = tail = ""
+    while line := lines.readline(_CHUNK):
+        if end:
+            tail = tail[-len(end) :] + line.rstrip()  # a log need not end with a line break
+            end = "" if tail.endswith(end) else end
+        elif line.startswith("====") and (start := _START_OF_LOG.match(line.rstrip())):
+            end, tail = f"==== END {start[1]}", ""
+        else:
+            kept += line.encode(errors="surrogateescape")
+            continue
+        kept += b"\n" * line.endswith("\n")
+    if end:
+        raise ValueError(f"{name} is damaged: it ends within the {end.strip('= ').removeprefix('END ')}")
+    return bytes(kept)
