@@ -37,7 +37,8 @@ Benchmarks:"""
 
 
 def main(arguments: list[str]) -> None:
-    options, rest = common_options().parse_known_args(arguments)
+    own, program = split_program(arguments)
+    options, rest = common_options().parse_known_args(own)
     known = sources()
     if "--list" in rest or (not rest and options.output == "json"):
         click.echo(json.dumps(list(known)) if options.output == "json" else "\n".join(known))
@@ -53,12 +54,18 @@ def main(arguments: list[str]) -> None:
             raise click.UsageError(f"there is no benchmark {name}; choose from: {', '.join(known)}")
         if len(chosen) > 1 and {"-h", "--help"} & set(own):
             click.echo(f"{USAGE}\n{titles(chosen)}")
-        elif len(chosen) > 1 and own:
+        elif len(chosen) > 1 and (own or program):
             raise click.UsageError(
                 f"{name} means several benchmarks, and only one can take arguments; choose from: {', '.join(chosen)}"
             )
         else:
-            run(name, list(chosen), own, options)
+            run(name, list(chosen), own + program, options)
+
+
+def split_program(arguments: list[str]) -> tuple[list[str], list[str]]:
+    """From ``--`` on, the arguments are the command line of the user's program."""
+    end = arguments.index("--") if "--" in arguments else len(arguments)
+    return arguments[:end], arguments[end:]
 
 
 def sources() -> dict[str, str]:
@@ -81,7 +88,7 @@ def run(title: str, names: list[str], arguments: list[str], options: Namespace) 
     if options.turns and not options.against:
         raise click.UsageError("--turns can only be used with --against")
     other = options.against and python_of(options.against)
-    if {"-h", "--help"} & set(arguments):
+    if {"-h", "--help"} & set(split_program(arguments)[0]):
         measure(sys.executable, names[0], ["--help"])
     check_folder(options.results)
     shown = []

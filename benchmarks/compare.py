@@ -10,6 +10,7 @@ from statistics import NormalDist
 import msgspec
 from msgspec.structs import replace
 
+from benchmarks import busy
 from benchmarks.processes import KUBE
 from benchmarks.results import Result, Row, figure
 from kube.base import text
@@ -19,8 +20,10 @@ CHANCE = 0.05
 LEAST_CHANGE = 0.03
 METHOD = (
     "A row has changed if its medians differ by 3 percent or more, and the Mann-Whitney U test gives the difference "
-    "between its samples a chance below 0.05. That takes about four runs on each side."
+    "between its samples a chance below 0.05. That takes about four runs on each side. If the machine was busy, "
+    "only sizes, counts and processor times get a verdict."
 )
+AMOUNTS = frozenset({"B", "KB", "MB", "per object"})
 
 
 def read(path: Path) -> Result:
@@ -53,6 +56,10 @@ def verdict(before: Row, after: Row) -> str:
     return "better" if (change < 0) == (after.better == "less") else "worse"
 
 
+def depends_on_wall_time(row: Row) -> bool:
+    return row.unit not in AMOUNTS and "processor time" not in f"{row.name} {row.chart}".lower()
+
+
 def compare(before: Result, after: Result) -> Result:
     """A result with both sides of each row, and the changes as its summary. Raises CommandError."""
     if before.benchmark != after.benchmark:
@@ -64,6 +71,7 @@ def compare(before: Result, after: Result) -> Result:
     if not pairs:
         raise CommandError("the results have no row in common; run the benchmark twice with the same options")
     rows, summary = [], [["", "before", "after", "unit", "change", "verdict"]]
+    warnings = busy.warning(before.machine) + busy.warning(after.machine)
     for first, second in pairs:
         change = f"{100 * (second.median - first.median) / abs(first.median):+.1f} %" if first.median else ""
         summary.append(
@@ -73,12 +81,12 @@ def compare(before: Result, after: Result) -> Result:
                 figure(second.median),
                 second.unit,
                 change,
-                verdict(first, second),
+                "machine busy" if warnings and depends_on_wall_time(second) else verdict(first, second),
             ]
         )
         rows.append(replace(second, name=f"{second.name}, before", samples=first.samples, side=1))
         rows.append(replace(second, name=f"{second.name}, after", side=0))
-    notes = [*dict.fromkeys(before.notes + after.notes), *_differences(before, after)]
+    notes = [*dict.fromkeys(before.notes + after.notes + warnings), *_differences(before, after)]
     for side, alone in (("first", old.keys() - new.keys()), ("second", new.keys() - old.keys())):
         if alone:
             notes.append(f"Only the {side} result has: {'; '.join(sorted(name for name, _ in alone))}.")
@@ -100,7 +108,7 @@ def _differences(before: Result, after: Result) -> list[str]:
     return [
         f"The results differ in {key}: {old[key]} and {value}."
         for key, value in new.items()
-        if key not in {"load", "runs", "rounds"} and old.get(key, value) != value
+        if key not in {"busy", "load", "runs", "rounds"} and old.get(key, value) != value
     ]
 
 
@@ -109,8 +117,12 @@ def merged(results: list[Result]) -> Result:
     rows: dict[tuple[str, str], Row] = {}
     for row in (row for result in results for row in result.rows):
         rows.setdefault((row.name, row.unit), replace(row, samples=[])).samples.append(row.median)
-    notes = list(dict.fromkeys(note for result in results for note in result.notes))
-    return replace(results[-1], rows=list(rows.values()), notes=notes, summary=[], timelines=[])
+    machine = max((result.machine for result in results), key=busy.share_of)
+    notes = [note for result in results for note in result.notes if note not in busy.warning(result.machine)]
+    notes = [*dict.fromkeys(notes), *busy.warning(machine)]
+    return replace(
+        results[-1], machine=machine, rows=list(rows.values()), notes=notes, summary=[], timelines=[]
+    )
 
 
 if (

@@ -26,6 +26,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+from benchmarks import busy
 from benchmarks.results import Result, Row, Timeline
 
 PACKAGES = ("kube-actors", "aiohttp", "msgspec", "numpy", "uvloop")
@@ -203,12 +204,15 @@ def measure(name: str, arguments: list[str]) -> Result:
         packages=dict(_versions()),
         rows=[],
     )
+    meter = busy.Meter()
     try:
         module.run(Report(result), options)
     finally:
         if sys.stderr.isatty():
             print(file=sys.stderr)
     result.rows = [row for row in result.rows if row.samples]
+    result.machine["busy"] = meter.share()
+    result.notes += busy.warning(result.machine)
     return result
 
 

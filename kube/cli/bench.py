@@ -10,8 +10,14 @@ import click
 PACKAGE = Path(__file__).parents[1]
 
 
-@click.command(add_help_option=False, context_settings={"ignore_unknown_options": True})
-@click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
+class _Unparsed(click.Command):
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Click's parser would drop the ``--`` before an operator's command."""
+        ctx.params["arguments"] = tuple(args)
+        return []
+
+
+@click.command(cls=_Unparsed, add_help_option=False)
 def bench(arguments: tuple[str, ...]) -> None:
     if "benchmarks" not in sys.modules:
         _import_benchmarks()

@@ -106,10 +106,16 @@ class CommandProgram:
         return f"signal {-code}" if code < 0 else f"exit status {code}" if code else ""
 
     def is_busy(self) -> bool:
+        return any(map(is_running, self.pids()))
+
+    def pids(self) -> list[int]:
+        """Those of the process and its descendants, while it runs."""
         process = self._process
-        if process is None or process.returncode is not None:
-            return False
-        return is_running(process.pid) or any(map(is_running, descendants(process.pid)))
+        return (
+            []
+            if process is None or process.returncode is not None
+            else [process.pid, *descendants(process.pid)]
+        )
 
     def log(self) -> str:
         with self._output.open("rb") as output:

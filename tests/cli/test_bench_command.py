@@ -5,6 +5,7 @@ import json
 import re
 import signal
 import socket
+import subprocess
 import sys
 from pathlib import Path
 from xml.etree import ElementTree as ET
@@ -13,7 +14,7 @@ import click
 import msgspec
 import pytest
 
-from benchmarks import command, harness, loops, page, versus
+from benchmarks import busy, command, compare, harness, loops, page, versus
 from benchmarks.apiserver.kubeconfig import is_loopback
 from benchmarks.apiserver.load import Sample
 from benchmarks.apiserver.servers import COMPONENTS, Kubernetes
@@ -120,6 +121,83 @@ def test_compare_tells_a_change_from_noise(after, better, verdict, capsys):
     files = saved("a", Row("x", "ms", QUIET, better=better)), saved("b", Row("x", "ms", after, better=better))
     command.main(["compare", *files])
     assert capsys.readouterr().out.endswith(f" {verdict}\n")
+
+
+@pytest.mark.parametrize("machine", [{"busy": 0.4}, {"cpus": 2, "load": [3.0, 1.0, 1.0]}])
+def test_compare_gives_no_verdict_on_wall_times_of_a_busy_machine(machine):
+    def result(factor, machine):
+        samples = [factor * each for each in QUIET]
+        names = {"ms": "latency", "1/s": "rate", "MB": "memory", "s": "processor time"}
+        return Result(
+            benchmark="b", rows=[Row(name, unit, samples) for unit, name in names.items()], machine=machine
+        )
+
+    turns = [result(1, each) for each in (machine, *[{"busy": 0.0}] * 4)]
+    for before in (turns[0], compare.merged(turns)):
+        compared = compare.compare(before, result(0.6, {"busy": 0.0}))
+        assert [line[-1] for line in compared.summary[1:]] == [
+            "machine busy",
+            "machine busy",
+            "better",
+            "better",
+        ]
+        assert compared.notes[0].startswith("The machine was busy")
+
+
+@LINUX
+def test_other_processes_count_as_load_and_the_benchmarks_own_do_not():
+    program = "import sys, time\nwhile time.process_time() < 0.6: pass\nprint(flush=True)\nsys.stdin.read()"
+    meter = busy.Meter()
+    with subprocess.Popen(
+        [sys.executable, "-c", program], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+    ) as child:
+        child.stdout.readline()
+        assert (while_it_runs := meter.share()) > 0
+    assert meter.share() < while_it_runs
+
+
+EXAMPLE = Path(__file__).parents[2] / "examples" / "operator"
+
+
+def operator_arguments(*more):
+    site = {"apiVersion": "example.com/v1", "kind": "Site", "metadata": {"name": "s"}, "spec": {"pages": 2}}
+    Path("site.json").write_text(json.dumps(site))
+    return ["--setup", str(EXAMPLE / "crd.yaml"), "--object", "site.json", "--count", "5", *more]
+
+
+@LINUX
+@pytest.mark.long
+def test_an_operator_is_measured_with_its_requests_for_each_object(tmp_path):
+    program = ["--", sys.executable, str(EXAMPLE / "sites.py"), "--results", "its-own", "-h"]
+    running = kube(tmp_path, "bench", "operator", *operator_arguments("--until", "status.pages=2", *program))
+    output = running.communicate(timeout=120)[0]
+    assert running.returncode == 0, output
+    result = compare.read(tmp_path / "benchmarks/results/operator.json")
+    rows = {row.name: row.median for row in result.rows}
+    assert result.settings["command"] == program[1:]
+    assert rows["requests: create configmaps"] >= 3
+    assert rows["requests: all"] == pytest.approx(
+        sum(rows[name] for name in rows if re.match(r"requests: \w+ ", name))
+    )
+    assert 0 < rows["time until ready, p50"] <= rows["time until ready, max"] <= 5e3 / rows["objects ready"]
+    assert rows["operator: peak memory"] > 10
+    assert rows["operator: processor time for each object"] > 0
+
+
+@LINUX
+@pytest.mark.parametrize(
+    ("more", "message"),
+    [
+        ([], "give --object, and the operator's command"),
+        (["--", "./missing"], "cannot start ./missing"),
+        (["--", "sh", "-c", "echo no flags; exit 3"], "(?s)has ended with exit status 3.*no flags"),
+        (["--timeout", "0.1", "--", "sleep", "60"], "has not asked for sites"),
+        (["--until", "spec.pages=2", "--", "true"], "holds before the operator has run"),
+    ],
+)
+def test_an_operator_that_cannot_be_measured_gives_no_figures(more, message):
+    with pytest.raises(BenchmarkError, match=message):
+        harness.measure("operator", operator_arguments(*more))
 
 
 def test_compare_says_what_else_differs(capsys):

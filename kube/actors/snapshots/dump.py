@@ -61,19 +61,20 @@ def convert_all(
     files: Iterable[tuple[str, bytes]], name: str, skipped: Iterable[str] = ()
 ) -> tuple[Contents, list[str]]:
     """Like ``convert``, for several texts with their names. ``skipped`` is read after ``files``."""
-    items, inventory = list[sources.Item](), Inventory()
+    items, inventory, is_cluster_info = list[sources.Item](), Inventory(), False
     for file, data in files:
         items += _items(data, file)
-        if _OF_CLUSTER_INFO.search(data):
-            inventory.note("kubectl cluster-info dump leaves out these kinds", _NOT_IN_CLUSTER_INFO)
-    for file in skipped:
-        inventory.note("Left out, because they are not regular files named *.json or *.yaml", file)
+        is_cluster_info |= bool(_OF_CLUSTER_INFO.search(data))
     _load(inventory, (item for item in items if item.type == _DEFINITION))
     _serve_definitions(inventory)
     _load(inventory, (item for item in items if item.type != _DEFINITION))
+    for file in skipped:
+        inventory.note("Left out, because they are not regular files named *.json or *.yaml", file)
     if not inventory.stored:
         why = "; ".join(islice(inventory.notes(), 3)) or f"write it with {_EXAMPLE}"
         raise ValueError(f"{name} has no objects of a cluster: {why}")
+    if is_cluster_info:
+        inventory.note("kubectl cluster-info dump leaves out these kinds", _NOT_IN_CLUSTER_INFO)
     _disconnect(inventory)
     stand_ins.add(inventory)
     _forget_missing_owners(inventory)

@@ -85,8 +85,8 @@ def test_each_form_gives_the_same_copy(load, form):
 
 def test_what_is_not_read_and_what_cluster_info_lacks_is_noted(load):
     notes = load(FOLDER | {"more.txt": b"", "rcs.json": listed("ReplicationController")}).notes
-    assert notes[0].startswith("kubectl cluster-info dump leaves out these kinds: StatefulSets")
-    assert notes[1].endswith("*.json or *.yaml: more.txt")
+    assert notes[1].startswith("kubectl cluster-info dump leaves out these kinds: StatefulSets")
+    assert notes[0].endswith("*.json or *.yaml: more.txt")
 
 
 DAMAGED = {

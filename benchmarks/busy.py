@@ -1,0 +1,54 @@
+"""How much of the machine other processes use during a benchmark. That changes every time on the wall clock."""
+
+import os
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+LIMIT = 0.15
+"""The machine is busy if others use a larger share of its processors."""
+_LEAST_SECONDS = 0.2
+"""Linux counts in ticks, so less processor time may be an error of rounding."""
+
+
+class Meter:
+    """Measures from its creation on. The benchmark's child processes count as its own once they have ended."""
+
+    def __init__(self) -> None:
+        self._start = _read_seconds()
+
+    def share(self) -> float | None:
+        """From 0 to 1, or None without Linux's /proc."""
+        if self._start is None or (end := _read_seconds()) is None:
+            return None
+        total, others = (after - before for before, after in zip(self._start, end, strict=True))
+        return round(others / total, 3) if others > _LEAST_SECONDS else 0.0
+
+
+def _read_seconds() -> tuple[float, float] | None:
+    """The time of the processors that this process may use: in all, and for others, including other virtual machines."""
+    try:
+        lines = [line.split() for line in Path("/proc/stat").read_text().splitlines()]
+    except OSError:
+        return None
+    usable = {f"cpu{number}" for number in os.sched_getaffinity(0)}
+    ticks = [list(map(int, line[1:9])) for line in lines if line and line[0] in usable]
+    total, idle = sum(map(sum, ticks)), sum(each[3] + each[4] for each in ticks)
+    tick = 1 / os.sysconf("SC_CLK_TCK")
+    return (total * tick, (total - idle) * tick - sum(os.times()[:4])) if total else None
+
+
+def share_of(machine: Mapping[str, Any]) -> float:
+    """Of a result's ``machine``. Older results and other systems have only the load average, less an earlier benchmark."""
+    match machine:
+        case {"busy": int() | float() as share}:
+            return share
+        case {"load": [int() | float() as load, *_], "cpus": int() as cpus} if cpus > 0:
+            return min(max(load - 1, 0) / cpus, 1)
+    return 0.0
+
+
+def warning(machine: Mapping[str, Any]) -> list[str]:
+    share = share_of(machine)
+    text = f"The machine was busy: other processes used {100 * share:.0f} % of its processors, so times and rates are unreliable."
+    return [text] if share > LIMIT else []
