@@ -1,21 +1,23 @@
-"""``kube simulate``: runs scenario files on clusters in virtual time."""
+"""``kube simulate``: runs scenarios on clusters in virtual time, and answers questions about a cluster."""
 
 import os
+from collections.abc import Container, Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 import click
+from click.core import ParameterSource
 
 from kube.base import logging
 from kube.cli.errors import CommandError
-from kube.cli.flags.options import log_level, output_option
+from kube.cli.flags.options import log_level
 
 
 @click.command()
 @click.argument(
     "scenarios",
-    metavar="SCENARIO...",
+    metavar="[SCENARIO]...",
     nargs=-1,
-    required=True,
     type=click.Path(path_type=Path, dir_okay=False),
 )
 @click.option(
@@ -29,7 +31,7 @@ from kube.cli.flags.options import log_level, output_option
 @click.option(
     "--report",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="The HTML file to write.  [default: SCENARIO.html in the current directory; with -o json none]",
+    help="The HTML file to write.  [default: SCENARIO.html in the current directory; with -o json or csv none]",
 )
 @click.option("--real-time", is_flag=True, help="Let a minute take a minute.")
 @click.option(
@@ -39,7 +41,40 @@ from kube.cli.flags.options import log_level, output_option
     help="Write a kubeconfig to this file, and leave the scheduling to a kube-scheduler that connects with it. The "
     "scenario begins when it has placed a first pod, and runs in real time.",
 )
-@output_option
+@click.option(
+    "--survive",
+    is_flag=True,
+    help="Ask: does every workload survive the loss of each zone, and the drain of each node?",
+)
+@click.option(
+    "--min-ready", help="For --survive: the replicas that must stay ready, such as 2 or 50%.  [default: 1]"
+)
+@click.option("--fit", metavar="WORKLOAD", help="Ask: how many more replicas fit, and what runs out first?")
+@click.option("--fewest-nodes", is_flag=True, help="Ask: how few of the nodes hold all pods?")
+@click.option(
+    "--from", "dump", type=click.Path(path_type=Path), help="The dump or snapshot that a question is about."
+)
+@click.option(
+    "--kubeconfig",
+    "cluster",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="The running cluster that a question is about. It gets only list requests, and none for Secrets.",
+)
+@click.option("--context", help="The kubeconfig's context to use.")
+@click.option(
+    "--write-scenario",
+    "folder",
+    type=click.Path(path_type=Path, file_okay=False),
+    help="Write the scenarios of a question into this folder.",
+)
+@click.option(
+    "--output",
+    "-o",
+    type=click.Choice(["text", "json", "csv"]),
+    default="text",
+    show_default=True,
+    help="csv has a row for each pod.",
+)
 @log_level("error")  # the warnings would be about the failures that the scenario asks for
 def simulate(  # noqa: PLR0917  # click passes them by name
     scenarios: tuple[Path, ...],
@@ -50,6 +85,7 @@ def simulate(  # noqa: PLR0917  # click passes them by name
     kubeconfig: Path | None,
     output: str,
     log_level: str,
+    **question: Any,
 ) -> None:
     """Act out a scenario on a simulated cluster, and say how its pods fared.
 
@@ -66,12 +102,32 @@ def simulate(  # noqa: PLR0917  # click passes them by name
         manifest:                   # a pod, any other objects, or a file's path
           spec: {containers: [{name: report, image: report}]}
       failures: [{zone: b, at: 10m, for: 5m}]
+
+    It can also start from a dump of your cluster, take steps, and state what must hold:
+
+    \b
+      from: cluster.yaml
+      steps: [{at: 10m, drain: {zone: b}}]
+      expect: [{workload: deployment/shop, minReady: 80%}]
+
+    Three questions need no file: kube simulate --from cluster.yaml --survive
+
+    The exit status is 1 if an expectation fails or the answer is no, and 3 if something could not be checked.
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
     from kube.cli.simulate.process import NOT_CONFIGURED, ScenarioRuns  # noqa: PLC0415  # help comes without the cluster
 
     if kubeconfig is not None and schedulers:
         raise CommandError(f"--scheduler-config: {NOT_CONFIGURED}")
     logging.configure(level=log_level.upper())
+    if not scenarios:
+        _check_question(question, schedulers, output)
+        from kube.cli.simulate.questions import Asker, Question  # noqa: PLC0415  # as above
+
+        Asker(Question(**question), next(iter(schedulers), None), seed).ask(as_json=output == "json")
+    if flags := _given(question):
+        raise click.UsageError(
+            f"{flags[0]} is for a question, which takes no scenario. A scenario has the field from."
+        )
     if report is None and output == "text":
         report = Path(f"{'-'.join([path.stem for path in scenarios])}.html")
         _keep(report)
@@ -79,8 +135,36 @@ def simulate(  # noqa: PLR0917  # click passes them by name
         raise CommandError(
             f"cannot write the report {report}: {report.parent} is no folder that you can write to"
         )
-    runs = ScenarioRuns(seed, kubeconfig, real_time=real_time or kubeconfig is not None)
-    runs.run(scenarios, schedulers, report, as_json=output == "json")
+    runs = ScenarioRuns(seed, kubeconfig, output, real_time=real_time or kubeconfig is not None)
+    runs.run(scenarios, schedulers, report)
+
+
+def _given(names: Container[str]) -> list[str]:
+    """The flags of these parameters that the user has given."""
+    context = click.get_current_context()
+    return [
+        each.opts[0]
+        for each in context.command.params
+        if each.name in names and context.get_parameter_source(each.name or "") is not ParameterSource.DEFAULT
+    ]
+
+
+def _check_question(question: Mapping[str, Any], schedulers: Sequence[Path], output: str) -> None:
+    """Raises UsageError."""
+    if len(_given(("survive", "fit", "fewest_nodes"))) != 1:
+        raise click.UsageError("Name a scenario, or ask one of --survive, --fit and --fewest-nodes.")
+    if len(_given(("dump", "cluster"))) != 1:
+        raise click.UsageError("A question needs either --from with a dump, or --kubeconfig.")
+    if question["min_ready"] is not None and not question["survive"]:
+        raise click.UsageError("--min-ready is for --survive.")
+    if question["context"] is not None and question["cluster"] is None:
+        raise click.UsageError("--context is for --kubeconfig.")
+    flags = _given(("report", "real_time", "kubeconfig"))
+    flags += ["-o csv"] * (output == "csv") + ["A second --scheduler-config"] * (len(schedulers) > 1)
+    if flags:
+        raise click.UsageError(
+            f"{flags[0]} is for scenarios: get those of the question with --write-scenario."
+        )
 
 
 def _keep(report: Path) -> None:

@@ -1,35 +1,50 @@
 """What ``kube simulate`` does in its process: runs, their progress, the summaries and the report."""
 
+import csv
 import gc
 import shutil
 import signal
 import sys
 from collections.abc import Sequence
+from itertools import starmap
 from pathlib import Path
-from typing import Final
+from typing import Final, Self
 
 import click
 import msgspec
+from msgspec.structs import astuple
 
 from kube.actors.cluster.cluster import Cluster
 from kube.apimachinery.config_files import ConfigFileError
-from kube.cli.errors import CommandError
+from kube.cli.errors import CommandError, warn
 from kube.cli.runner import run
 from kube.cli.table import table
 from kube.cli.up.process import GC_THRESHOLDS
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig as files
+from kube.simulation.scenario import verdict
 from kube.simulation.scenario.collector import Stage
+from kube.simulation.scenario.expectations import EXIT_STATUS, overall
 from kube.simulation.scenario.files import LoadedScenario, load
 from kube.simulation.scenario.other_scheduler import until_scheduling
+from kube.simulation.scenario.pod_log import PodLog, PodRow
 from kube.simulation.scenario.report import report as page
 from kube.simulation.scenario.result import Result
-from kube.simulation.scenario.run import Progress, ScenarioRun, simulate
-from kube.simulation.scenario.summary import WORKLOAD_HEADINGS, mean, remarks, title, workload_row
+from kube.simulation.scenario.run import Progress, ScenarioRun, in_virtual_time
+from kube.simulation.scenario.summary import (
+    WORKLOAD_HEADINGS,
+    comparison,
+    mean,
+    remarks,
+    spending,
+    title,
+    workload_row,
+)
 from kube.simulation.scenario.words import count, several, share, span
 
 INTERRUPTED = 130
 """The exit code that shells report after Ctrl-C."""
+_MOST_ROWS: Final = 20
 NOT_CONFIGURED: Final = (
     "the scheduler of --scheduler-kubeconfig can't be configured here: start it with its own --config"
 )
@@ -38,56 +53,59 @@ NOT_CONFIGURED: Final = (
 class ScenarioRuns:
     """``kubeconfig`` is where a scheduler in another process finds its credentials, if there is one."""
 
-    def __init__(self, seed: int | None, kubeconfig: Path | None, *, real_time: bool) -> None:
+    def __init__(self, seed: int | None, kubeconfig: Path | None, output: str, *, real_time: bool) -> None:
         self._seed = seed
         self._kubeconfig = kubeconfig
+        self._output = output
         self._real_time = real_time
 
-    def run(
-        self, scenarios: Sequence[Path], schedulers: Sequence[Path], report: Path | None, *, as_json: bool
-    ) -> None:
+    def run(self, scenarios: Sequence[Path], schedulers: Sequence[Path], report: Path | None) -> None:
         """``schedulers`` are further configurations for each scenario.
 
         The report has all scenarios that have run, even if a later one is rejected. Raises CommandError.
         """
-        gc.freeze()
-        gc.set_threshold(*GC_THRESHOLDS)
-        # The background jobs of scripts start with SIGINT ignored.
-        signal.signal(signal.SIGINT, signal.default_int_handler)
-        signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
+        own_process()
         results: list[Result] = []
         rejected, is_interrupted = "", False
         try:
             for loaded in self._variants(scenarios, schedulers):
-                for warning in loaded.warnings:
-                    click.echo(f"Warning: {warning}", err=True)
-                results.append(result := self._result(loaded))
-                click.echo(msgspec.json.encode(result).decode() if as_json else summary(result))
+                warn(loaded.warnings)
+                log = PodLog() if self._output == "csv" else None
+                results.append(result := self._result(loaded, log))
+                self._print(result, log, is_first=len(results) == 1)
                 if is_interrupted := result.simulated < result.duration:
                     break
         except ConfigFileError as error:
             rejected = str(error)
         except KeyboardInterrupt:  # before the next scenario has begun
             is_interrupted = True
+        if self._output == "text" and len(results) > 1:
+            click.echo(f"{table(*comparison(results))}\n")
         if report is not None and results:
             _write(report, page(results))
-            if not as_json:
+            if self._output == "text":
                 click.echo(f"The report is {report}")
         if rejected:
             raise CommandError(rejected)
-        if is_interrupted:
-            sys.exit(INTERRUPTED)
+        outcome = overall(check.outcome for result in results for check in result.expectations)
+        sys.exit(INTERRUPTED if is_interrupted else EXIT_STATUS[outcome])
 
-    def _result(self, loaded: LoadedScenario) -> Result:
-        line = ProgressLine(loaded.name)
-        line.show(f"starting {several(sum([group.count for group in loaded.scenario.nodes]), 'node')}")
-        try:
-            if not self._real_time:
-                return simulate(loaded, seed=self._seed, progress=line, interruptible=True)
-            connect = None if self._kubeconfig is None else self._connect
-            return run(ScenarioRun(loaded, self._seed, line, interruptible=True, connect=connect).main())
-        finally:
-            line.end()
+    def _print(self, result: Result, log: PodLog | None, *, is_first: bool) -> None:
+        if log is None:
+            click.echo(msgspec.json.encode(result).decode() if self._output == "json" else summary(result))
+            return
+        writer = csv.writer(sys.stdout, lineterminator="\n")
+        if is_first:
+            writer.writerow(("scenario", *PodRow.__struct_fields__))
+        writer.writerows((result.name, *astuple(row)) for row in log.rows.values())
+        failed = [each for each in result.expectations if each.outcome != "holds"]
+        warn([*result.notes, *(f"{each.what} {each.outcome}: {each.detail}" for each in failed)])
+
+    def _result(self, loaded: LoadedScenario, log: PodLog | None) -> Result:
+        connect = None if self._kubeconfig is None else self._connect
+        with ProgressLine(loaded) as line:
+            running = ScenarioRun(loaded, self._seed, line, interruptible=True, connect=connect, log=log)
+            return run(running.main()) if self._real_time else in_virtual_time(running)
 
     def _variants(self, scenarios: Sequence[Path], schedulers: Sequence[Path]) -> list[LoadedScenario]:
         """Raises ConfigFileError."""
@@ -109,6 +127,14 @@ class ScenarioRuns:
         await until_scheduling(cluster)
 
 
+def own_process() -> None:
+    gc.freeze()
+    gc.set_threshold(*GC_THRESHOLDS)
+    # The background jobs of scripts start with SIGINT ignored.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
+
+
 def _write(report: Path, text: str) -> None:
     """Raises CommandError."""
     try:
@@ -120,10 +146,14 @@ def _write(report: Path, text: str) -> None:
 class ProgressLine:
     """Redraws one line on standard error if that is a terminal."""
 
-    def __init__(self, name: str) -> None:
-        self._name = name
+    def __init__(self, loaded: LoadedScenario) -> None:
+        self._name = loaded.name
         self._is_shown = sys.stderr.isatty()
         self._text = ""
+        self.show(f"starting {several(len(loaded.machines()), 'node')}")
+
+    def __enter__(self) -> Self:
+        return self
 
     def __call__(self, progress: Progress) -> None:
         pods = progress.pods
@@ -140,7 +170,7 @@ class ProgressLine:
                 self._text = text
                 click.echo(f"\r\x1b[K{text}", err=True, nl=False)
 
-    def end(self) -> None:
+    def __exit__(self, *_: object) -> None:
         if self._is_shown:
             click.echo("\r\x1b[K", err=True, nl=False)
 
@@ -150,10 +180,26 @@ def summary(result: Result) -> str:
         (name, share(mean(values)), share(max(values, default=0)))
         for name, values in result.requested.items()
     ]
+    named, checks = verdict.ranked(result), result.expectations
+    shown = named[:_MOST_ROWS]
+    more = (
+        f"\n{several(len(named) - len(shown), 'more workload')} fared no worse." if named[_MOST_ROWS:] else ""
+    )
     parts = (
         title(result),
-        table(WORKLOAD_HEADINGS, map(workload_row, result.workloads)),
-        table(("requested", "on average", "at most"), requested),
+        verdict.headline(result),
+        checks and table(("expectation", "outcome", "measured"), [astuple(each) for each in checks]),
+        shown and table(verdict.HEADINGS, starmap(verdict.row, shown)) + more,
+        *verdict.gap_remarks(shown),
+        "\n".join(verdict.step_remarks(result)),
+        result.workloads and table(WORKLOAD_HEADINGS, map(workload_row, result.workloads)),
+        requested and table(("requested", "on average", "at most"), requested),
         *remarks(result),
+        spending(result),
+        left_out(result.notes),
     )
-    return "\n\n".join(parts) + "\n"
+    return "\n\n".join(str(part) for part in parts if part) + "\n"
+
+
+def left_out(notes: Sequence[str]) -> str:
+    return "\n- ".join(["What the model leaves out:", *notes]) if notes else ""

@@ -22,6 +22,8 @@ TOP: Final = 18
 BOTTOM: Final = 22
 LEVELS: Final = 8
 """The number of colours between an empty and a full node."""
+_AREAS: Final = 6
+"""The number of colours for areas."""
 
 Series = Mapping[str, Sequence[float]]
 """The values of each period, by what they are called."""
@@ -77,11 +79,11 @@ def stacked(series: Series, scale: Scale) -> str:
         upper = [low + value for low, value in zip(base, values, strict=True)]
         if any(values):
             edge = f"M{_steps(upper, scale)}L{_steps(base, scale, backwards=True)}Z"
-            shapes.append(f'<path class="area c{index}" d="{edge}"/>')
+            shapes.append(f'<path class="area c{index % _AREAS}" d="{edge}"/>')
         base = upper
-    return _legend([(f"c{index}", name) for index, name in enumerate(series) if any(series[name])]) + _chart(
-        "".join(shapes), series, scale
-    )
+    return _legend(
+        [(f"c{index % _AREAS}", name) for index, name in enumerate(series) if any(series[name])]
+    ) + _chart("".join(shapes), series, scale)
 
 
 def lines(series: Series, scale: Scale) -> str:
@@ -93,6 +95,17 @@ def lines(series: Series, scale: Scale) -> str:
     return _legend([(f"l{index}", name) for index, name in enumerate(series)]) + _chart(
         "".join(shapes), series, scale
     )
+
+
+def replicas(ready: Sequence[float], desired: Sequence[float], scale: Scale) -> str:
+    """A chart without axes for a cell of a table. What is desired but not ready shows in the colour of a warning."""
+    areas = [
+        f'<path class="area {colour}" d="M{_steps(values, scale)}V{scale.y(0):.1f}H{LEFT}Z"/>'
+        for colour, values in (("c1", desired), ("c0", ready))
+        if values
+    ]
+    box = f"{LEFT} {TOP} {WIDTH - LEFT - RIGHT} {HEIGHT - TOP - BOTTOM}"
+    return f'<svg viewBox="{box}" preserveAspectRatio="none" role="img">{"".join(areas)}</svg>'
 
 
 def _legend(entries: Sequence[tuple[str, str]]) -> str:
@@ -140,12 +153,12 @@ def _times(scale: Scale, height: int, width: int) -> str:
 
 
 def _outages(scale: Scale, height: int, width: int) -> str:
-    """The times in which nodes are without power, with their names where there is room."""
+    """The times of failures and steps, with their names where there is room."""
     drawn, free = [], 0.0
     for each in sorted(scale.outages, key=lambda outage: outage.begin):
         x, end = scale.x(each.begin, width), scale.x(each.end, width)
         drawn.append(
-            f'<rect class="outage" x="{x:.1f}" y="{TOP}" width="{end - x:.1f}" height="{height - TOP - BOTTOM}"/>'
+            f'<rect class="outage" x="{x:.1f}" y="{TOP}" width="{max(end - x, 2):.1f}" height="{height - TOP - BOTTOM}"/>'
         )
         if x >= free:
             drawn.append(f'<text class="event" x="{x:.1f}" y="{TOP - 5}">{escape(each.what)}</text>')

@@ -109,6 +109,8 @@ class Collector:
         """When each pod without a node was created, by uid."""
         self.unready: dict[str, float] = {}
         """Since when pods are not ready, by uid: those that run, and those that can't start on a lost node."""
+        self.has_begun = True
+        """False while the pods are reported that exist at the beginning."""
         self._were_unready: set[str] = set()
         self._starting: dict[str, Pod] = {}
 
@@ -118,7 +120,12 @@ class Collector:
         assert pod is not None
         record = self.workloads[pod.metadata.labels.get(WORKLOAD_LABEL, "")]
         before, after = None if old is None else stage(old), None if new is None else stage(new)
-        if old is None:
+        if old is None and not self.has_begun:  # it comes from a snapshot, with a past that does not count
+            old = pod
+            self._occupy(now, None, pod)
+            if after is Stage.WAITING:
+                self.waiting[pod.metadata.uid] = now
+        elif old is None:
             record.created += 1
             self.waiting[pod.metadata.uid] = now
         if before is not after:
@@ -140,7 +147,7 @@ class Collector:
             self.stages[before].add(now, -1)
         if after is not None:
             self.stages[after].add(now, 1)
-        if after is Stage.ENDED and pod.metadata.deletion_timestamp is None:
+        if after is Stage.ENDED and pod.metadata.deletion_timestamp is None and self.has_begun:
             if pod.status.phase == SUCCEEDED:
                 record.succeeded += 1
             else:
@@ -240,6 +247,15 @@ class Collector:
 def is_refusal(scheduled: PodCondition | None) -> bool:
     """Whether the scheduler has found no node for the pod."""
     return scheduled is not None and scheduled.status == "False" and scheduled.reason == "Unschedulable"
+
+
+def obstacle(pod: Pod) -> str:
+    """Why a container of the pod does not start; empty if all do, or are only on their way."""
+    for each in (*pod.status.init_container_statuses, *pod.status.container_statuses):
+        waiting = each.state.waiting
+        if waiting is not None and waiting.reason not in ("ContainerCreating", "PodInitializing"):
+            return f"{waiting.reason}: {waiting.message}"
+    return ""
 
 
 def _restarts(pod: Pod) -> int:

@@ -1,25 +1,33 @@
 """The form of a scenario file. docs/guides/scenarios.md describes the fields. Pure."""
 
-from collections.abc import Iterator
-from typing import TYPE_CHECKING, Annotated, Any, Final
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Annotated, Any, Final, Literal
 
 from msgspec import UNSET, Meta, Struct, UnsetType, field
 from msgspec.structs import force_setattr
 
+from kube.api.helpers.nodes import ZONE_LABEL
 from kube.apimachinery.config_files import FieldError, Path
+from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.names import name_is_dns_label
 from kube.cri.simulated.distributions import Distribution
+from kube.cri.wildcard import fits
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import read_time
-from kube.simulation.scenario.values import Rate, Seconds
+from kube.simulation.scenario.names import nearest
+from kube.simulation.scenario.values import Rate, Ready, Seconds
 
 if TYPE_CHECKING:
     AnyTime = float | str | Distribution
 else:
     AnyTime = Any
 _OVER: Final = "the simulation has ended by then"
+_ACTIONS: Final = ("drain", "remove", "scale", "apply", "delete")
+_MOST_REPLICAS: Final = 1_000_000
+_MOST_FORESEEN: Final = 1000
 Count = Annotated[int, Meta(ge=1)]
+Manifest = str | dict[str, Any] | list[dict[str, Any]]
 
 
 class Arrivals(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -49,7 +57,7 @@ class Workload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Without ``arrivals``, its objects are created at the beginning."""
 
     name: str
-    manifest: str | dict[str, Any] | list[dict[str, Any]] | UnsetType = UNSET
+    manifest: Manifest | UnsetType = UNSET
     """The path of a file with objects, the objects themselves, or a pod without apiVersion and kind."""
     arrivals: Arrivals | None = None
     lifetime: AnyTime | None = None
@@ -64,6 +72,98 @@ class Workload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
             force_setattr(self, "lifetime", read_time("lifetime", self.lifetime))
 
 
+class Nodes(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The nodes for which everything fits that it names. In ``node``, ``*`` stands for any text."""
+
+    node: str = "*"
+    zone: str = ""
+    labels: Mapping[str, str] = EMPTY_MAP
+
+    def matches(self, name: str, labels: Mapping[str, str]) -> bool:
+        wanted = {**self.labels, ZONE_LABEL: self.zone} if self.zone else self.labels
+        return fits(self.node, name) and wanted.items() <= labels.items()
+
+    def __str__(self) -> str:
+        parts = [self.node] if self.node != "*" else []
+        parts += [f"zone {self.zone}"] if self.zone else []
+        return ", ".join(parts + [f"{key}={value}" for key, value in self.labels.items()]) or "all nodes"
+
+
+class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """What an administrator does at some time."""
+
+    at: Seconds
+    drain: Nodes | str | None = None
+    each: Literal["uncordon", "remove"] | None = None
+    """Drain one node after the other, and do this with each when its pods have been replaced."""
+    timeout: Seconds | None = None
+    remove: Nodes | str | None = None
+    scale: str = ""
+    replicas: Annotated[int, Meta(ge=0, le=_MOST_REPLICAS)] | None = None
+    apply: Manifest | None = None
+    delete: str = ""
+
+    def __post_init__(self) -> None:
+        if sum(getattr(self, name) not in (None, "") for name in _ACTIONS) != 1:
+            raise ValueError(f"a step has exactly one of {', '.join(_ACTIONS)}")
+        if bool(self.scale) != (self.replicas is not None):
+            raise FieldError("replicas", "scale and replicas are given together")
+        for name in ("each", "timeout"):
+            if getattr(self, name) is not None and self.action != "drain":
+                raise FieldError(name, "only a drain has this field")
+        if self.timeout == 0:
+            raise FieldError("timeout", "it is longer than 0 s")
+
+    @property
+    def action(self) -> str:
+        return next(name for name in _ACTIONS if getattr(self, name) not in (None, ""))
+
+    @property
+    def nodes(self) -> Nodes | None:
+        given = self.drain or self.remove
+        return Nodes(node=given.removeprefix("node/")) if isinstance(given, str) else given
+
+    @property
+    def what(self) -> str:
+        """``drain zone b``"""
+        if self.scale:
+            return f"scale {self.scale} to {self.replicas}"
+        file = self.apply if isinstance(self.apply, str) else ""
+        return f"{self.action} {self.nodes or self.delete or file}{' in turn' if self.each else ''}".strip()
+
+
+class Load(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The usage that the ready pods of a workload share."""
+
+    workload: str
+    cpu: str | float
+    """A quantity, or the path of a CSV file with a time series."""
+
+
+class Expectation(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, rename="camel"):
+    """Without ``workload``, the limits for replicas hold for every workload."""
+
+    workload: str = ""
+    min_ready: Ready | None = None
+    max_downtime: Seconds | None = None
+    max_recovery: Seconds | None = None
+    max_cost: Annotated[float, Meta(ge=0)] | None = None
+    steps_complete: Literal[True] | None = None
+
+    def __post_init__(self) -> None:
+        if not self.concerns_replicas and self.max_cost is None and not self.steps_complete:
+            raise ValueError("it needs one of minReady, maxDowntime, maxRecovery, maxCost and stepsComplete")
+        if self.workload and (self.max_cost is not None or self.steps_complete):
+            raise FieldError(
+                "workload",
+                "maxCost and stepsComplete concern the whole cluster: give them an entry of their own",
+            )
+
+    @property
+    def concerns_replicas(self) -> bool:
+        return (self.min_ready, self.max_downtime, self.max_recovery) != (None, None, None)
+
+
 class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A simulation with a duration, and what runs in it."""
 
@@ -72,14 +172,21 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
     seed: int = 1
     scheduler: str | dict[str, Any] = ""
     """A KubeSchedulerConfiguration, or the path of one."""
-    workloads: Annotated[tuple[Workload, ...], Meta(min_length=1)]
+    origin: str = field(name="from", default="")
+    """The path of a snapshot or dump, relative to the scenario's."""
+    workloads: Annotated[tuple[Workload, ...], Meta(min_length=1)] = ()
+    load: tuple[Load, ...] = ()
+    steps: tuple[Step, ...] = ()
+    expect: tuple[Expectation, ...] = ()
 
     def __post_init__(self) -> None:
         super().__post_init__()
         if self.duration <= 0:
             raise FieldError("duration", "a simulation takes longer than 0 s")
-        if not self.nodes:
+        if not self.origin and not self.nodes:
             raise ValueError("nodes is missing")
+        if not (self.origin or self.workloads or self.steps):
+            raise ValueError("workloads is missing")
 
     def contradictions(self) -> Iterator[tuple[Path, str]]:
         """Entries that do not fit to others, with their places."""
@@ -87,16 +194,48 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
         for index, name in enumerate(names):
             if name in names[:index]:
                 yield ("workloads", index, "name"), f"another workload has the name {name} too"
-        zones = ", ".join(sorted({zone for group in self.nodes for zone in group.zones})) or "not set"
-        nodes = self.node_configs(lambda number: KubeletConfig(node_name=f"node-{number}"))
         for index, workload in enumerate(self.workloads):
             if workload.arrivals is not None and workload.arrivals.begin >= self.duration:
                 yield ("workloads", index, "arrivals", "from"), _OVER
-        for index, failure in enumerate(self.failures):
-            if not any(failure.concerns(node.node_name, node.labels) for node in nodes):
-                why = (
-                    f"it concerns no node: the first node is {nodes[0].node_name}, and the zones are {zones}"
-                )
-                yield ("failures", index), why
-            if isinstance(failure.at, float) and failure.at >= self.duration:
-                yield ("failures", index, "at"), _OVER
+        for name, entries in (("failures", self.failures), ("steps", self.steps)):
+            for index, entry in enumerate(entries):
+                if isinstance(entry.at, float) and entry.at >= self.duration:
+                    yield (name, index, "at"), _OVER
+        for index, expectation in enumerate(self.expect):
+            if expectation.max_cost is not None and all(group.price is None for group in self.nodes):
+                yield ("expect", index, "maxCost"), "no group of nodes has a price"
+            if expectation.steps_complete and not self.steps:
+                yield ("expect", index, "stepsComplete"), "the scenario has no steps"
+
+    def missing_nodes(self, others: Sequence[tuple[str, Mapping[str, str]]]) -> Iterator[tuple[Path, str]]:
+        """The failures and steps that concern no node. ``others`` are the names and labels of nodes of no group."""
+        usual = KubeletConfig(node_name="node")
+        configs = list(self.node_configs(lambda _: usual))
+        for group in self.nodes:  # the autoscaler may add these
+            for number in range(min(group.max or 0, _MOST_FORESEEN)):
+                configs += [
+                    group.config(f"{group.name}-{number}", zone, usual) for zone in group.zones or ("",)
+                ]
+        nodes = [*others, *((each.node_name, each.labels) for each in configs)]
+        selectors: list[tuple[Path, Nodes | None]] = [
+            (("failures", index), Nodes(node=each.node, zone=each.zone, labels=each.labels))
+            for index, each in enumerate(self.failures)
+        ]
+        selectors += [(("steps", index, step.action), step.nodes) for index, step in enumerate(self.steps)]
+        for place, selector in selectors:
+            if selector is not None and not any(selector.matches(*node) for node in nodes):
+                yield place, f"it concerns no node: {_node_hint(selector, nodes)}"
+
+
+def _node_hint(selector: Nodes, nodes: Sequence[tuple[str, Mapping[str, str]]]) -> str:
+    names = list(dict.fromkeys(name for name, _ in nodes))
+    if not any(fits(selector.node, name) for name in names):
+        return f"none is named {selector.node}: {nearest(selector.node, names)}"
+    zones = sorted({labels[ZONE_LABEL] for _, labels in nodes if ZONE_LABEL in labels})
+    if selector.zone and selector.zone not in zones:
+        return f"there is no zone {selector.zone}: {nearest(selector.zone, zones)}"
+    pairs = sorted({f"{key}={value}" for _, labels in nodes for key, value in labels.items()})
+    for pair in (f"{key}={value}" for key, value in selector.labels.items()):
+        if pair not in pairs:
+            return f"none has the label {pair}: {nearest(pair, pairs)}"
+    return f"none has all of {selector}"

@@ -2,40 +2,70 @@
 
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
+from itertools import filterfalse
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.api.resources import builtin_table
+from kube.actors.cluster.config import node_config
+from kube.actors.snapshots.snapshot import Snapshot, SnapshotError
+from kube.api.resources import ResourceTable, builtin_table
+from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
+from kube.api.types.core_v1 import Node
 from kube.apimachinery import config_files
 from kube.apimachinery.config_files import ConfigFileError, ConfigurationError
-from kube.apimachinery.errors import ApiError
+from kube.apimachinery.meta.accessor import controller_of
+from kube.apimachinery.quantity import NANO, Quantity, parse_quantity
 from kube.base import text as texts
-from kube.client import manifest
+from kube.kubelet.config import KubeletConfig
 from kube.scheduler.config.load import load as load_configuration
+from kube.scheduler.framework.profile import DEFAULT_SCHEDULER_NAME
 from kube.simulation.scenario import reader, trace
 from kube.simulation.scenario.arrivals import Task
-from kube.simulation.scenario.definition import Scenario, Workload
-from kube.simulation.scenario.manifests import TASK, misscripted, prepared
+from kube.simulation.scenario.availability import has_replicas
+from kube.simulation.scenario.definition import Manifest, Scenario
+from kube.simulation.scenario.manifest_files import read_manifests
+from kube.simulation.scenario.manifests import TASK, prepared
+from kube.simulation.scenario.names import find, reference, reference_of
+from kube.simulation.scenario.omissions import note
+from kube.simulation.scenario.origin import Origin, define
+from kube.simulation.scenario.shared_load import TimeSeries
+
+_CPUS: Final = re.compile(r"[0-9]{1,9}(\.[0-9]+)?m?")
+_FILE: Final = re.compile(r"/|\.[A-Za-z]\w*$")
 
 
 class LoadedScenario(Struct, frozen=True, kw_only=True):
-    """A scenario and the content of its files, by the name of the workload."""
+    """A scenario and the content of its files."""
 
     path: Path
     text: str
     scenario: Scenario
-    objects: Mapping[str, tuple[Any, ...]]
-    tasks: Mapping[str, tuple[Task, ...]]
-    scheduler: Path | Mapping[str, Any] | None
+    origin: Origin | None = None
+    table: ResourceTable = msgspec.field(default_factory=builtin_table)
+    """With the custom resources that the origin and the manifests define."""
+    objects: Mapping[str, tuple[Any, ...]] = {}
+    tasks: Mapping[str, tuple[Task, ...]] = {}
+    """Both by the name of the workload."""
+    applied: Mapping[int, tuple[tuple[Mapping[str, Any], Any], ...]] = {}
+    """By the index of a step, its objects: as they are written, and typed."""
+    targets: Mapping[int, Any] = {}
+    """By the index of a step, the object that it scales or deletes."""
+    loads: Mapping[str, TimeSeries] = {}
+    expected: tuple[str, ...] = ()
+    """For each expectation, the reference of its object, the name of the scenario's workload, or "" for all."""
+    scheduler: Path | Mapping[str, Any] | None = None
     """A valid KubeSchedulerConfiguration."""
+    profiles: tuple[str, ...] = (DEFAULT_SCHEDULER_NAME,)
     has_extenders: bool = False
-    warnings: tuple[str, ...]
+    warnings: tuple[str, ...] = ()
     """What the simulation leaves out of the files, or has to guess."""
+    notes: tuple[str, ...] = ()
+    """The objects that the model leaves out."""
 
     variant: str = ""
     """Tells runs of the same scenario apart."""
@@ -43,6 +73,35 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
     @property
     def name(self) -> str:
         return f"{self.path.stem}, {self.variant}" if self.variant else self.path.stem
+
+    def machines(self) -> tuple[KubeletConfig, ...]:
+        """The nodes that have power at the beginning."""
+        return *(self.origin.machines if self.origin else ()), *self.scenario.node_configs(node_config)
+
+    def created(self) -> list[Any]:
+        """The objects of all workloads and steps."""
+        applied = [obj for pairs in self.applied.values() for _, obj in pairs]
+        return [*(obj for objects in self.objects.values() for obj in objects), *applied]
+
+    def everything(self) -> list[Any]:
+        """Also those of the origin."""
+        return [*(self.origin.stored.values() if self.origin else ()), *self.created()]
+
+    def without(self, unwanted: Callable[[Any], bool], why: str) -> "LoadedScenario":
+        """The scenario without some objects, and with a note that names them after ``why``."""
+        names = [reference(obj) for obj in self.everything() if unwanted(obj)]
+        if not names:
+            return self
+        return replace(
+            self,
+            origin=self.origin and self.origin.without(unwanted),
+            objects={name: tuple(filterfalse(unwanted, objects)) for name, objects in self.objects.items()},
+            applied={
+                index: tuple(pair for pair in pairs if not unwanted(pair[1]))
+                for index, pairs in self.applied.items()
+            },
+            notes=(*self.notes, *note(why, names)),
+        )
 
     def with_scheduler(self, file: Path) -> "LoadedScenario":
         """The same scenario with another KubeSchedulerConfiguration. Raises ConfigFileError."""
@@ -53,6 +112,7 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
         return replace(
             self,
             scheduler=file,
+            profiles=tuple(each.scheduler_name for each in found.profiles),
             has_extenders=bool(found.extenders),
             variant=file.stem,
             warnings=(*self.warnings, *found.warnings),
@@ -70,29 +130,178 @@ def load(path: str | os.PathLike[str]) -> LoadedScenario:
         data = path.read_bytes()
     except OSError as error:
         raise ConfigFileError(str(path), 0, "", f"cannot read it: {error.strerror}") from None
+    return from_text(data, path)
+
+
+def from_text(data: bytes, path: Path, origin: Origin | None = None) -> LoadedScenario:
+    """``origin`` is what the field ``from`` names, if that is loaded already. Raises ConfigFileError."""
     scenario = reader.read(data, str(path))
-    text = texts.decode(data)
-    loaded = LoadedScenario(
-        path=path, text=text, scenario=scenario, objects={}, tasks={}, scheduler=None, warnings=()
-    )
-    objects: dict[str, tuple[Any, ...]] = {}
-    tasks: dict[str, tuple[Task, ...]] = {}
-    warnings: list[str] = []
-    for index, workload in enumerate(scenario.workloads):
-        steps: config_files.Path = ("workloads", index)
-        objects[workload.name] = prepared(_objects(loaded, workload, (*steps, "manifest")), workload.name)
-        if workload.arrivals is not None and workload.arrivals.trace:
-            file = path.parent / workload.arrivals.trace
-            found = trace.read(_named(loaded, file, (*steps, "arrivals", "trace")), str(file))
+    loaded = LoadedScenario(path=path, text=texts.decode(data), scenario=scenario, origin=origin)
+    for part in (_with_origin, _with_objects, _with_traces, _with_targets, _with_loads, _scheduled):
+        loaded = part(loaded)
+    return loaded
+
+
+def _with_origin(loaded: LoadedScenario) -> LoadedScenario:
+    scenario = loaded.scenario
+    if not scenario.origin:
+        return loaded
+    file = loaded.path.parent / Path(scenario.origin).expanduser()
+    try:
+        origin = loaded.origin or Origin.of(Snapshot.load(file))
+    except OSError as error:
+        raise loaded.mistake(("from",), f"cannot read {file}: {error.strerror}") from None
+    except SnapshotError as error:
+        raise loaded.mistake(("from",), str(error)) from None
+    nodes = {node.metadata.name: node.metadata.labels for node in origin.all(Node)}
+    for index, group in enumerate(scenario.nodes):
+        if taken := [each.node_name for each in group.configs(0, node_config) if each.node_name in nodes]:
+            why = f"{scenario.origin} has a node {taken[0]} already: give the group another name"
+            raise loaded.mistake(("nodes", index, "name"), why)
+        if group.adopt and not any(group.adopt.items() <= labels.items() for labels in nodes.values()):
+            raise loaded.mistake(("nodes", index, "adopt"), f"no node of {scenario.origin} has these labels")
+    for place, why in scenario.missing_nodes(list(nodes.items())):
+        raise loaded.mistake(place, why)
+    define(loaded.table, origin.stored.values())
+    return replace(loaded, origin=origin, notes=origin.notes)
+
+
+def _with_objects(loaded: LoadedScenario) -> LoadedScenario:
+    scenario = loaded.scenario
+    manifests: dict[config_files.Path, Manifest] = {
+        ("workloads", index, "manifest"): each.manifest
+        for index, each in enumerate(scenario.workloads)
+        if each.manifest is not msgspec.UNSET
+    }
+    manifests |= {
+        ("steps", index, "apply"): each.apply
+        for index, each in enumerate(scenario.steps)
+        if each.apply is not None
+    }
+    found, undefined = read_manifests(manifests, loaded.path.parent, loaded.table, loaded.mistake)
+    objects = {
+        each.name: prepared(
+            [obj for _, obj in found.get(("workloads", index, "manifest"), [({}, TASK)])], each.name
+        )
+        for index, each in enumerate(scenario.workloads)
+    }
+    applied = {int(place[1]): pairs for place, pairs in found.items() if place[0] == "steps"}
+    notes = (*loaded.notes, *note("Left out, because the scenario has no CRD for these kinds", undefined))
+    return replace(loaded, objects=objects, applied=applied, notes=notes)
+
+
+def _with_traces(loaded: LoadedScenario) -> LoadedScenario:
+    tasks, warnings = {}, list(loaded.warnings)
+    for index, workload in enumerate(loaded.scenario.workloads):
+        if (arrivals := workload.arrivals) is not None and arrivals.trace:
+            place = ("workloads", index, "arrivals", "trace")
+            found = _table(loaded, arrivals.trace, place, trace.read, arrivals.begin)
             tasks[workload.name] = found.tasks
             warnings += found.warnings
-            latest = scenario.duration - workload.arrivals.begin
-            if late := sum([task.at >= latest for task in found.tasks]):
-                what = f"{late:,} of {len(found.tasks):,} rows come after the end of the simulation"
-                if late == len(found.tasks):
-                    raise loaded.mistake((*steps, "arrivals", "trace"), what)
-                warnings.append(f"{file}: {what}")
-    return _scheduled(replace(loaded, objects=objects, tasks=tasks, warnings=tuple(warnings)))
+    return replace(loaded, tasks=tasks, warnings=tuple(warnings))
+
+
+def _table(
+    loaded: LoadedScenario,
+    name: str,
+    place: config_files.Path,
+    read: Callable[[bytes, str], trace.Trace],
+    begin: float,
+) -> trace.Trace:
+    """A trace or time series whose times count from ``begin``."""
+    file = loaded.path.parent / name
+    found = read(_named(loaded, file, place), str(file))
+    late = sum([task.at >= loaded.scenario.duration - begin for task in found.tasks])
+    what = f"{late:,} of {len(found.tasks):,} rows come after the end of the simulation"
+    if late == len(found.tasks):
+        raise loaded.mistake(place, what)
+    return replace(found, warnings=(*found.warnings, f"{file}: {what}")) if late else found
+
+
+def _find(
+    loaded: LoadedScenario, text: str, place: config_files.Path, what: str, fits: Callable[[Any], bool]
+) -> Any:
+    """The object that a field names, by its reference or by a workload of the scenario that has only one that fits."""
+    workloads = {
+        each.name: [obj for obj in loaded.objects[each.name] if fits(obj)]
+        for each in loaded.scenario.workloads
+        if each.arrivals is None
+    }
+    if len(own := workloads.get(text, ())) == 1:
+        return own[0]
+    applied = [obj for pairs in loaded.applied.values() for _, obj in pairs]
+    others = filter(fits, (*(loaded.origin.stored.values() if loaded.origin else ()), *applied))
+    candidates = [*others, *(obj for objects in workloads.values() for obj in objects)]
+    try:
+        return find(
+            text, candidates, loaded.table, what, [name for name, each in workloads.items() if len(each) == 1]
+        )
+    except LookupError as error:
+        raise loaded.mistake(place, str(error)) from None
+
+
+def _with_targets(loaded: LoadedScenario) -> LoadedScenario:
+    """With the objects that steps and expectations name."""
+
+    def is_scalable(obj: Any) -> bool:
+        row = loaded.table.by_api_version(obj.api_version, obj.kind)
+        return (
+            row is not None and row.subresource("scale") is not None and controller_of(obj.metadata) is None
+        )
+
+    targets = {}
+    for index, step in enumerate(loaded.scenario.steps):
+        if step.scale:
+            targets[index] = _find(
+                loaded, step.scale, ("steps", index, "scale"), "scalable workload", is_scalable
+            )
+        elif step.delete:
+            targets[index] = _find(loaded, step.delete, ("steps", index, "delete"), "object", lambda _: True)
+    whole = [name for name, objects in loaded.objects.items() if any(map(has_replicas, objects))]
+    expected = [
+        each.workload
+        if each.workload in ("", *whole)
+        else reference(_find(loaded, each.workload, ("expect", index, "workload"), "workload", has_replicas))
+        for index, each in enumerate(loaded.scenario.expect)
+    ]
+    return replace(loaded, targets=targets, expected=tuple(expected))
+
+
+def _with_loads(loaded: LoadedScenario) -> LoadedScenario:
+    loads: dict[str, TimeSeries] = {}
+    warnings = list(loaded.warnings)
+    for index, each in enumerate(loaded.scenario.load):
+        name = reference(_find(loaded, each.workload, ("load", index, "workload"), "workload", has_replicas))
+        if name in loads:
+            raise loaded.mistake(("load", index, "workload"), f"{name} has a load already")
+        if any(obj.kind.endswith("ResourceUsage") for obj in loaded.everything()):
+            raise loaded.mistake(
+                ("load", index), "KWOK's ResourceUsage objects would replace it: leave out one of the two"
+            )
+        rows: Sequence[tuple[float, str]] = [(0.0, str(each.cpu))]
+        if _FILE.search(str(each.cpu)):
+            found = _table(loaded, str(each.cpu), ("load", index, "cpu"), trace.read_series, 0)
+            rows = [(task.at, task.requests["cpu"]) for task in found.tasks]
+            warnings += found.warnings
+        elif not _CPUS.fullmatch(str(each.cpu)):
+            why = f"{each.cpu} is neither an amount such as 2, 0.5 or 900m, nor a file such as traffic.csv"
+            raise loaded.mistake(("load", index, "cpu"), why)
+        loads[name] = [(at, parse_quantity(Quantity(amount)) / NANO) for at, amount in rows]
+    return _with_idle_autoscalers_off(replace(loaded, loads=loads, warnings=tuple(warnings)))
+
+
+def _with_idle_autoscalers_off(loaded: LoadedScenario) -> LoadedScenario:
+    """The pods of a dump are idle, so an autoscaler whose workload has no load would scale it down to its minimum."""
+    if loaded.origin is None or not loaded.origin.is_dump:
+        return loaded
+    idle = set()
+    for each in loaded.origin.all(HorizontalPodAutoscaler):
+        target = each.spec.scale_target_ref
+        if reference_of(each.metadata.namespace, target.kind, target.name) not in loaded.loads:
+            idle.add(each.metadata.uid)
+    return loaded.without(
+        lambda obj: obj.metadata.uid in idle, "Left out, because their workloads have no load"
+    )
 
 
 def _scheduled(loaded: LoadedScenario) -> LoadedScenario:
@@ -108,7 +317,11 @@ def _scheduled(loaded: LoadedScenario) -> LoadedScenario:
         raise loaded.mistake(steps, str(error)) from None
     warnings = found.warnings if name else [str(loaded.mistake(steps, each)) for each in found.warnings]
     return replace(
-        loaded, scheduler=config, has_extenders=bool(found.extenders), warnings=(*loaded.warnings, *warnings)
+        loaded,
+        scheduler=config,
+        profiles=tuple(each.scheduler_name for each in found.profiles),
+        has_extenders=bool(found.extenders),
+        warnings=(*loaded.warnings, *warnings),
     )
 
 
@@ -118,49 +331,3 @@ def _named(loaded: LoadedScenario, file: Path, steps: config_files.Path) -> byte
         return file.read_bytes()
     except OSError as error:
         raise loaded.mistake(steps, f"cannot read {file}: {error.strerror}") from None
-
-
-_NAMED_FIELD = re.compile(r'unknown field "([^"]+)"| - at `\$\.((?:[^`\[]|\[[0-9]+\])+)')
-"""In the message about a field with a wrong name, or in msgspec's about a value."""
-
-
-def _field(error: BaseException | None) -> config_files.Path:
-    """Where the mistake is that an error is about, or one of its causes."""
-    while error is not None:
-        if found := _NAMED_FIELD.search(str(error)):
-            return config_files.path(found[1] or found[2])
-        error = error.__context__
-    return ()
-
-
-def _objects(loaded: LoadedScenario, workload: Workload, steps: config_files.Path) -> tuple[Any, ...]:
-    given = workload.manifest
-    if given is msgspec.UNSET:
-        return (TASK,)
-    if isinstance(given, str):
-        file = loaded.path.parent / given
-        try:
-            found = manifest.parse(_named(loaded, file, steps), builtin_table(), source=str(file))
-        except ApiError as error:
-            raise loaded.mistake(steps, error.message) from None
-        if not found:
-            raise loaded.mistake(steps, f"{file} has no objects")
-        for obj in found:
-            if wrong := misscripted(obj):
-                who = f"{obj.kind} {obj.metadata.name or obj.metadata.generate_name}"
-                raise loaded.mistake(steps, f"{file}: {who}: {wrong[0][-1]}: {wrong[1]}")
-        return found
-    objects: list[Any] = []
-    for index, tree in enumerate(given if isinstance(given, list) else [given]):
-        place = (*steps, index) if isinstance(given, list) else steps
-        if not {"apiVersion", "kind"} & tree.keys():
-            tree = {"apiVersion": "v1", "kind": "Pod", **tree}  # noqa: PLW2901  # a pod is meant
-        try:
-            made = manifest.decode(msgspec.json.encode(tree), builtin_table())
-        except ValueError as error:
-            raise loaded.mistake((*place, *_field(error)), str(error)) from None
-        for obj in made:
-            if wrong := misscripted(obj, place):
-                raise loaded.mistake(*wrong)
-        objects += made
-    return tuple(objects)

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kube.api.resources import ResourceTable
 from kube.api.types.core_v1 import Container, Pod, PodSpec, PodTemplateSpec
 from kube.apimachinery import config_files
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -14,6 +15,7 @@ from kube.cri.simulated.behaviour import PREFIX, check_keys, check_value
 from kube.kubelet.container import all_containers
 from kube.simulation.scenario.arrivals import Task
 from kube.simulation.scenario.collector import WORKLOAD_LABEL
+from kube.simulation.scenario.references import renamed
 
 TASK: Final = Pod(spec=PodSpec(containers=(Container(name="task", image="task"),), restart_policy="Never"))
 """The manifest of a trace that has none of its own."""
@@ -31,13 +33,16 @@ def prepared(objects: Sequence[Any], workload: str) -> tuple[Any, ...]:
     return tuple(_change_pods(_named(obj, _name(obj) or workload), label) for obj in objects)
 
 
-def copies(objects: Sequence[Any], number: int, task: Task) -> tuple[Any, ...]:
+def copies(objects: Sequence[Any], number: int, task: Task, table: ResourceTable) -> tuple[Any, ...]:
     """The objects of the ``number``-th arrival."""
 
     def change(pod: Any) -> Any:
         return _sized(pod, task)
 
-    named = [_named(obj, f"{obj.metadata.name}-{number}") for obj in objects]
+    if len(objects) > 1:
+        named = renamed(objects, number, table)
+    else:
+        named = [_named(obj, f"{obj.metadata.name}-{number}") for obj in objects]
     if task.duration is None and task.priority is None and not task.requests:
         return tuple(named)
     return tuple(_change_pods(obj, change) for obj in named)
@@ -50,6 +55,14 @@ def priority_class(priority: int) -> str:
 def has_pods(objects: Iterable[Any]) -> bool:
     """Whether any object is a pod, or makes pods."""
     return any(isinstance(obj, Pod) or _template(obj) is not None for obj in objects)
+
+
+def pod_spec(obj: Any) -> PodSpec | None:
+    """That of a pod, or of the pods that the object makes."""
+    if isinstance(obj, Pod | PodTemplateSpec):
+        return obj.spec
+    name = _template(obj)
+    return None if name is None else pod_spec(getattr(obj.spec, name))
 
 
 def misscripted(obj: Any, steps: config_files.Path = ()) -> tuple[config_files.Path, str] | None:

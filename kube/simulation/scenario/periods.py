@@ -41,6 +41,11 @@ class Level:
             self._areas[period] / min(length, now - period * length) for period in range(begun(now, length))
         ]
 
+    def area(self, now: float) -> float:
+        """The number multiplied by the seconds for which it held."""
+        self._advance(now)
+        return sum(self._areas)
+
     def _advance(self, now: float) -> None:
         since, self._since = self._since, now
         if not self.value:

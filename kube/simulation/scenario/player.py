@@ -1,67 +1,162 @@
-"""Acts out a scenario on a running cluster: creates and deletes objects, and lets nodes fail."""
+"""Acts out a scenario on a running cluster: creates and deletes objects, takes the steps, and lets nodes fail."""
 
 import asyncio
-from collections.abc import Mapping
-from typing import Any, Final
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from itertools import filterfalse
+from typing import Any, Final, cast
+
+from msgspec.structs import replace
 
 from kube.actors.cluster.cluster import Cluster
+from kube.actors.cluster.config import node_config
 from kube.actors.node.failures import NodeFailures
+from kube.api.types.apiextensions_v1 import CustomResourceDefinition
+from kube.api.types.core_v1 import Node, Pod
 from kube.api.types.scheduling_v1 import PriorityClass
 from kube.apimachinery import config_files
-from kube.apimachinery.errors import ApiError, is_not_found
+from kube.apimachinery.errors import AlreadyExistsError, ApiError, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import Chance
 from kube.base.tasks import TaskOwner
+from kube.client.kinds import row_of_object
 from kube.cri.simulated.distributions import drawn
+from kube.kubelet.simulated.node_failures import FailureKind, NodeFailure
 from kube.simulation.scenario.arrivals import arrivals
-from kube.simulation.scenario.collector import WorkloadRecord
 from kube.simulation.scenario.definition import Workload
 from kube.simulation.scenario.files import LoadedScenario
 from kube.simulation.scenario.manifests import copies, priority_class
+from kube.simulation.scenario.measurements import Measurements
+from kube.simulation.scenario.names import reference
+from kube.simulation.scenario.shared_load import container_usage, total_at
+from kube.simulation.scenario.steps import FIELD_MANAGER, Steps
+from kube.why.evidence import Finding
 
 _INVALID: Final = (400, 422)
 
 
+class _Failures(NodeFailures):
+    """Reports a loss of power at once, as the users of the node's pods notice it."""
+
+    def __init__(self, cluster: Cluster, report: Callable[[str, Finding | None], None]) -> None:
+        super().__init__(cluster.system, cluster.nodes)
+        self._report = report
+
+    async def begin(self, name: str, kind: FailureKind, delay: float = 1.0) -> None:
+        if kind == "power":
+            self._report(name, Finding("NodeOff", f"Its node {name} has lost power."))
+        await super().begin(name, kind, delay)
+
+    async def end(self, name: str, kind: FailureKind) -> None:
+        await super().end(name, kind)
+        if kind == "power" and self._nodes[name].ref is not None:
+            self._report(name, None)
+
+
 class Player:
-    """``records`` learn which objects of a workload the API server has refused."""
+    """``now`` returns the seconds since the beginning of the scenario."""
 
     def __init__(
         self,
         cluster: Cluster,
         loaded: LoadedScenario,
         chance: Chance,
-        records: Mapping[str, WorkloadRecord],
+        measured: Measurements,
+        now: Callable[[], float],
     ) -> None:
-        self._records = records
+        self._records = measured.collector.workloads
+        self._tracker = measured.tracker
         self._cluster = cluster
         self._client = cluster.reader
         self._loaded = loaded
         self._chance = chance
+        self._now = now
         self._tasks = TaskOwner("scenario")
-        self._failures = NodeFailures(cluster.system, cluster.nodes)
-        self._begun = 0.0
+        self._failures = _Failures(cluster, lambda name, loss: self._tracker.machine(now(), name, loss))
+        self._begun: float | None = None
 
     async def prepare(self) -> None:
         """Create what the workloads need, and let the API server check them. Raises ConfigFileError."""
-        tasks = [task for each in self._loaded.tasks.values() for task in each]
+        loaded, client = self._loaded, self._cluster.client
+        tasks = [task for each in loaded.tasks.values() for task in each]
         for priority in sorted({task.priority for task in tasks if task.priority is not None}):
             metadata = ObjectMeta(name=priority_class(priority))
-            await self._client.create(PriorityClass(metadata=metadata, value=priority))
-        for index, workload in enumerate(self._loaded.scenario.workloads):
-            for obj in self._loaded.objects[workload.name]:
-                try:
-                    await self._client.create(obj, dry_run=True)
-                except ApiError as error:
-                    if error.code in _INVALID:  # others may concern objects that are created before this one
-                        raise self._loaded.mistake(_field(index, workload, error), error.message) from None
+            with suppress(AlreadyExistsError):  # in the origin
+                await self._client.create(PriorityClass(metadata=metadata, value=priority))
+        workloads = list(enumerate(loaded.scenario.workloads))
+        for index, workload in workloads:
+            for crd in filter(_is_crd, loaded.objects[workload.name]):
+                with self._blaming(("workloads", index, "manifest"), workload.manifest):
+                    await client.create(crd)
+        for index, workload in workloads:
+            for obj in filterfalse(_is_crd, loaded.objects[workload.name]):
+                with self._blaming(("workloads", index, "manifest"), workload.manifest):
+                    await client.create(obj, dry_run=True)
+        # What changes an object that the scenario creates later can't be checked yet.
+        known = {reference(obj) for objects in loaded.objects.values() for obj in objects}
+        for index, pairs in sorted(
+            loaded.applied.items(), key=lambda item: loaded.scenario.steps[item[0]].at
+        ):
+            for tree, obj in pairs:
+                if reference(obj) not in known and client.resources.by_api_version(obj.api_version, obj.kind):
+                    with self._blaming(("steps", index, "apply"), loaded.scenario.steps[index].apply):
+                        await client.apply(tree, field_manager=FIELD_MANAGER, force=True, dry_run=True)
+                known.add(reference(obj))
 
-    def start(self) -> None:
+    @contextmanager
+    def _blaming(self, place: config_files.Path, manifest: object) -> Iterator[None]:
+        """An invalid object is a mistake of the scenario. Other errors may concern objects that are created before it."""
+        try:
+            yield
+        except LookupError as error:  # its CRD is not established, or comes with a later step
+            raise self._loaded.mistake(place, str(error)) from None
+        except ApiError as error:
+            if error.code in _INVALID:
+                inner = (
+                    config_files.path(error.causes[0].field)
+                    if isinstance(manifest, dict) and error.causes
+                    else ()
+                )
+                raise self._loaded.mistake((*place, *inner), error.message) from None
+
+    def start(self, steps: Steps) -> None:
         """The time of the scenario begins now."""
+        scenario = self._loaded.scenario
         self._begun = asyncio.get_running_loop().time()
-        for workload in self._loaded.scenario.workloads:
+        for workload in scenario.workloads:
             self._tasks.start(self._play(workload), name=workload.name)
         for node in self._cluster.nodes.values():
-            self._failures.follow(node, self._loaded.scenario.failures, self._chance)
+            self._failures.follow(node, scenario.failures, self._chance)
+        if scenario.steps:
+            self._tasks.start(self._take(steps), name="steps")
+        if self._loaded.loads:
+            self._cluster.node_parts(node_config(0)).declared.of = self._usage
+
+    def node(self, now: float, old: Node | None, new: Node | None) -> None:
+        """A failure at a fixed time also hits the nodes that the autoscaler adds before it is over."""
+        if old is None and new is not None and self._begun is not None:
+            node = self._cluster.nodes.get(new.metadata.name)
+            plans = [later for each in self._loaded.scenario.failures if (later := _remaining(each, now))]
+            if node is not None:
+                self._failures.follow(node, plans, self._chance)
+
+    def _usage(self, pod: Pod, _: Node, container: str) -> dict[str, float]:
+        name, ready = self._tracker.ready_peers(pod)
+        series = self._loaded.loads.get(name)
+        if series is None:
+            return {}
+        return {
+            "cpu": container_usage(pod, container, total_at(series, self._now()) / ready) if ready else 0.0
+        }
+
+    async def _take(self, steps: Steps) -> None:
+        """Steps with the same time are taken in their order, but none waits for a drain."""
+        for index, step in sorted(enumerate(self._loaded.scenario.steps), key=lambda item: item[1].at):
+            await self._until(step.at)
+            if step.action == "drain":
+                self._tasks.start(steps.run(index, step), name=step.what)
+            else:
+                await steps.run(index, step)
 
     async def aclose(self) -> None:
         """End everything. Raises the first error of the player itself."""
@@ -71,19 +166,20 @@ class Player:
             raise self._tasks.failure
 
     async def _until(self, at: float) -> None:
+        assert self._begun is not None
         delay = self._begun + at - asyncio.get_running_loop().time()
         if delay > 0:
             await asyncio.sleep(delay)
 
     async def _play(self, workload: Workload) -> None:
         loaded, chance = self._loaded, self._chance.fork(f"workload {workload.name}")
-        objects, number = loaded.objects[workload.name], 0
+        objects, number = tuple(filterfalse(_is_crd, loaded.objects[workload.name])), 0
         tasks = loaded.tasks.get(workload.name, ())
         for task in arrivals(workload.arrivals, tasks, loaded.scenario.duration, chance):
             await self._until(task.at)
             for _ in range(task.count):
                 number += 1
-                made = objects if workload.arrivals is None else copies(objects, number, task)
+                made = objects if workload.arrivals is None else copies(objects, number, task, loaded.table)
                 await self._create(workload, made, chance)
 
     async def _create(self, workload: Workload, objects: tuple[Any, ...], chance: Chance) -> None:
@@ -105,16 +201,28 @@ class Player:
             metadata = obj.metadata
             try:
                 await self._client.delete(
-                    type(obj), metadata.name, namespace=metadata.namespace, propagation_policy="Background"
+                    row_of_object(self._client.resources, obj.api_version, obj.kind),
+                    metadata.name,
+                    namespace=metadata.namespace,
+                    propagation_policy="Background",
                 )
             except ApiError as error:
                 if not is_not_found(error):
                     raise
 
 
-def _field(index: int, workload: Workload, error: ApiError) -> config_files.Path:
-    """The field of the scenario that the API server complains about."""
-    steps: config_files.Path = ("workloads", index, "manifest")
-    if isinstance(workload.manifest, dict) and error.causes:
-        return (*steps, *config_files.path(error.causes[0].field))
-    return steps
+def _is_crd(obj: Any) -> bool:
+    """CRDs are created once, before the scenario begins, so that every workload can use them."""
+    return isinstance(obj, CustomResourceDefinition)
+
+
+def _remaining(plan: NodeFailure, now: float) -> NodeFailure | None:
+    """The failure with times that count from now; None if it is over."""
+    if plan.every is not None or not isinstance(plan.at, float):
+        return plan
+    if plan.at >= now:
+        return replace(plan, at=plan.at - now)
+    is_lasting = isinstance(plan.duration, float) and plan.at + plan.duration > now
+    return (
+        replace(plan, at=0.0, duration=plan.at + cast("float", plan.duration) - now) if is_lasting else None
+    )

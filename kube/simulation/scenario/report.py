@@ -1,20 +1,28 @@
 """The report of one or several runs, as one HTML page that refers to nothing outside of it. Pure."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from html import escape
 from typing import Final
 
 from msgspec import Struct
 
-from kube.simulation.scenario import charts
+from kube.simulation.scenario import charts, verdict
 from kube.simulation.scenario.charts import Scale, Series
 from kube.simulation.scenario.report_style import STYLE
-from kube.simulation.scenario.result import Result
-from kube.simulation.scenario.summary import WORKLOAD_HEADINGS, figures, remarks, title, workload_row
-from kube.simulation.scenario.words import count, rate, share, span
+from kube.simulation.scenario.result import Outage, Result
+from kube.simulation.scenario.summary import (
+    WORKLOAD_HEADINGS,
+    comparison,
+    figures,
+    remarks,
+    title,
+    workload_row,
+)
+from kube.simulation.scenario.words import count, rate, several, share, span
 
 MARK: Final = '<meta name="generator" content="kube simulate">'
 """Tells a report from other files."""
+_MOST_ROWS: Final = 200
 
 
 class _Kind(Struct, frozen=True):
@@ -30,6 +38,7 @@ class _Kind(Struct, frozen=True):
 
 _CHARTS: Final = (
     _Kind("Pods", "by what they are doing", lambda result: result.pods, charts.stacked, count),
+    _Kind("Number of nodes", "by group", lambda result: result.node_counts, charts.stacked, rate),
     _Kind(
         "Waiting time",
         "of 95% of the pods, by the time of their creation",
@@ -76,10 +85,16 @@ def report(results: Sequence[Result]) -> str:
 
 def _page(results: Sequence[Result]) -> Iterator[str]:
     yield f'<header class="columns">{_each(results, _heading)}</header>'
-    yield f'<section class="columns">{_each(results, _figures)}</section>'
-    yield from _charts(_CHARTS[:2], results)
+    yield f'<section class="columns">{_each(results, _verdict)}</section>'
+    if len(results) == 1:
+        yield f'<section class="columns">{_each(results, _figures)}</section>'
+    else:
+        yield f'<section class="columns"><figure><h2>Comparison</h2>{_table(*comparison(results))}</figure></section>'
+    if any(result.availability for result in results):
+        yield f'<section class="columns">{_each(results, lambda result: _replicas(result, results))}</section>'
+    yield from _charts(_CHARTS[:4], results)
     yield f'<section class="columns">{_each(results, lambda result: _nodes(result, results))}</section>'
-    yield from _charts(_CHARTS[2:], results)
+    yield from _charts(_CHARTS[4:], results)
     yield f'<section class="columns one">{_workloads(results)}</section>'
     yield f'<section class="columns">{_each(results, _source)}</section>'
 
@@ -104,6 +119,42 @@ def _heading(result: Result) -> str:
     return f"<h1>{escape(result.name)}</h1><p>{escape(result.description)}</p><p>{escape(lasted)}</p>"
 
 
+def _verdict(result: Result) -> str:
+    checks = [
+        f'<p><b class="{each.outcome}">{each.outcome}</b> {escape(f"{each.what}: {each.detail}")}</p>'
+        for each in result.expectations
+    ]
+    notes = f"<h2>What the model leaves out</h2>{_paragraphs(result.notes)}" if result.notes else ""
+    return (
+        f'<figure class="verdict {"fails" if verdict.problems(result) else "holds"}">'
+        f"<h3>{escape(verdict.headline(result))}</h3>{''.join(checks)}"
+        f"{_paragraphs(verdict.step_remarks(result))}<div>{notes}</div></figure>"
+    )
+
+
+def _replicas(result: Result, results: Sequence[Result]) -> str:
+    """A row with a small chart for each workload, and the causes of its gaps."""
+    named, rows = verdict.ranked(result), []
+    for name, each in named[:_MOST_ROWS]:
+        top = max(*each.desired_over_time, *each.ready_over_time, 1, 1)
+        chart = charts.replicas(
+            each.ready_over_time, each.desired_over_time, _scale(result, results, top, _CHARTS[0])
+        )
+        rows.append(f"{_table_row('td', verdict.row(name, each)).removesuffix('</tr>')}<td>{chart}</td></tr>")
+    more = (
+        [f"{several(len(named) - _MOST_ROWS, 'more workload')} fared no worse."] if named[_MOST_ROWS:] else []
+    )
+    return (
+        "<figure><h2>Replicas</h2><p>ready against desired</p>"
+        f"<table>{_table_row('th', (*verdict.HEADINGS, 'over time'))}{''.join(rows)}</table>"
+        f"{_paragraphs([*more, *verdict.gap_remarks(named[:_MOST_ROWS])])}</figure>"
+    )
+
+
+def _paragraphs(texts: Iterable[str]) -> str:
+    return "".join([f"<p>{escape(text)}</p>" for text in texts])
+
+
 def _figures(result: Result) -> str:
     tiles = [f"<div><dd>{escape(value)}</dd><dt>{escape(name)}</dt></div>" for name, value in figures(result)]
     return f"<dl>{''.join(tiles)}</dl>"
@@ -115,17 +166,20 @@ def _top(series: Series, *, stacked: bool) -> float:
 
 
 def _scale(result: Result, results: Sequence[Result], top: float, kind: _Kind) -> Scale:
+    steps = [
+        Outage(begin=each.begin, end=each.begin, what=each.what) for each in result.steps if not each.node
+    ]
     return Scale(
         seconds=max([each.simulated for each in results]),
         period=result.period,
         top=top,
         text=kind.text,
-        outages=result.outages,
+        outages=(*result.outages, *steps),
     )
 
 
 def _nodes(result: Result, results: Sequence[Result]) -> str:
-    scale = _scale(result, results, 1.0, _CHARTS[2])
+    scale = _scale(result, results, 1.0, _CHARTS[0])
     width = charts.WIDTH * 2 if len(results) == 1 else charts.WIDTH
     steps = "".join([f'<i class="f{level}"></i>' for level in range(charts.LEVELS + 1)])
     return (
@@ -145,15 +199,16 @@ def _workloads(results: Sequence[Result]) -> str:
             rows += cells if len(results) == 1 else [(first, result.name, *rest) for first, *rest in cells]
     if len(results) > 1:
         heads = (heads[0], "run", *heads[1:])
-    notes = "".join(
-        [
-            f"<p>{escape(text if len(results) == 1 else f'{result.name}: {text}')}</p>"
-            for result in results
-            for text in remarks(result)
-        ]
-    )
-    body = "".join([_table_row("td", row) for row in rows])
-    return f"<figure><h2>Workloads</h2><table>{_table_row('th', heads)}{body}</table>{notes}</figure>"
+    notes = [
+        text if len(results) == 1 else f"{result.name}: {text}"
+        for result in results
+        for text in remarks(result)
+    ]
+    return f"<figure><h2>Pods by workload</h2>{_table(heads, rows)}{_paragraphs(notes)}</figure>"
+
+
+def _table(headings: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    return f"<table>{_table_row('th', headings)}{''.join([_table_row('td', row) for row in rows])}</table>"
 
 
 def _table_row(tag: str, cells: Sequence[str]) -> str:

@@ -1,4 +1,4 @@
-"""The style sheet of the report. Classes ``c0`` to ``c3`` are areas, ``l0`` to ``l5`` lines, and ``f0`` to ``f8``
+"""The style sheet of the report. Classes ``c0`` to ``c5`` are areas, ``l0`` to ``l5`` lines, and ``f0`` to ``f8``
 say how full a node is.
 """
 
@@ -55,6 +55,7 @@ svg text { font: 11px system-ui, -apple-system, "Segoe UI", Roboto, "Liberation 
 .note { fill: transparent; }
 .note:hover { fill: var(--text); fill-opacity: 0.08; }
 .c0 { --own: var(--c0); } .c1 { --own: var(--c1); } .c2 { --own: var(--c2); } .c3 { --own: var(--c3); }
+.c4 { --own: var(--l0); } .c5 { --own: var(--l2); }
 .l0 { --own: var(--l0); } .l1 { --own: var(--l1); } .l2 { --own: var(--l2); }
 .l3 { --own: var(--l3); } .l4 { --own: var(--l4); } .l5 { --own: var(--l5); }
 .down { --own: var(--down); }
@@ -72,6 +73,15 @@ th { color: var(--dim); font-weight: 500; font-size: 12.5px; }
 th, td { text-align: right; padding: 5px 8px; border-bottom: 1px solid var(--rule); }
 th:first-child, td:first-child { text-align: left; padding-left: 0; }
 table ~ p { margin-top: 8px; color: var(--dim); overflow-wrap: anywhere; }
+td svg { width: 100%; min-width: 90px; height: 26px; }
+.one td:has(svg) { width: 36%; padding-right: 0; }
+.verdict { height: 100%; border-left: 5px solid var(--own); overflow-wrap: anywhere; }
+.verdict h3 { font-size: 17px; line-height: 1.35; }
+.verdict p { display: block; margin: 4px 0 0; }
+.verdict div { color: var(--dim); font-size: 13px; margin-top: 8px; }
+.verdict div h2 { font-size: inherit; }
+b { color: var(--own); }
+.holds { --own: var(--c0); } .fails { --own: var(--c1); } .unchecked { --own: var(--c3); }
 summary { cursor: pointer; font-weight: 600; }
 pre { overflow-x: auto; margin-top: 10px; font: 12.5px/1.5 ui-monospace, "DejaVu Sans Mono", monospace; }
 footer { color: var(--dim); font-size: 12.5px; margin-top: 12px; }

@@ -3,22 +3,24 @@
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.api.helpers.pods import POD_SCHEDULED
+from kube.api.helpers.pods import POD_SCHEDULED, is_pod_active
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import find_condition
+from kube.simulation.scenario.availability import STARTING, GapRecord, Replicas
 from kube.simulation.scenario.collector import (
     WORKLOAD_LABEL,
-    Collector,
     NodeRecord,
     Stage,
     WorkloadRecord,
     is_refusal,
+    obstacle,
 )
+from kube.simulation.scenario.measurements import Measurements
 from kube.simulation.scenario.periods import Level, Spread, begun
 
 MAX_ROWS: Final = 90
@@ -94,6 +96,127 @@ class Outage(_Data, frozen=True, kw_only=True):
     what: str
 
 
+class Cause(_Data, frozen=True):
+    """A finding of ``kube why``."""
+
+    reason: str
+    text: str
+
+
+class Gap(_Data, frozen=True, kw_only=True):
+    """A time with fewer ready replicas than desired."""
+
+    begin: float
+    end: float | None
+    """None if it lasts until the end."""
+    fewest: int
+    lowest: float
+    downtime: float
+    causes: tuple[Cause, ...]
+
+
+class Availability(_Data, frozen=True, kw_only=True):
+    """The replicas of a Deployment, StatefulSet, DaemonSet or the like. New ones that start without trouble are no gap."""
+
+    name: str
+    """``deployment/web``, or with a namespace ``shop/deployment/web``."""
+    workload: str
+    """The scenario's workload to which it belongs, if there is one."""
+    kind: str
+    initial: int
+    """The replicas that were ready at the beginning, as those of a dump are."""
+    ready: int
+    placed: int
+    """The replicas that have a node, ready or not."""
+    desired: int
+    """These three in the end."""
+    fewest: int
+    """The fewest ready replicas in any gap, and without a gap those in the end."""
+    lowest: float
+    """The lowest share of the desired replicas that was ready."""
+    downtime: float
+    """The seconds without any ready replica."""
+    recovery: float
+    """The seconds of the longest gap."""
+    gap_count: int
+    gaps: tuple[Gap, ...]
+    """The 20 worst, in the order of time."""
+    ready_over_time: tuple[float, ...]
+    desired_over_time: tuple[float, ...]
+
+    @classmethod
+    def of(cls, replicas: Replicas, now: float) -> "Availability":
+        replicas.finish(now)
+        return cls(
+            name=replicas.name,
+            workload=replicas.workload,
+            kind=replicas.kind,
+            initial=replicas.initial,
+            placed=replicas.ready
+            + sum(is_pod_active(pod) and pod.spec.node_name != "" for pod in replicas.unready.values()),
+            ready=replicas.ready,
+            desired=replicas.desired,
+            fewest=replicas.ready if replicas.fewest is None else replicas.fewest,
+            lowest=replicas.lowest,
+            downtime=round(replicas.downtime, 3),
+            recovery=round(replicas.recovery, 3),
+            gap_count=replicas.gap_count,
+            gaps=tuple(
+                Gap(
+                    begin=round(gap.begin, 3),
+                    end=None if gap.end is None else round(gap.end, 3),
+                    fewest=gap.fewest,
+                    lowest=gap.lowest,
+                    downtime=round(gap.downtime, 3),
+                    causes=causes(gap),
+                )
+                for gap in replicas.gaps
+            ),
+            ready_over_time=_short(replicas.ready_level.means(now)),
+            desired_over_time=_short(replicas.desired_level.means(now)),
+        )
+
+
+def causes(gap: GapRecord) -> tuple[Cause, ...]:
+    """That replacements take time to start is only worth a mention if nothing else is known."""
+    found = [Cause(reason, text if text.endswith(".") else f"{text}.") for reason, text in gap.causes.items()]
+    is_told = gap.end is not None and any(each.reason not in STARTING for each in found)
+    return tuple(each for each in found if not (is_told and each.reason in STARTING))
+
+
+class Impact(_Data, frozen=True, kw_only=True):
+    """What the drain of one node did to a workload."""
+
+    name: str
+    desired: int
+    fewest: int
+    recovered: bool
+    """Whether its replicas were ready again while the node was still cordoned."""
+    cause: str
+
+
+class StepResult(_Data, frozen=True, kw_only=True):
+    what: str
+    begin: float
+    end: float | None = None
+    completed: bool = False
+    obstacle: str = ""
+    """What it last had to wait for, such as a PodDisruptionBudget, or why it failed."""
+    blocker: str = ""
+    """The workload whose pod could not be evicted."""
+    node: str = ""
+    impacts: tuple[Impact, ...] = ()
+    """Both for one node of a drain that takes one after the other."""
+
+
+class Check(_Data, frozen=True, kw_only=True):
+    """The outcome of an expectation."""
+
+    what: str
+    outcome: Literal["holds", "fails", "unchecked"]
+    detail: str
+
+
 class Result(_Data, frozen=True, kw_only=True):
     """Lists have a value for each period of ``period`` seconds."""
 
@@ -129,17 +252,32 @@ class Result(_Data, frozen=True, kw_only=True):
     """By resource, the share of what the ready nodes have."""
     nodes: tuple[NodeRow, ...]
     outages: tuple[Outage, ...]
+    availability: tuple[Availability, ...] = ()
+    steps: tuple[StepResult, ...] = ()
+    expectations: tuple[Check, ...] = ()
+    warnings: tuple[str, ...] = ()
+    """The warning events about other objects, such as a Job that can't create its pods."""
+    node_counts: Mapping[str, tuple[float, ...]] = {}
+    """By group."""
+    node_hours: float = 0.0
+    cost: float | None = None
+    """None if no node has a price."""
+    unpriced: int = 0
+    """The nodes that have no price, and so are not part of the cost."""
+    notes: tuple[str, ...] = ()
+    """What the model leaves out for this scenario."""
 
 
 def conclude(
-    collector: Collector,
+    measured: Measurements,
     now: float,
     pods: Iterable[Pod],
     **facts: Any,
 ) -> Result:
     """``pods`` are those that exist now, and ``facts`` the fields of the result that are known without a measurement.
-    The collector can't be used afterwards.
+    Nothing more can be measured afterwards.
     """
+    collector, fleet = measured.collector, measured.fleet
     still: Counter[str] = Counter()
     reasons: Counter[tuple[str, str]] = Counter()
     stuck: Counter[str] = Counter()
@@ -154,9 +292,9 @@ def conclude(
             if scheduled is not None and is_refusal(scheduled):
                 reasons[name, scheduled.message] += 1
             collector.end_wait(now, pod)
-        elif obstacle := _obstacle(pod):
+        elif why := obstacle(pod):
             stuck[name] += 1
-            obstacles[name][obstacle] += 1
+            obstacles[name][why] += 1
     every = Spread()
     for record in collector.workloads.values():
         every.include(record.waits)
@@ -196,17 +334,16 @@ def conclude(
             if level.highest
         },
         nodes=_rows(collector.nodes, now),
+        availability=tuple(Availability.of(each, now) for each in measured.tracker.workloads.values()),
+        warnings=tuple(
+            f"{name}: {reason}: {message}" for (name, reason), message in measured.warnings.items()
+        ),
+        node_counts={name: _short(level.means(now)) for name, level in fleet.groups.items()},
+        node_hours=round(fleet.node_hours(now), 4),
+        cost=None if (cost := fleet.cost(now)) is None else round(cost, 4),
+        unpriced=len(fleet.unpriced),
         **facts,
     )
-
-
-def _obstacle(pod: Pod) -> str:
-    """Why a container of the pod does not start; empty if all do, or are only on their way."""
-    for each in (*pod.status.init_container_statuses, *pod.status.container_statuses):
-        waiting = each.state.waiting
-        if waiting is not None and waiting.reason not in ("ContainerCreating", "PodInitializing"):
-            return f"{waiting.reason}: {waiting.message}"
-    return ""
 
 
 def _place(resource: tuple[str, Level]) -> tuple[bool, str]:

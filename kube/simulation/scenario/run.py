@@ -3,38 +3,46 @@
 import asyncio
 import os
 from collections.abc import Awaitable, Callable
-from math import inf
-from typing import Any, Final
+from math import ceil, inf
+from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kube.actors.cluster.cluster import Cluster
-from kube.actors.cluster.config import node_config
-from kube.api.resources import builtin_table
-from kube.api.types.core_v1 import Node, Pod
+from kube.actors.snapshots.snapshot import Snapshot, SnapshotError
+from kube.api.types.core_v1 import Node
 from kube.base.callbacks import require_sync
 from kube.base.chance import Chance
 from kube.base.clock import LoopClock
 from kube.base.tasks import TaskOwner
 from kube.base.version import KUBERNETES_GIT_VERSION, VERSION
-from kube.client.cache.informer import SharedInformer
-from kube.client.cache.list_watch import Selection
-from kube.client.kinds import resource_of
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import FailureKind
+from kube.kubelet.simulated.node_groups import group_of
 from kube.simulation.loop import VirtualTimeLoop
+from kube.simulation.scenario.availability import Tracker
 from kube.simulation.scenario.collector import Collector, Stage
 from kube.simulation.scenario.definition import Scenario
+from kube.simulation.scenario.expectations import checks
 from kube.simulation.scenario.files import LoadedScenario, load
+from kube.simulation.scenario.fleet import Fleet
 from kube.simulation.scenario.manifests import has_pods
+from kube.simulation.scenario.measurements import Measurements
+from kube.simulation.scenario.observer import Observer
+from kube.simulation.scenario.omissions import calls_a_server, omissions
 from kube.simulation.scenario.player import Player
-from kube.simulation.scenario.result import Outage, Result, conclude
-from kube.simulation.scenario.virtual_cluster import CONTROLLERS, VirtualCluster, machines
+from kube.simulation.scenario.pod_log import PodLog
+from kube.simulation.scenario.result import OTHER, Outage, Result, conclude
+from kube.simulation.scenario.steps import Steps
+from kube.simulation.scenario.virtual_cluster import LEFT_OUT, VirtualCluster, machines
 
 EPOCH: Final = 1_767_225_600.0
 """The wall clock's time at the beginning of a run on virtual time: 2026-01-01 00:00 UTC."""
 STEPS: Final = 1000
 """How often a run reports its progress."""
+_LOOK: Final = 30
+"""The seconds after which a run that ends with its steps looks at them again."""
 
 
 class Progress(Struct, frozen=True, kw_only=True):
@@ -65,8 +73,12 @@ def simulate(
     """
     require_sync("progress", progress)
     loaded = scenario if isinstance(scenario, LoadedScenario) else load(scenario)
+    return in_virtual_time(ScenarioRun(loaded, seed, progress, interruptible=interruptible))
+
+
+def in_virtual_time(run: "ScenarioRun") -> Result:
     with asyncio.Runner(loop_factory=_loop) as runner:
-        return runner.run(ScenarioRun(loaded, seed, progress, interruptible=interruptible).main())
+        return runner.run(run.main())
 
 
 def _loop() -> VirtualTimeLoop:
@@ -86,9 +98,12 @@ class ScenarioRun:
         *,
         interruptible: bool = False,
         connect: Connect | None = None,
+        log: PodLog | None = None,
+        ends_with_steps: bool = False,
     ) -> None:
         """``interruptible``: the end of the task by cancellation ends only the scenario. ``connect``: another process
-        schedules; this function is called with the cluster, and returns when that process has begun.
+        schedules; this function is called with the cluster, and returns when that process has begun. ``log`` gets
+        a row for each pod. ``ends_with_steps``: the scenario's duration is only an upper limit.
         """
         self.loaded = loaded
         self.seed = loaded.scenario.seed if seed is None else seed
@@ -96,7 +111,11 @@ class ScenarioRun:
         self._interruptible = interruptible
         self._connect = connect
         workloads = [name for name, objects in loaded.objects.items() if has_pods(objects)]
-        self._collector = Collector(loaded.scenario.duration, workloads)
+        collector = Collector(loaded.scenario.duration, workloads)
+        tasks = {each.name for each in loaded.scenario.workloads if each.arrivals is not None}
+        fleet = Fleet(collector.length, self._classify)
+        self._measured = Measurements(collector, Tracker(collector.length, tasks), fleet, log)
+        self._ends_with_steps = ends_with_steps
         self._begun = inf
 
     @property
@@ -105,88 +124,101 @@ class ScenarioRun:
         passed = asyncio.get_running_loop().time() - self._begun
         return min(max(0.0, passed), float(self.loaded.scenario.duration))
 
+    def _classify(self, node: Node) -> tuple[str, float | None]:
+        group = group_of(self.loaded.scenario.nodes, node.metadata.name, node.metadata.labels)
+        return (OTHER, None) if group is None else (group.name, group.price)
+
     async def main(self) -> Result:
         """Raises ConfigFileError."""
-        scenario, chance = self.loaded.scenario, Chance(self.seed)
         is_virtual = isinstance(asyncio.get_running_loop(), VirtualTimeLoop)
-        clock = LoopClock(EPOCH) if is_virtual else None
-        if is_virtual and self.loaded.has_extenders:
-            raise self.loaded.mistake(("scheduler",), "its extenders can be reached only in real time")
-        listen = None if self._connect is None else ("127.0.0.1", 0)
-        async with (
-            (VirtualCluster if is_virtual else Cluster)(
-                nodes=tuple(machines(self.loaded) if is_virtual else scenario.node_configs(node_config)),
-                simulation=ClusterScript(pods=scenario.pods, images=scenario.images, seed=self.seed),
-                seed=self.seed,
-                clock=clock,
-                listen=listen,
-                controllers=CONTROLLERS if is_virtual else ("*",),
-                scheduler=self._connect is None,
-                scheduler_config=self.loaded.scheduler,
-            ) as cluster,
-            TaskOwner("measurements") as tasks,
-        ):
-            if self._connect is not None:
-                await self._connect(cluster)
-            player = Player(cluster, self.loaded, chance.fork("scenario"), self._collector.workloads)
-            await player.prepare()
-            node_informer = self._follow(cluster, Node, self._collector.node, tasks)
-            pod_informer = self._follow(cluster, Pod, self._collector.pod, tasks)
-            await node_informer.wait_synced()
-            await pod_informer.wait_synced()
-            self._begun = asyncio.get_running_loop().time()
-            player.start()
-            try:
-                await self._wait(scenario)
-                end = float(scenario.duration)
-            except asyncio.CancelledError:
-                task = asyncio.current_task()
-                if not self._interruptible or task is None:
-                    raise
-                task.uncancel()
-                end = self.now
-            finally:
-                await player.aclose()
-            return conclude(
-                self._collector,
-                end,
-                pod_informer.lister.list(),
-                name=self.loaded.name,
-                description=scenario.description,
-                scenario=self.loaded.text,
-                seed=self.seed,
-                version=VERSION,
-                kubernetes_version=KUBERNETES_GIT_VERSION,
-                scheduler="kube-actors" if self._connect is None else "another process",
-                clock="virtual" if is_virtual else "real",
-                duration=float(scenario.duration),
-                outages=_outages(scenario, end),
-            )
+        if is_virtual:
+            if self.loaded.has_extenders:
+                raise self.loaded.mistake(("scheduler",), "its extenders can be reached only in real time")
+            self.loaded = self.loaded.without(calls_a_server, "Left out, because they call other servers")
+        try:
+            async with self._cluster(is_virtual=is_virtual) as cluster, TaskOwner("measurements") as tasks:
+                if self._connect is not None:
+                    await self._connect(cluster)
+                return await self._play(cluster, tasks, "virtual" if is_virtual else "real")
+        except SnapshotError as error:
+            raise self.loaded.mistake(("from",), str(error)) from None
 
-    def _follow(self, cluster: Cluster, kind: type, take: Callable[..., None], tasks: TaskOwner) -> Any:
-        """An informer that passes every change on to the collector."""
-        informer: SharedInformer[Any] = SharedInformer(
-            cluster.loopback.admin(),
-            Selection(resource_of(builtin_table(), kind)),
-            clock=cluster.system.clock,
-            chance=Chance(self.seed),
+    def _cluster(self, *, is_virtual: bool) -> Cluster:
+        loaded, scenario, origin = self.loaded, self.loaded.scenario, self.loaded.origin
+        controllers, snapshot = ("*",), None
+        if origin is not None:
+            # The machines are an argument of their own, so that they can skip heartbeats.
+            snapshot = Snapshot(replace(origin.snapshot.contents, nodes=()))
+            controllers = controllers if origin.is_dump else snapshot.settings.get("controllers", controllers)
+        return (VirtualCluster if is_virtual else Cluster)(
+            snapshot=snapshot,
+            nodes=tuple(machines(loaded)) if is_virtual else loaded.machines(),
+            node_groups=scenario.nodes,
+            simulation=ClusterScript(
+                pods=scenario.pods, images=scenario.images, autoscaler=scenario.autoscaler, seed=self.seed
+            ),
+            seed=self.seed,
+            clock=LoopClock((origin and origin.time) or EPOCH) if is_virtual else None,
+            listen=None if self._connect is None else ("127.0.0.1", 0),
+            controllers=(*controllers, *(LEFT_OUT if is_virtual else ())),
+            scheduler=self._connect is None,
+            scheduler_config=loaded.scheduler,
         )
 
-        def changed(old: Any, new: Any) -> None:
-            if old is not None or new is not None:
-                take(self.now, old, new)
+    async def _play(self, cluster: Cluster, tasks: TaskOwner, clock: str) -> Result:
+        loaded, scenario, measured = self.loaded, self.loaded.scenario, self._measured
+        player = Player(cluster, loaded, Chance(self.seed).fork("scenario"), measured, lambda: self.now)
+        await player.prepare()
+        observer = Observer(cluster, measured, lambda: self.now, tasks)
+        pods = await observer.start(player.node)
+        steps = Steps(cluster, loaded, measured, pods=pods, now=lambda: self.now, explain=observer.explain)
+        self._begun = asyncio.get_running_loop().time()
+        player.start(steps)
+        try:
+            await self._wait(scenario, steps)
+            end = duration = self.now if self._ends_with_steps else float(scenario.duration)
+        except asyncio.CancelledError:
+            task = asyncio.current_task()
+            if not self._interruptible or task is None:
+                raise
+            task.uncancel()
+            end, duration = self.now, float(scenario.duration)
+        finally:
+            await player.aclose()
+        for replicas in list(measured.tracker.workloads.values()):
+            await observer.explain(replicas)
+        if tasks.failure is not None:
+            raise tasks.failure
+        schedulers = loaded.profiles if self._connect is None else None
+        result = conclude(
+            measured,
+            max(end, self.now),
+            pods.list(),
+            name=loaded.name,
+            description=scenario.description,
+            scenario=loaded.text,
+            seed=self.seed,
+            version=VERSION,
+            kubernetes_version=KUBERNETES_GIT_VERSION,
+            scheduler="kube-actors" if self._connect is None else "another process",
+            clock=clock,
+            duration=duration,
+            outages=_outages(scenario, end),
+            steps=tuple(steps.results),
+            notes=(*loaded.notes, *omissions(loaded.everything(), schedulers)),
+        )
+        return replace(result, expectations=tuple(checks(scenario.expect, loaded.expected, result)))
 
-        informer.listen(changed)
-        tasks.start(informer.run(), name=kind.__name__)
-        return informer
-
-    async def _wait(self, scenario: Scenario) -> None:
+    async def _wait(self, scenario: Scenario, steps: Steps) -> None:
         """Until the end of the scenario."""
-        collector = self._collector
-        for step in range(1, STEPS + 1):
+        collector = self._measured.collector
+        parts = ceil(scenario.duration / _LOOK) if self._ends_with_steps else STEPS
+        for part in range(1, parts + 1):
             await asyncio.sleep(
-                self._begun + scenario.duration * step / STEPS - asyncio.get_running_loop().time()
+                self._begun + scenario.duration * part / parts - asyncio.get_running_loop().time()
             )
+            if self._ends_with_steps and not steps.unfinished:
+                return
             if self._progress is not None:
                 self._progress(
                     Progress(

@@ -66,19 +66,30 @@ class Trace(Struct, frozen=True):
 
 def read(data: bytes, source: str) -> Trace:
     """Dates count from the earliest one. Raises ConfigFileError."""
-    table = Table(data, source, COLUMNS, "time")
+    return _read(Table(data, source, COLUMNS, "time"))
+
+
+def read_series(data: bytes, source: str) -> Trace:
+    """A time series of CPU usage: each task has the request ``cpu``. Raises ConfigFileError."""
+    columns = {"time": replace(COLUMNS["time"], names=("time", "timestamp", "date")), "cpu": COLUMNS["cpu"]}
+    return _read(Table(data, source, columns, "time"), required="cpu")
+
+
+def _read(table: Table, required: str = "time") -> Trace:
     tasks, dates = list[Task](), 0
     rows = list(table)
     unit = _unit_of_times(table, rows)
     for line, cells in rows:
         row = _Row(table, line, cells, unit)
         task = row.task()
+        if required not in cells:
+            raise row.mistake(required, "the row has none")
         dates += task.at >= _UNIX
         if 0 < dates <= len(tasks):
             raise row.mistake("time", "either all times are dates, or none is")
         tasks.append(task)
     if not tasks:
-        raise ConfigFileError(source, 0, "", "there are no rows below the header")
+        raise ConfigFileError(table.source, 0, "", "there are no rows below the header")
     tasks.sort(key=lambda task: task.at)
     if dates:
         first = tasks[0].at

@@ -1,4 +1,4 @@
-"""The values of a scenario file that have a form of their own: ``1h30m`` and ``40/min``. Pure."""
+"""The values of a scenario file that have a form of their own: ``1h30m``, ``40/min`` and ``80%``. Pure."""
 
 import re
 from collections.abc import Callable
@@ -8,6 +8,7 @@ from typing import Any, Final, Self
 from kube.cri.simulated import annotation_values
 
 _RATE: Final = re.compile(r"(.+?)(?:/| per )(?:an? )?(.+)")
+_READY: Final = re.compile(r"([0-9]+(?:\.[0-9]+)?)%|[0-9]+")
 
 
 def seconds(text: str) -> float:
@@ -44,8 +45,28 @@ class Rate(float):
         return cls(rate)
 
 
+class Ready(str):
+    """A number of replicas, or their share of the desired ones: ``2``, ``80%``."""
+
+    __slots__ = ()
+    ALLOWED: Final = "a number of replicas such as 2, or a share up to 100% such as 80%"
+
+    @classmethod
+    def read(cls, given: object) -> Self:
+        written = _READY.fullmatch(str(given).replace(" ", "").replace(",", "."))
+        if written is None or float(written[1] or 0) > 100:
+            raise ValueError(given)
+        return cls(written[0])
+
+    def is_met(self, fewest: int, lowest: float) -> bool:
+        """By the fewest ready replicas and their lowest share. It never asks for more replicas than are desired."""
+        if self.endswith("%"):
+            return 100 * lowest >= float(self[:-1]) - 1e-9
+        return lowest == 1 or fewest >= int(self)
+
+
 _FORMS: Final[dict[Any, tuple[Callable[[object], Any], str]]] = {
-    each: (each.read, each.ALLOWED) for each in (Seconds, Rate)
+    each: (each.read, each.ALLOWED) for each in (Seconds, Rate, Ready)
 }
 
 

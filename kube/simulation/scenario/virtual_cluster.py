@@ -6,13 +6,15 @@ from typing import Any, Final
 from msgspec.structs import asdict, replace
 
 from kube.actors.cluster.cluster import Cluster
-from kube.actors.cluster.config import node_config
+from kube.api.apiextensions.custom_object import CustomObject
+from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.authentication_v1 import UserInfo
 from kube.client.event_broadcaster import UnwantedError
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
 from kube.kubelet.config import KubeletConfig, SteadyNodeConfig
 from kube.kubelet.node.status import LEASE_NAMESPACE
 from kube.simulation.scenario.files import LoadedScenario
+from kube.simulation.scenario.omissions import KWOK
 
 _WORKLOAD_GROUPS: Final = frozenset(
     (
@@ -24,31 +26,35 @@ _WORKLOAD_GROUPS: Final = frozenset(
 
 _FOREVER: Final = 10**9
 
-CONTROLLERS: Final = ("*", "-endpoint", "-endpointslice", "-endpointslicemirroring")
+LEFT_OUT: Final = ("-endpoint", "-endpointslice", "-endpointslicemirroring")
 """Nothing connects to the Services. Each pod that starts or ends would have their controllers go through all pods of its
 Service.
 """
 
 
 class VirtualCluster(Cluster):
-    """Its components write no Events, because no program can connect and read them. Their watches don't time
-    out, so the kubelets need no bookmarks.
+    """It stores only the Events that explain a gap: warnings, except for the scheduler's, which pods repeat in a
+    condition. The watches of its components don't time out, so the kubelets need no bookmarks.
     """
 
     def component_transport(self, component: str, user: UserInfo) -> Transport:
-        return _Quiet(super().component_transport(component, user), has_bookmarks=component != "kubelet")
+        return _Quiet(super().component_transport(component, user), component)
 
 
 class _Quiet:
     """Implements ``kube.client.interface.Transport`` over another one."""
 
-    def __init__(self, inner: Transport, *, has_bookmarks: bool) -> None:
+    def __init__(self, inner: Transport, component: str) -> None:
         self._inner = inner
-        self._has_bookmarks = has_bookmarks
+        self._has_bookmarks = component != "kubelet"
+        self._has_events = component != "scheduler"
 
     async def call(self, request: Request) -> Any:
         if request.resource.plural == "events":
-            raise UnwantedError  # which saves 5 % of a scenario with many pods
+            if not self._has_events:
+                raise UnwantedError
+            if request.verb == "create" and request.body.type != "Warning":
+                return request.body
         return await self._inner.call(request)
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
@@ -61,10 +67,13 @@ class _Quiet:
 
 
 def machines(loaded: LoadedScenario) -> Iterator[KubeletConfig]:
-    """The nodes of the scenario. Those that never fail skip heartbeats, unless an object may notice that."""
+    """The nodes of the scenario. Those that never fail skip heartbeats, unless an object may notice that.
+
+    The objects of the origin have let the heartbeats of its own cluster pass.
+    """
     scenario = loaded.scenario
-    is_observed = any(_may_notice_heartbeats(obj) for objects in loaded.objects.values() for obj in objects)
-    for node in scenario.node_configs(node_config):
+    is_observed = any(map(_may_notice_heartbeats, loaded.created()))
+    for node in loaded.machines():
         if is_observed or any(failure.concerns(node.node_name, node.labels) for failure in scenario.failures):
             yield node
         else:
@@ -72,6 +81,8 @@ def machines(loaded: LoadedScenario) -> Iterator[KubeletConfig]:
 
 
 def _may_notice_heartbeats(obj: Any) -> bool:
+    if isinstance(obj, CustomObject | CustomResourceDefinition):
+        return obj.api_version.startswith(KWOK)
     return (
         obj.api_version.rpartition("/")[0] not in _WORKLOAD_GROUPS
         or obj.kind == "Node"

@@ -1,5 +1,7 @@
 """Numbers as the summary and the report write them. Pure."""
 
+from math import floor
+
 from kube.api.printers.duration import human
 
 
@@ -24,3 +26,12 @@ def several(number: int, noun: str) -> str:
 def rate(number: float) -> str:
     """``0.25``, ``1,500``."""
     return count(number) if number >= 100 else f"{number:.3g}"
+
+
+def percent(value: float) -> str:
+    """Rounded down, so that a share just below a limit does not look like the limit."""
+    return f"{floor(100 * value + 1e-9)} %"
+
+
+def money(amount: float) -> str:
+    return f"{amount:,.2f}"

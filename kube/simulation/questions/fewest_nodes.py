@@ -1,0 +1,86 @@
+"""What is the smallest number of nodes that holds all pods?"""
+
+from collections import Counter
+from collections.abc import Sequence
+from itertools import accumulate
+from typing import Final
+
+from kube.api.helpers.pods import is_mirror_pod, is_pod_terminal
+from kube.api.helpers.resources import Amounts, add_amounts, amounts, pod_requests
+from kube.api.types.core_v1 import Node, Pod
+from kube.apimachinery.meta.accessor import controller_of
+from kube.apimachinery.quantity import NANO
+from kube.simulation.questions.answer import Answer, Run
+from kube.simulation.scenario.names import listed
+from kube.simulation.scenario.words import count, several
+
+_INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
+_TIMEOUT: Final = 300
+"""The seconds in which the pods of a node must have been replaced."""
+
+
+def fewest_nodes(nodes: Sequence[Node], pods: Sequence[Pod], run: Run) -> Answer:
+    """Each node is removed if the scheduler finds room for its pods. So the number is known to suffice, but another
+    packing may need fewer nodes.
+    """
+    result = run("fewest-nodes", {"steps": [{"at": 0, "drain": "*", "each": "remove", "timeout": _TIMEOUT}]})
+    whole, *turns = result.steps
+    removed = {each.node for each in turns if each.completed}
+    kinds = Counter(_kind(node) for node in nodes)
+    spared = Counter(_kind(node) for node in nodes if node.metadata.name in removed)
+    left = len(nodes) - len(removed)
+    harmed = [each.name for each in result.availability if each.ready < min(each.initial, each.desired)]
+    homeless = [each for each in result.workloads if each.waiting]
+    summary = f"{left:,} of {several(len(nodes), 'node')} hold all pods."
+    if homeless:
+        waiting = several(sum(each.waiting for each in homeless), "pod")
+        summary = f"The nodes do not hold all pods: {waiting} found no node. {left:,} of {len(nodes):,} hold the others."
+    bound, resource = _lower_bound(nodes, pods)
+    reasons = [each.reason for each in homeless if each.reason]
+    reasons += [f"Not ready again in the end: {listed(harmed)}."] if harmed else []
+    reasons += [] if whole.completed else ["The time ran out before every node had been tried."]
+    reasons += (
+        [f"The requests for {resource} alone need {several(bound, 'node')}."]
+        if bound and not homeless
+        else []
+    )
+    reasons += (
+        [f"Can be removed: {listed([each.node for each in turns if each.completed])}."] if removed else []
+    )
+    reasons += [f"{each.node} stays: {each.obstacle}" for each in turns if not each.completed]
+    return Answer(
+        outcome="fails" if homeless else "holds" if whole.completed and not harmed else "unchecked",
+        summary=summary,
+        headings=("kind of node", "now", "needed"),
+        rows=tuple((kind, count(number), count(number - spared[kind])) for kind, number in kinds.items()),
+        reasons=tuple(reasons),
+        notes=result.notes,
+    )
+
+
+def _kind(node: Node) -> str:
+    capacity = node.status.capacity
+    return node.metadata.labels.get(_INSTANCE_TYPE) or f"{capacity.get('cpu')} cpu, {capacity.get('memory')}"
+
+
+def _lower_bound(nodes: Sequence[Node], pods: Sequence[Pod]) -> tuple[int, str]:
+    """How many of the largest nodes it takes to cover the requests for the scarcest resource, and its name.
+
+    Pods that belong to their node, as those of DaemonSets do, reduce its room.
+    """
+    rooms = {node.metadata.name: dict(amounts(node.status.allocatable)) for node in nodes}
+    wanted: Amounts = {}
+    for pod in pods:
+        if not is_pod_terminal(pod):
+            owner, requests = controller_of(pod.metadata), {**pod_requests(pod), "pods": NANO}
+            if is_mirror_pod(pod) or (owner is not None and owner.kind == "DaemonSet"):
+                add_amounts(
+                    rooms.get(pod.spec.node_name, {}), {name: -amount for name, amount in requests.items()}
+                )
+            else:
+                add_amounts(wanted, requests)
+    bounds = []
+    for name, amount in wanted.items():
+        sums = accumulate(sorted((room.get(name, 0) for room in rooms.values()), reverse=True), initial=0)
+        bounds.append((sum(each < amount for each in sums), name))
+    return max(bounds, key=lambda bound: (bound[0], bound[1] != "pods"), default=(0, ""))

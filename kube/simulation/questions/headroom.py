@@ -1,0 +1,97 @@
+"""How many more replicas of a workload fit, and what runs out first?"""
+
+from collections import defaultdict
+from collections.abc import Mapping
+from copy import deepcopy
+from typing import Any, Final
+
+from kube.api.helpers.pods import is_pod_terminal
+from kube.api.helpers.resources import Amounts, add_amounts, amounts, pod_requests
+from kube.api.resources import builtin_table
+from kube.api.types.apps_v1 import Deployment, StatefulSet
+from kube.api.types.core_v1 import Node, Pod
+from kube.apimachinery.quantity import NANO
+from kube.simulation.questions.answer import Answer, Run
+from kube.simulation.scenario.availability import STARTING, has_replicas
+from kube.simulation.scenario.names import find, reference
+from kube.simulation.scenario.origin import Origin
+from kube.simulation.scenario.verdict import insufficient
+from kube.simulation.scenario.words import count, several
+
+_MOST: Final = 50_000
+"""The most replicas that are tried."""
+_SECONDS: Final = 900
+_LIMITS: Final = ("Unschedulable", "FailedCreate")
+"""The reasons for which a pod is missing on the real cluster too."""
+
+
+def headroom(origin: Origin, run: Run, name: str, scheduler: Mapping[str, Any]) -> Answer:
+    """``scheduler`` is the cluster's KubeSchedulerConfiguration, or empty. Raises LookupError for an unknown name."""
+    scalable = [obj for obj in origin.stored.values() if has_replicas(obj) and hasattr(obj.spec, "replicas")]
+    workload = find(name, scalable, builtin_table(), "scalable workload")
+    name, before = reference(workload), workload.spec.replicas
+    step = {"at": 0, "scale": name, "replicas": before + _upper_bound(origin, workload) + 1}
+    result = run("fit", {"duration": _SECONDS, "scheduler": _without_preemption(scheduler), "steps": [step]})
+    (found,) = (each for each in result.availability if each.name == name)
+    causes = found.gaps[-1].causes if found.gaps and found.gaps[-1].end is None else ()
+    limits = [each for each in causes if each.reason in _LIMITS]
+    others = [each.text for each in causes if each.reason not in (*_LIMITS, *STARTING)]
+    has_claims = isinstance(workload, StatefulSet) and any(
+        "PersistentVolumeClaim" in each.text for each in causes
+    )
+    more = max(0, found.placed - before)
+    fit = f"{several(more, 'more replica')} of {name} fit{'s' if more == 1 else ''}"
+    is_known = bool(limits) and not has_claims
+    what = ", ".join(dict.fromkeys(word for each in limits for word in _exhausted(each.text)))
+    return Answer(
+        outcome="unchecked" if not is_known else "holds" if more else "fails",
+        summary=f"{fit}." if is_known else f"At least {fit}, but the limit was not found.",
+        headings=("workload", "replicas", "more fit", "runs out first"),
+        rows=((name, count(before), count(more), what if is_known else "not known"),),
+        reasons=(
+            *(each.text for each in limits or causes if each.text not in others),
+            *others,
+            *filter(None, (result.steps[0].obstacle,)),
+        ),
+        notes=result.notes,
+    )
+
+
+def _exhausted(message: str) -> list[str]:
+    if "exceeded quota" in message:
+        return ["quota"]
+    return insufficient(message) or ["nodes that it may use"]
+
+
+def _upper_bound(origin: Origin, workload: Deployment) -> int:
+    """The replicas for which the nodes have resources left. The scheduler may have more objections."""
+    used: dict[str, Amounts] = defaultdict(dict)
+    for pod in origin.all(Pod):
+        if not is_pod_terminal(pod):
+            add_amounts(used[pod.spec.node_name], {**pod_requests(pod), "pods": NANO})
+    wanted = {**pod_requests(Pod(spec=workload.spec.template.spec)), "pods": NANO}
+    total = 0
+    for node in origin.all(Node):
+        room, taken = amounts(node.status.allocatable), used[node.metadata.name]
+        total += max(
+            0,
+            min(
+                (room.get(each, 0) - taken.get(each, 0)) // amount
+                for each, amount in wanted.items()
+                if amount
+            ),
+        )
+    return min(total, _MOST)
+
+
+def _without_preemption(given: Mapping[str, Any]) -> dict[str, Any]:
+    """A replica that takes the place of another pod does not count as fitting."""
+    config = {
+        "apiVersion": "kubescheduler.config.k8s.io/v1",
+        "kind": "KubeSchedulerConfiguration",
+        **deepcopy(given),
+    }
+    profiles: Any = config.get("profiles") or [{}]
+    for profile in profiles:
+        profile["plugins"] = {**(profile.get("plugins") or {}), "postFilter": {"disabled": [{"name": "*"}]}}
+    return {**config, "profiles": profiles}

@@ -1,0 +1,255 @@
+"""Follows the ready replicas of each workload against the desired ones, from the changes that watches report. Pure.
+
+A replica counts as ready while it could serve requests: its pod is Ready, is not being deleted, and is on a machine that
+exists and has power. The API shows the last two only about a minute later.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable
+from typing import Any, Final
+
+from msgspec import Struct
+
+from kube.api.helpers.pods import DISRUPTION_TARGET, is_mirror_pod, is_pod_ready, is_pod_terminal
+from kube.api.types.apps_v1 import DaemonSet, Deployment, ReplicaSet, StatefulSet
+from kube.api.types.core_v1 import Pod, ReplicationController
+from kube.apimachinery.meta.accessor import controller_of, has_condition
+from kube.simulation.scenario.collector import BLINK, WORKLOAD_LABEL
+from kube.simulation.scenario.names import reference
+from kube.simulation.scenario.periods import Level
+from kube.why.evidence import Evidence, Finding
+from kube.why.findings import findings
+
+CONTROLLERS: Final = (Deployment, ReplicaSet, StatefulSet, DaemonSet, ReplicationController)
+STARTING: Final = frozenset(("ContainerCreating", "PodInitializing", "NotReady", "Unhealthy", "MissingPods"))
+"""The reasons that ``kube why`` also gives for pods that start without trouble."""
+_MOST_GAPS: Final = 20
+_MOST_CAUSES: Final = 5
+
+
+def has_replicas(obj: Any) -> bool:
+    """Whether the object is a workload whose pods should be ready all the time."""
+    owner = controller_of(obj.metadata)
+    if isinstance(obj, Pod):
+        is_kept = owner is not None and owner.kind in {kind.__name__ for kind in CONTROLLERS}
+        return obj.spec.restart_policy in ("", "Always") and not is_kept and not is_mirror_pod(obj)
+    return isinstance(obj, CONTROLLERS) and (owner is None or owner.kind != "Deployment")
+
+
+class GapRecord(Struct, kw_only=True):
+    """A time with fewer ready replicas than desired."""
+
+    begin: float
+    end: float | None = None
+    fewest: int
+    lowest: float = 1.0
+    downtime: float = 0.0
+    has_lost: bool = False
+    """Whether a ready replica was lost, as opposed to new ones that are not ready yet."""
+    causes: dict[str, str] = {}
+    """The findings of ``kube why``, by reason."""
+
+    def explain(self, found: Iterable[Finding]) -> None:
+        """The first cause and the latest ones are kept."""
+        self.causes.update({each.reason: each.text for each in found})
+        for reason in list(self.causes)[1 : 1 - _MOST_CAUSES]:
+            del self.causes[reason]
+
+
+class Replicas:
+    """The replicas of one workload. The totals cover the gaps that have been counted."""
+
+    def __init__(self, obj: Any, length: float) -> None:
+        template = obj if isinstance(obj, Pod) else obj.spec.template
+        self.name = reference(obj)
+        self.kind: str = obj.kind
+        self.namespace: str = obj.metadata.namespace
+        self.workload: str = template.metadata.labels.get(WORKLOAD_LABEL, "")
+        self.initial = self.ready = self.desired = 0
+        self.ready_level, self.desired_level = Level(length), Level(length)
+        self.unready: dict[str, Pod] = {}
+        """By uid."""
+        self.gap: GapRecord | None = None
+        self.gaps: list[GapRecord] = []
+        """The worst ones."""
+        self.gap_count = 0
+        self.fewest: int | None = None
+        self.lowest = 1.0
+        self.downtime = self.recovery = 0.0
+        self._since = 0.0
+
+    def change(self, now: float, ready: int, desired: int) -> None:
+        gap = self.gap
+        if gap is not None:
+            if not self.ready:
+                gap.downtime += now - self._since
+            if now - gap.begin >= BLINK:  # else new pods are only on their way
+                self._lower(gap)
+        is_loss = ready < self.ready
+        self.ready, self.desired, self._since = ready, desired, now
+        self.ready_level.set(now, ready)
+        self.desired_level.set(now, desired)
+        if ready < desired:
+            gap = self.gap = gap or GapRecord(begin=now, fewest=desired)
+            if is_loss:
+                gap.has_lost = True
+                self._lower(gap)
+        elif gap is not None:
+            self.gap, gap.end = None, now
+            if now - gap.begin < BLINK:  # the desired number may have lagged, as that of a DaemonSet does
+                gap.lowest = gap.fewest / desired if desired else 1.0
+            if gap.lowest < 1 and (gap.has_lost or gap.causes.keys() - STARTING):
+                self._count(gap, now)
+
+    def finish(self, now: float) -> None:
+        """The run ends. A gap that is still open counts, whatever its cause."""
+        self.change(now, self.ready, self.desired)
+        if self.gap is not None:
+            self._lower(self.gap)
+            self._count(self.gap, now)
+
+    def _lower(self, gap: GapRecord) -> None:
+        gap.fewest = min(gap.fewest, self.ready)
+        gap.lowest = min(gap.lowest, self.ready / self.desired)
+
+    def _count(self, gap: GapRecord, now: float) -> None:
+        self.gap_count += 1
+        self.fewest = gap.fewest if self.fewest is None else min(self.fewest, gap.fewest)
+        self.lowest = min(self.lowest, gap.lowest)
+        self.downtime += gap.downtime
+        self.recovery = max(self.recovery, now - gap.begin)
+        self.gaps.append(gap)
+        if len(self.gaps) > _MOST_GAPS:
+            self.gaps.remove(max(self.gaps[:-1], key=lambda each: (each.lowest, -each.downtime)))
+
+
+class Loss(Struct):
+    """What a workload has lost since some moment."""
+
+    before: int
+    fewest: int
+    gap: GapRecord
+
+
+Losses = dict[Replicas, Loss]
+
+
+class Tracker:
+    """``now`` is always the number of seconds since the beginning of the run."""
+
+    def __init__(self, length: float, tasks: Collection[str] = ()) -> None:
+        """``length``: the seconds of a period. ``tasks``: the scenario's workloads whose bare pods come and go."""
+        self.workloads: dict[str, Replicas] = {}
+        self.unexplained: dict[Replicas, None] = {}
+        """The workloads with a gap whose pods have changed since they were last examined."""
+        self.windows: dict[object, Losses] = {}
+        """Each of these is filled for as long as it is here."""
+        self.epoch = 0.0
+        """The cluster's wall time at the beginning."""
+        self._length = length
+        self._tasks = tasks
+        self._owners: dict[str, Replicas] = {}
+        """By the uid of a controller."""
+        self._pods: dict[str, tuple[Replicas, bool]] = {}
+        """By uid: the workload of a pod, and whether the pod counts as ready."""
+        self._on_node: dict[str, dict[str, Pod]] = defaultdict(dict)
+        self._gone: dict[str, Finding] = {}
+        """The nodes whose pods can't serve, whatever their status says."""
+
+    def begin(self, epoch: float) -> None:
+        """All objects that exist at the beginning have been reported."""
+        self.epoch = epoch
+        for replicas in self.workloads.values():
+            replicas.initial = replicas.ready
+
+    def controller(self, now: float, old: Any, new: Any) -> None:
+        """An object of a kind in CONTROLLERS was created (``old`` is None), changed or deleted (``new`` is None)."""
+        obj = new or old
+        if not has_replicas(obj):
+            owner = controller_of(obj.metadata)
+            assert owner is not None
+            if parent := self._owners.get(owner.uid):
+                self._owners[obj.metadata.uid] = parent
+        else:
+            replicas = self._owners[obj.metadata.uid] = self._replicas(obj)
+            desired = obj.status.desired_number_scheduled if isinstance(obj, DaemonSet) else obj.spec.replicas
+            is_wanted = new is not None and not obj.metadata.deletion_timestamp
+            self._change(now, replicas, replicas.ready, desired if is_wanted else 0)
+        if new is None:
+            self._owners.pop(obj.metadata.uid, None)
+
+    def pod(self, now: float, old: Pod | None, new: Pod | None) -> None:
+        pod = new or old
+        assert pod is not None
+        uid, node = pod.metadata.uid, pod.spec.node_name
+        replicas, was_ready = self._pods.get(uid) or (self._workload_of(pod), False)
+        if replicas is None:
+            return
+        is_leaving = new is None or pod.metadata.deletion_timestamp is not None
+        is_ready = not is_leaving and is_pod_ready(pod) and node not in self._gone
+        self._pods[uid], self._on_node[node][uid] = (replicas, is_ready), pod
+        if old is not None and old.spec.node_name != node:
+            self._on_node[old.spec.node_name].pop(uid, None)
+        if new is None:
+            del self._pods[uid], self._on_node[node][uid]
+        if is_ready or new is None or (is_pod_terminal(pod) and replicas.kind != "Pod"):
+            replicas.unready.pop(uid, None)
+        else:
+            replicas.unready[uid] = pod
+        desired = replicas.desired
+        if replicas.kind == "Pod":  # it is missed unless its user has deleted it
+            desired = int(not is_leaving or has_condition(pod.status.conditions, DISRUPTION_TARGET))
+        self._change(now, replicas, replicas.ready + is_ready - was_ready, desired)
+        if was_ready and not is_ready:
+            self._record_loss(now, replicas, pod)
+
+    def machine(self, now: float, name: str, loss: Finding | None) -> None:
+        """A node has lost its power or was removed, as ``loss`` says, or it is back."""
+        if self._gone.get(name) == loss:
+            return
+        if loss is None:
+            del self._gone[name]
+        else:
+            self._gone[name] = loss
+        for pod in list(self._on_node[name].values()):
+            self.pod(now, pod, pod)
+
+    def ready_peers(self, pod: Pod) -> tuple[str, int]:
+        """The name of the pod's workload, and its ready replicas if the pod is one of them, or else 0."""
+        replicas, is_ready = self._pods.get(pod.metadata.uid, (None, False))
+        return ("", 0) if replicas is None else (replicas.name, replicas.ready if is_ready else 0)
+
+    def _workload_of(self, pod: Pod) -> Replicas | None:
+        owner = controller_of(pod.metadata)
+        if owner is not None and owner.uid in self._owners:
+            return self._owners[owner.uid]
+        is_task = pod.metadata.labels.get(WORKLOAD_LABEL) in self._tasks
+        return None if is_task or is_pod_terminal(pod) or not has_replicas(pod) else self._replicas(pod)
+
+    def _replicas(self, obj: Any) -> Replicas:
+        name = reference(obj)
+        if name not in self.workloads:
+            self.workloads[name] = Replicas(obj, self._length)
+        return self.workloads[name]
+
+    def _change(self, now: float, replicas: Replicas, ready: int, desired: int) -> None:
+        if (ready, desired) != (replicas.ready, replicas.desired):
+            replicas.change(now, ready, desired)
+        if replicas.gap is not None:
+            self.unexplained[replicas] = None
+
+    def _record_loss(self, now: float, replicas: Replicas, pod: Pod) -> None:
+        """The pod may be gone before it can be examined, so its last state is the first cause."""
+        gap = replicas.gap
+        if gap is None:
+            return
+        gone = self._gone.get(pod.spec.node_name)
+        found = (gone,) if gone else findings(Evidence(pod, self.epoch + now))[:1]
+        if not found and pod.metadata.uid not in self._pods:
+            found = (Finding("Deleted", "The pod was deleted."),)
+        if replicas.kind == "Pod" and pod.metadata.deletion_timestamp is not None:
+            found += (Finding("NoController", "No controller that runs here creates the pod again."),)
+        gap.explain(found)
+        for losses in self.windows.values():
+            loss = losses.setdefault(replicas, Loss(replicas.ready + 1, replicas.ready, gap))
+            loss.fewest, loss.gap = min(loss.fewest, replicas.ready), gap

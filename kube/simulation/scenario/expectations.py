@@ -1,0 +1,102 @@
+"""Judges a result by the scenario's expectations. Pure."""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Final, Literal
+
+from msgspec.structs import replace
+
+from kube.simulation.scenario.definition import Expectation
+from kube.simulation.scenario.names import listed
+from kube.simulation.scenario.result import Availability, Check, Result
+from kube.simulation.scenario.words import money, percent, several, span
+
+Outcome = Literal["holds", "fails", "unchecked"]
+EXIT_STATUS: Final[dict[Outcome, int]] = {"holds": 0, "fails": 1, "unchecked": 3}
+
+
+def overall(outcomes: Iterable[Outcome]) -> Outcome:
+    found = set(outcomes)
+    return "fails" if "fails" in found else "unchecked" if "unchecked" in found else "holds"
+
+
+def checks(expectations: Sequence[Expectation], names: Sequence[str], result: Result) -> Iterator[Check]:
+    """``names`` has the workload of each expectation, as the result calls it."""
+    for expectation, name in zip(expectations, names, strict=True):
+        concerned = [
+            each
+            for each in result.availability
+            if name in ("", each.name, each.workload) and any(each.desired_over_time)
+        ]
+        for check in (*_of_replicas(expectation, concerned), *_of_cluster(expectation, result)):
+            if check.outcome == "holds" and result.simulated < result.duration:
+                yield replace(check, outcome="unchecked", detail="the run was interrupted")
+            else:
+                yield check
+
+
+def _of_replicas(expectation: Expectation, concerned: Sequence[Availability]) -> Iterator[Check]:
+    def check(
+        limit: str,
+        holds: Callable[[Availability], bool],
+        badness: Callable[[Availability], float],
+        text: Callable[[Availability], str],
+    ) -> Check:
+        what = f"{expectation.workload or 'every workload'}: {limit}"
+        if not concerned:
+            return Check(what=what, outcome="unchecked", detail="no replicas were desired at any time")
+        failing = [each for each in concerned if not holds(each)]
+        shown = sorted(failing, key=badness, reverse=True) or [max(concerned, key=badness)]
+        details = [text(each) if len(concerned) == 1 else f"{each.name} {text(each)}" for each in shown]
+        return Check(what=what, outcome="fails" if failing else "holds", detail=listed(details))
+
+    if (ready := expectation.min_ready) is not None:
+        yield check(
+            f"minReady {ready}",
+            lambda each: ready.is_met(each.fewest, each.lowest),
+            lambda each: -each.lowest,
+            lambda each: (
+                f"fell to {each.fewest} ready ({percent(each.lowest)})" if each.gaps else "had no gap"
+            ),
+        )
+    if (downtime := expectation.max_downtime) is not None:
+        yield check(
+            f"maxDowntime {span(downtime)}",
+            # A replacement can be ready at once here, but not on a real cluster.
+            lambda each: (
+                each.downtime <= downtime and (downtime > 0 or each.lowest > 0) and not _is_down(each)
+            ),
+            lambda each: each.downtime,
+            lambda each: (
+                f"was without service for {span(each.downtime)}{' and still is' if _is_down(each) else ''}"
+            ),
+        )
+    if (recovery := expectation.max_recovery) is not None:
+        yield check(
+            f"maxRecovery {span(recovery)}",
+            lambda each: each.recovery <= recovery and each.ready >= each.desired,
+            lambda each: each.recovery,
+            lambda each: "did not recover" if each.ready < each.desired else f"took {span(each.recovery)}",
+        )
+
+
+def _is_down(each: Availability) -> bool:
+    return each.desired > 0 and not each.ready
+
+
+def _of_cluster(expectation: Expectation, result: Result) -> Iterator[Check]:
+    if (most := expectation.max_cost) is not None:
+        what = f"maxCost {most:g}"
+        if result.cost is None:
+            yield Check(what=what, outcome="unchecked", detail="no node has a price")
+        else:
+            rest = (
+                f", without the {several(result.unpriced, 'node')} that no group prices"
+                if result.unpriced
+                else ""
+            )
+            outcome: Outcome = "holds" if result.cost <= most else "fails"
+            yield Check(what=what, outcome=outcome, detail=f"the cost is {money(result.cost)}{rest}")
+    if expectation.steps_complete:
+        failed = [each.what for each in result.steps if not each.completed and not each.node]
+        detail = f"not completed: {listed(failed)}" if failed else "all were completed"
+        yield Check(what="stepsComplete", outcome="fails" if failed else "holds", detail=detail)

@@ -1,0 +1,96 @@
+"""Reads the manifests of a scenario, with the custom resources that any of them defines."""
+
+import re
+from collections.abc import Callable, Iterator, Mapping
+from pathlib import Path
+from typing import Any, Final
+
+from kube.api.resources import ResourceTable, builtin_table
+from kube.apimachinery import config_files, serializer
+from kube.apimachinery.config_files import ConfigFileError
+from kube.apimachinery.errors import ApiError
+from kube.client import manifest
+from kube.client.objects import sources
+from kube.simulation.scenario.definition import Manifest
+from kube.simulation.scenario.manifests import misscripted
+from kube.simulation.scenario.origin import define
+
+Mistake = Callable[[config_files.Path, str], ConfigFileError]
+Pairs = tuple[tuple[Mapping[str, Any], Any], ...]
+"""Objects as they are written, and typed."""
+
+_NAMED_FIELD: Final = re.compile(r'unknown field "([^"]+)"| - at `\$\.((?:[^`\[]|\[[0-9]+\])+)')
+"""In the message about a field with a wrong name, or in msgspec's about a value."""
+
+
+def read_manifests(
+    manifests: Mapping[config_files.Path, Manifest], folder: Path, table: ResourceTable, mistake: Mistake
+) -> tuple[dict[config_files.Path, Pairs], list[str]]:
+    """Returns the objects by the place of their manifest, and the custom kinds that are left out for lack of a CRD.
+
+    The resources of the CRDs are added to ``table``. Raises ConfigFileError.
+    """
+    items = {place: list(_items(given, place, folder, mistake)) for place, given in manifests.items()}
+    for place, item in (each for found in items.values() for each in found):
+        if item.tree.get("kind") == "CustomResourceDefinition":
+            define(table, [_decode(item, place, table, mistake)])
+    groups = {row.group for row in (*table, *builtin_table({"api/all": True}))}
+    undefined: list[str] = []
+    objects: dict[config_files.Path, Pairs] = {}
+    for whole, found in items.items():
+        pairs = []
+        for place, item in found:
+            version, kind = item.type
+            if "." in (group := version.rpartition("/")[0]) and group not in groups:
+                undefined.append(f"{kind} of {version}")
+            else:
+                pairs.append((item.tree, _decode(item, place, table, mistake)))
+        objects[whole] = tuple(pairs)
+    return objects, undefined
+
+
+def _items(
+    given: Manifest, place: config_files.Path, folder: Path, mistake: Mistake
+) -> Iterator[tuple[config_files.Path, sources.Item]]:
+    """Each object with its place in the scenario."""
+    if isinstance(given, str):
+        written: list[tuple[config_files.Path, Any]] = [(place, folder / given)]
+    elif isinstance(given, list):
+        written = [((*place, index), tree) for index, tree in enumerate(given)]
+    else:
+        written = [(place, given)]
+    for inner, source in written:
+        is_pod = isinstance(source, dict) and not {"apiVersion", "kind"} & source.keys()
+        try:
+            found = list(sources.read({"apiVersion": "v1", "kind": "Pod", **source} if is_pod else source))
+        except OSError as error:
+            raise mistake(inner, f"cannot read {source}: {error.strerror}") from None
+        except ApiError as error:
+            raise mistake(inner, error.message) from None
+        if not found and isinstance(source, Path):
+            raise mistake(inner, f"{source} has no objects")
+        yield from ((inner, item) for item in found)
+
+
+def _decode(item: sources.Item, place: config_files.Path, table: ResourceTable, mistake: Mistake) -> Any:
+    try:
+        obj = item.decode(table) if item.place else manifest.decode(serializer.encode(item.tree), table)[0]
+    except ApiError as error:
+        raise mistake(place, error.message) from None
+    except ValueError as error:
+        raise mistake((*place, *_field(error)), str(error)) from None
+    if wrong := misscripted(obj, place):
+        if item.place is None:
+            raise mistake(*wrong)
+        who = f"{obj.kind} {obj.metadata.name or obj.metadata.generate_name}"
+        raise mistake(place, f"{item.place.name}: {who}: {wrong[0][-1]}: {wrong[1]}")
+    return obj
+
+
+def _field(error: BaseException | None) -> config_files.Path:
+    """Where the mistake is that an error is about, or one of its causes."""
+    while error is not None:
+        if found := _NAMED_FIELD.search(str(error)):
+            return config_files.path(found[1] or found[2])
+        error = error.__context__
+    return ()

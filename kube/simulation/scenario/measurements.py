@@ -1,0 +1,67 @@
+"""Everything that is measured during a run, behind one method for each kind of object. Pure."""
+
+from typing import Final
+
+from kube.api.types.core_v1 import Event, Node, Pod
+from kube.simulation.scenario.availability import Tracker
+from kube.simulation.scenario.collector import Collector
+from kube.simulation.scenario.fleet import Fleet
+from kube.simulation.scenario.names import reference_of
+from kube.simulation.scenario.pod_log import PodLog
+from kube.why.evidence import Finding
+
+_MOST_WARNINGS: Final = 100
+_MEASURED: Final = (
+    "DaemonSet",
+    "Deployment",
+    "Node",
+    "Pod",
+    "ReplicaSet",
+    "ReplicationController",
+    "StatefulSet",
+)
+"""The kinds whose troubles show as gaps."""
+_PASSING: Final = (
+    "FailedComputeMetricsReplicas",
+    "FailedGetResourceMetric",
+    "FailedGetScale",
+    "NoControllers",
+)
+"""The warnings that are usual until a new workload and its pods exist."""
+_LASTING: Final = 8
+"""Such a warning counts when it has come so often, which takes an autoscaler two minutes."""
+
+
+class Measurements:
+    def __init__(self, collector: Collector, tracker: Tracker, fleet: Fleet, log: PodLog | None) -> None:
+        self.collector = collector
+        self.tracker = tracker
+        self.fleet = fleet
+        self.log = log
+        self.warnings: dict[tuple[str, str], str] = {}
+        """The last messages of warning events, such as those of a Job that can't create pods, by object and reason."""
+
+    def pod(self, now: float, old: Pod | None, new: Pod | None) -> None:
+        self.collector.pod(now, old, new)
+        self.tracker.pod(now, old, new)
+        if self.log is not None:
+            self.log.pod(now, old, new)
+
+    def node(self, now: float, old: Node | None, new: Node | None) -> None:
+        self.collector.node(now, old, new)
+        self.fleet.node(now, old, new)
+        if old is not None and new is None:
+            name = old.metadata.name
+            self.tracker.machine(now, name, Finding("NodeRemoved", f"Its node {name} was removed."))
+        elif old is None and new is not None:
+            self.tracker.machine(now, new.metadata.name, None)
+
+    def event(self, _now: float, _old: Event | None, new: Event | None) -> None:
+        """The events that a dump brings along are history."""
+        if new is None or new.type != "Warning" or not self.collector.has_begun:
+            return
+        about = new.involved_object
+        key = reference_of(about.namespace, about.kind, about.name), new.reason
+        is_news = about.kind not in _MEASURED and (new.reason not in _PASSING or new.count >= _LASTING)
+        if is_news and (key in self.warnings or len(self.warnings) < _MOST_WARNINGS):
+            self.warnings[key] = new.message

@@ -1,0 +1,107 @@
+"""Watches a running cluster for the measurements of a scenario, and asks ``kube why`` about each gap."""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, Final
+
+from kube.actors.cluster.cluster import Cluster
+from kube.api.types.core_v1 import Event, Node, Pod
+from kube.apimachinery.errors import ApiError
+from kube.base.chance import Chance
+from kube.base.tasks import TaskOwner
+from kube.client.cache.informer import SharedInformer
+from kube.client.cache.list_watch import Selection
+from kube.client.cache.lister import Lister
+from kube.simulation.scenario.availability import CONTROLLERS, Replicas
+from kube.simulation.scenario.collector import BLINK, obstacle, stage
+from kube.simulation.scenario.measurements import Measurements
+from kube.why.answer import why
+from kube.why.workloads import workload
+
+_EXAMINED: Final = 3
+"""The most pods of a workload that are examined at once, each in another state."""
+
+
+class Observer:
+    def __init__(
+        self, cluster: Cluster, measured: Measurements, now: Callable[[], float], tasks: TaskOwner
+    ) -> None:
+        """``now`` returns the seconds since the beginning of the scenario."""
+        self._cluster = cluster
+        self._measured = measured
+        self._now = now
+        self._tasks = tasks
+        self._has_gaps = asyncio.Event()
+
+    async def start(self, on_node: Callable[[float, Node | None, Node | None], None]) -> Lister[Pod]:
+        """Returns the pods, once everything that exists has been measured. Owners come before their dependents."""
+        measured = self._measured
+        measured.collector.has_begun = False
+        await self._follow(Node, measured.node, on_node)
+        for kind in CONTROLLERS:
+            await self._follow(kind, measured.tracker.controller)
+        await self._follow(Event, measured.event)
+        pods: Lister[Pod] = await self._follow(Pod, measured.pod)
+        measured.collector.has_begun = True
+        measured.tracker.begin(self._cluster.system.clock.now())
+        self._tasks.start(self._explain_gaps(), name="causes")
+        return pods
+
+    async def _follow(self, kind: type[Any], *takers: Callable[[float, Any, Any], None]) -> Lister[Any]:
+        cluster = self._cluster
+        informer: SharedInformer[Any] = SharedInformer(
+            cluster.loopback.admin(),
+            Selection(cluster.reader.resource(kind)),
+            clock=cluster.system.clock,
+            chance=Chance(0),
+        )
+
+        def changed(old: Any, new: Any) -> None:
+            if old is not None or new is not None:
+                now = self._now()
+                for take in takers:
+                    take(now, old, new)
+                if self._measured.tracker.unexplained:
+                    self._has_gaps.set()
+
+        informer.listen(changed)
+        self._tasks.start(informer.run(), name=kind.__name__)
+        await informer.wait_synced()
+        return informer.lister
+
+    async def _explain_gaps(self) -> None:
+        """Most gaps are over before they would be examined."""
+        unexplained = self._measured.tracker.unexplained
+        while True:
+            await self._has_gaps.wait()
+            await asyncio.sleep(BLINK)
+            self._has_gaps.clear()
+            for replicas in list(unexplained):
+                if replicas.gap is None or self._now() - replicas.gap.begin >= BLINK / 2:
+                    del unexplained[replicas]
+                    await self.explain(replicas)
+            if unexplained:
+                self._has_gaps.set()
+
+    async def explain(self, replicas: Replicas) -> None:
+        """Add the present causes to the workload's gap, if it has one."""
+        gap, client, now = replicas.gap, self._cluster.reader, self._cluster.system.clock.now()
+        if gap is None:
+            return
+        staying = [pod for pod in replicas.unready.values() if pod.metadata.deletion_timestamp is None]
+        is_incomplete = replicas.ready + len(staying) < replicas.desired
+        # A StatefulSet creates no replacement while the old pod is still there.
+        pods = list(replicas.unready.values()) if replicas.kind != "Deployment" and is_incomplete else staying
+        for pod in list({(stage(pod), obstacle(pod)): pod for pod in pods}.values())[:_EXAMINED]:
+            with suppress(ApiError):  # it has just been deleted
+                name = f"pod/{pod.metadata.name}"
+                answer = await why(client, name, namespace=replicas.namespace, now=now, decide=False)
+                gap.explain(answer.pod.findings if answer.pod else ())
+        if is_incomplete and replicas.kind != "Pod":
+            with suppress(ApiError):
+                name = replicas.name.rpartition("/")[2]
+                found, _ = await workload(
+                    client, client.resource(replicas.kind), name, replicas.namespace, now
+                )
+                gap.explain(found.findings)

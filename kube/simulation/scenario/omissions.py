@@ -1,0 +1,75 @@
+"""What the model leaves out for the objects of a scenario. Pure."""
+
+from collections.abc import Collection, Iterator, Sequence
+from typing import Any, Final
+
+from kube.api.apiextensions.custom_object import CustomObject
+from kube.api.helpers.volumes import NO_PROVISIONER
+from kube.api.types.admissionregistration_v1 import (
+    MutatingWebhookConfiguration,
+    ValidatingWebhookConfiguration,
+)
+from kube.api.types.apiregistration_v1 import APIService
+from kube.api.types.core_v1 import PodSpec
+from kube.api.types.storage_v1 import StorageClass
+from kube.apimachinery.meta.accessor import controller_of
+from kube.controllers.volume.local_path_provisioner import PROVISIONERS
+from kube.simulation.scenario.manifests import pod_spec
+from kube.simulation.scenario.names import listed, reference
+
+KWOK: Final = "kwok.x-k8s.io/"
+_NODE_AUTOSCALERS: Final = ("cluster-autoscaler", "karpenter")
+
+
+def calls_a_server(obj: Any) -> bool:
+    """Whether the object makes the API server connect to another program, which it can't do in virtual time."""
+    is_webhook = isinstance(obj, MutatingWebhookConfiguration | ValidatingWebhookConfiguration)
+    return is_webhook or (isinstance(obj, APIService) and obj.spec.service is not None)
+
+
+def note(sentence: str, names: Sequence[str]) -> tuple[str, ...]:
+    """The sentence with the names, if there are any."""
+    return (f"{sentence}: {listed(list(dict.fromkeys(names)))}",) if names else ()
+
+
+def omissions(objects: Sequence[Any], schedulers: Collection[str] | None) -> Iterator[str]:
+    """``schedulers`` are the names of those that run, or None if that is unknown."""
+    specs: dict[str, PodSpec] = {
+        reference(obj): spec
+        for obj in objects
+        if (spec := pod_spec(obj)) and controller_of(obj.metadata) is None
+    }
+    yield from note(
+        "No operator runs, so nothing acts on the objects of these kinds",
+        [
+            obj.kind
+            for obj in objects
+            if isinstance(obj, CustomObject) and not obj.api_version.startswith(KWOK)
+        ],
+    )
+    for absent in sorted({spec.scheduler_name for spec in specs.values()} - {"", *(schedulers or ())}):
+        if schedulers is not None:
+            yield from note(
+                f"The scheduler {absent} does not run, so no node is found for new pods of",
+                [name for name, spec in specs.items() if spec.scheduler_name == absent],
+            )
+    yield from note(
+        "Nothing opens the readiness gates or scheduling gates of new pods of",
+        [name for name, spec in specs.items() if spec.readiness_gates or spec.scheduling_gates],
+    )
+    yield from note(
+        "No driver provisions volumes for these StorageClasses",
+        [
+            obj.metadata.name
+            for obj in objects
+            if isinstance(obj, StorageClass) and obj.provisioner not in (*PROVISIONERS, NO_PROVISIONER)
+        ],
+    )
+    yield from note(
+        "Only the scenario's node groups with min and max are scaled, because these autoscalers do not run",
+        [
+            name
+            for name, spec in specs.items()
+            if any(program in each.image for each in spec.containers for program in _NODE_AUTOSCALERS)
+        ],
+    )

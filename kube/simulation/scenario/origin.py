@@ -1,0 +1,89 @@
+"""The cluster from which a scenario starts: a snapshot, and the objects in it."""
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from typing import Any, Final, TypeVar
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kube.actors.snapshots.snapshot import Snapshot
+from kube.api.apiextensions.rows import served_rows
+from kube.api.resources import Resource, ResourceTable, builtin_table
+from kube.api.types.apiextensions_v1 import CustomResourceDefinition
+from kube.api.types.core_v1 import Node, Pod
+from kube.apimachinery.serializer import DecodeError
+from kube.apimachinery.time import to_seconds
+from kube.apiserver.storage.codec import Codec
+from kube.kubelet.config import KubeletConfig
+from kube.store.kv import KeyValue
+
+T = TypeVar("T")
+
+_AUTOSCALERS_OFF: Final = "Switched off these autoscalers"
+"""The note of a dump about a controller that a scenario switches on again."""
+
+
+class Origin(Struct, frozen=True, kw_only=True):
+    snapshot: Snapshot
+    stored: dict[bytes, Any]
+    """The objects by their keys in the store."""
+    notes: tuple[str, ...]
+
+    @classmethod
+    def of(cls, snapshot: Snapshot) -> "Origin":
+        table, keys = builtin_table(), snapshot.contents.keys
+        stored = dict(_decoded(keys, table.storages()))
+        stored.update(_decoded(keys, define(table, stored.values())))
+        notes = [note for note in snapshot.notes if not note.startswith(_AUTOSCALERS_OFF)]
+        return cls(snapshot=snapshot, stored=stored, notes=tuple(notes))
+
+    def all(self, kind: type[T]) -> list[T]:
+        return [obj for obj in self.stored.values() if type(obj) is kind]
+
+    @property
+    def is_dump(self) -> bool:
+        return not self.snapshot.time
+
+    @property
+    def machines(self) -> tuple[KubeletConfig, ...]:
+        """Those that have power."""
+        return self.snapshot.contents.nodes
+
+    @property
+    def time(self) -> float:
+        """When the snapshot was taken. For a dump, that is just after its latest timestamp."""
+        stamps = [obj.metadata.creation_timestamp for obj in self.stored.values()]
+        stamps += [each.last_heartbeat_time for node in self.all(Node) for each in node.status.conditions]
+        stamps += [each.last_transition_time for pod in self.all(Pod) for each in pod.status.conditions]
+        latest = max(filter(None, stamps), default=None)
+        return self.snapshot.time or (0.0 if latest is None else to_seconds(latest) + 1)
+
+    def without(self, unwanted: Callable[[Any], bool]) -> "Origin":
+        stored = {key: obj for key, obj in self.stored.items() if not unwanted(obj)}
+        contents = self.snapshot.contents
+        keys = tuple(kv for kv in contents.keys if kv.key in stored or kv.key not in self.stored)
+        return replace(self, snapshot=Snapshot(replace(contents, keys=keys)), stored=stored)
+
+
+def define(table: ResourceTable, objects: Iterable[Any]) -> list[Resource]:
+    """Add the resources of the CRDs among the objects to the table, and return them."""
+    added: list[Resource] = []
+    for crd in objects:
+        if isinstance(crd, CustomResourceDefinition):
+            accepted = replace(crd, status=replace(crd.status, accepted_names=crd.spec.names))
+            for row in served_rows(accepted):
+                if row.gvr not in table and table.by_api_version(row.api_version, row.kind) is None:
+                    table.add(row)
+                    added.append(row)
+    return added
+
+
+def _decoded(keys: Iterable[KeyValue], rows: Iterable[Resource]) -> Iterator[tuple[bytes, Any]]:
+    """The objects of these resources. What can't be decoded is left to the cluster, which reports it."""
+    codecs = {row.prefix().encode(): row for row in rows if row.plural != "events"}
+    for kv in keys:
+        parts = kv.key.split(b"/")
+        if row := codecs.get(b"/".join([*parts[:4], b""])) or codecs.get(b"/".join([*parts[:3], b""])):
+            with suppress(DecodeError):
+                yield kv.key, Codec(row.objects).decode(kv.value)[0]

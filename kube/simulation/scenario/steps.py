@@ -1,0 +1,252 @@
+"""Carries out the steps of a scenario as an administrator would, through the API."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from math import inf
+from typing import Final
+
+from msgspec.structs import replace
+
+from kube.actors.cluster.cluster import Cluster
+from kube.api.helpers.pods import is_mirror_pod, is_pod_terminal
+from kube.api.types.core_v1 import Node, Pod
+from kube.api.types.policy_v1 import Eviction, PodDisruptionBudget
+from kube.apimachinery.errors import ApiError, NotFoundError
+from kube.apimachinery.labels import from_stored_selector
+from kube.apimachinery.meta.accessor import controller_of
+from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.client.cache.lister import Lister
+from kube.simulation.scenario.availability import Losses, Replicas
+from kube.simulation.scenario.definition import Step
+from kube.simulation.scenario.files import LoadedScenario
+from kube.simulation.scenario.measurements import Measurements
+from kube.simulation.scenario.names import listed, reference
+from kube.simulation.scenario.result import Impact, StepResult, causes
+
+FIELD_MANAGER: Final = "kube-simulate"
+_RETRY: Final = 5.0
+"""The seconds after which ``kubectl drain`` repeats an eviction that was refused."""
+_POLL: Final = 1.0
+_TIMEOUT: Final = 600.0
+"""The default for each node of a drain that takes one node after the other."""
+_REPLACING: Final = ("Job", "ReplicaSet", "ReplicationController", "StatefulSet")
+"""The kinds that replace an evicted pod."""
+
+
+class Steps:
+    """``results`` has an entry for each step that has begun, and for each node of a step with ``each``."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        loaded: LoadedScenario,
+        measured: Measurements,
+        *,
+        pods: Lister[Pod],
+        now: Callable[[], float],
+        explain: Callable[[Replicas], Awaitable[None]],
+    ) -> None:
+        self.results: list[StepResult] = []
+        self.unfinished = len(loaded.scenario.steps)
+        self._cluster = cluster
+        self._client = cluster.reader
+        self._loaded = loaded
+        self._measured = measured
+        self._pods = pods
+        self._now = now
+        self._explain = explain
+
+    async def run(self, index: int, step: Step) -> None:
+        """A step that the cluster refuses is not completed, and the scenario goes on."""
+        entry = self._begin(step.what)
+        try:
+            completed = await self._act(index, step, entry)
+        except (ApiError, LookupError) as error:
+            completed = False
+            self._update(entry, obstacle=error.message if isinstance(error, ApiError) else str(error))
+        self._update(entry, end=self._now(), completed=completed)
+        self.unfinished -= 1
+
+    def _begin(self, what: str, node: str = "") -> int:
+        self.results.append(StepResult(begin=round(self._now(), 3), what=what, node=node))
+        return len(self.results) - 1
+
+    def _update(self, entry: int, **changes: object) -> None:
+        self.results[entry] = replace(self.results[entry], **changes)
+
+    async def _act(self, index: int, step: Step, entry: int) -> bool:
+        client = self._cluster.client
+        if step.apply is not None:
+            await client.apply(
+                [tree for tree, _ in self._loaded.applied[index]], field_manager=FIELD_MANAGER, force=True
+            )
+        elif step.scale:
+            await client.scale(self._loaded.targets[index], replicas=step.replicas)
+        elif step.delete:
+            await client.delete(self._loaded.targets[index], propagation_policy="Background")
+        else:
+            selector = step.nodes
+            assert selector is not None
+            nodes = [
+                each
+                for each in await self._client.list(Node)
+                if selector.matches(each.metadata.name, each.metadata.labels)
+            ]
+            if not nodes:
+                raise LookupError("no such node exists at that time")
+            if step.each:
+                return await self._take_turns(nodes, step)
+            names = [node.metadata.name for node in nodes]
+            if step.drain is not None:
+                return await self._drain(names, entry, self._now() + (step.timeout or inf))
+            for name in names:
+                await self._remove(name)
+        return True
+
+    async def _remove(self, name: str) -> None:
+        """As when a cloud takes the machine away: its pods stay in the API until they are collected."""
+        with suppress(KeyError):  # it is off already
+            await self._cluster.kill_node(name)
+        with suppress(NotFoundError):
+            await self._client.delete(Node, name)
+
+    # Draining
+
+    async def _cordon(self, name: str, *, unschedulable: bool = True) -> None:
+        with suppress(NotFoundError):  # the autoscaler has removed it
+            await self._client.patch(Node, name, {"spec": {"unschedulable": unschedulable}})
+
+    async def _pods_on(self, node: str) -> Sequence[Pod]:
+        return (await self._client.list(Pod, field_selector=f"spec.nodeName={node}")).items
+
+    async def _drain(self, nodes: Sequence[str], entry: int, deadline: float) -> bool:
+        """As ``kubectl drain --force --ignore-daemonsets --delete-emptydir-data``. Returns whether the pods are gone."""
+        for name in nodes:
+            await self._cordon(name)
+        staying = leaving = [pod for name in nodes for pod in await self._pods_on(name) if _is_drained(pod)]
+        while staying := [pod for pod in staying if not await self._evict(pod, entry)]:
+            if self._now() + _RETRY > deadline:
+                return False
+            await asyncio.sleep(_RETRY)
+        waited_for = self.results[entry].obstacle
+        while leaving := [pod for pod in leaving if self._exists(pod)]:
+            self._update(entry, obstacle=f"These pods do not terminate: {listed([*map(reference, leaving)])}")
+            if self._now() >= deadline:
+                return False
+            await asyncio.sleep(_POLL)
+        self._update(entry, obstacle=waited_for)
+        return True
+
+    def _exists(self, pod: Pod) -> bool:
+        found = self._pods.get(pod.metadata.namespace, pod.metadata.name)
+        return found is not None and found.metadata.uid == pod.metadata.uid
+
+    async def _evict(self, pod: Pod, entry: int) -> bool:
+        """Returns whether the pod is leaving."""
+        if not self._exists(pod):
+            return True
+        name, namespace = pod.metadata.name, pod.metadata.namespace
+        eviction = Eviction(metadata=ObjectMeta(name=name, namespace=namespace))
+        try:
+            await self._client.create_subresource(Pod, name, "eviction", eviction, namespace=namespace)
+        except NotFoundError:
+            pass
+        except ApiError as error:
+            why = error.causes[0].message if error.causes else f"{error.message} {await self._budgets(pod)}"
+            self._update(
+                entry,
+                obstacle=f"{reference(pod)} can't be evicted: {why}".strip(),
+                blocker=self._measured.tracker.ready_peers(pod)[0],
+            )
+            return False
+        return True
+
+    async def _budgets(self, pod: Pod) -> str:
+        """The API server does not name them if there are several."""
+        budgets = await self._client.list(PodDisruptionBudget, namespace=pod.metadata.namespace)
+        labels = pod.metadata.labels
+        names = [
+            each.metadata.name for each in budgets if from_stored_selector(each.spec.selector).matches(labels)
+        ]
+        return f"Its budgets are {listed(names)}." if names else ""
+
+    # One node after the other
+
+    async def _take_turns(self, nodes: Sequence[Node], step: Step) -> bool:
+        """Returns false if a node of an upgrade could not be drained. Nodes that can't be spared are no failure."""
+        removes, completed = step.each == "remove", True
+        for node in sorted(nodes, key=self._worth) if removes else nodes:
+            name = node.metadata.name
+            entry = self._begin(f"{'remove' if removes else 'drain'} {name}", name)
+            is_done = await self._turn(node, entry, step.timeout or _TIMEOUT, removes=removes)
+            self._update(entry, end=self._now(), completed=is_done)
+            completed &= is_done or removes
+        return completed
+
+    def _worth(self, node: Node) -> tuple[int, float]:
+        """Small nodes are removed first, and of equal ones the emptiest."""
+        record = self._measured.collector.nodes[node.metadata.name]
+        return record.allocatable.get("cpu", 0), record.fullness.value
+
+    async def _turn(self, node: Node, entry: int, timeout: float, *, removes: bool) -> bool:  # noqa: ASYNC109  # of the scenario
+        """Drain a node and wait for the replacements of its pods. Then it is removed, or takes pods again."""
+        name, windows = node.metadata.name, self._measured.tracker.windows
+        if removes and (bound := [reference(pod) for pod in await self._pods_on(name) if _is_bound(pod)]):
+            self._update(entry, obstacle=f"No controller would replace {listed(bound)}")
+            return False
+        losses = windows[entry] = {}
+        waiting, deadline = len(self._measured.collector.waiting), self._now() + timeout
+        is_drained = await self._drain([name], entry, deadline)
+        is_recovered = await self._recover(losses, waiting, deadline)
+        impacts = [await self._impact(replicas, losses) for replicas in list(losses)]
+        self._update(entry, impacts=tuple(each for each in impacts if each.fewest < each.desired))
+        if removes and is_drained and is_recovered:
+            await self._remove(name)
+        else:
+            if removes and is_drained:
+                short = (f"{each.name}: {each.cause}" for each in impacts if not each.recovered)
+                self._update(entry, obstacle=next(short, "Other nodes have no room for its pods"))
+            await self._cordon(name, unschedulable=node.spec.unschedulable)
+            await self._recover(losses, waiting, self._now() + timeout)
+        del windows[entry]
+        return is_drained and (is_recovered or not removes)
+
+    async def _recover(self, losses: Losses, waiting: int, deadline: float) -> bool:
+        """Wait until the lost replicas are ready again, and no more pods wait for a node than before."""
+        while True:
+            # A pod without a controller does not come back, however long one waits.
+            is_short = any(not _is_back(each, losses) for each in losses if each.kind != "Pod")
+            if not is_short and len(self._measured.collector.waiting) <= waiting:
+                return all(_is_back(each, losses) for each in losses)
+            if self._now() >= deadline:
+                return False
+            await asyncio.sleep(_POLL)
+
+    async def _impact(self, replicas: Replicas, losses: Losses) -> Impact:
+        await self._explain(replicas)
+        loss = losses[replicas]
+        return Impact(
+            name=replicas.name,
+            desired=replicas.desired,
+            fewest=loss.fewest,
+            recovered=_is_back(replicas, losses),
+            cause=" ".join(each.text for each in causes(loss.gap)),
+        )
+
+
+def _is_back(replicas: Replicas, losses: Losses) -> bool:
+    return replicas.ready >= min(losses[replicas].before, replicas.desired)
+
+
+def _is_drained(pod: Pod) -> bool:
+    owner = controller_of(pod.metadata)
+    return not is_mirror_pod(pod) and (owner is None or owner.kind != "DaemonSet")
+
+
+def _is_bound(pod: Pod) -> bool:
+    """Whether the pod would be missed if its node were removed. Static pods of a control plane are."""
+    owner = controller_of(pod.metadata)
+    if is_mirror_pod(pod):
+        return pod.metadata.labels.get("tier") == "control-plane"
+    return not is_pod_terminal(pod) and (owner is None or owner.kind not in (*_REPLACING, "DaemonSet"))

@@ -1,0 +1,157 @@
+"""Says what a user of the cluster would have noticed: first in one sentence, then for each workload. Pure."""
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from kube.simulation.scenario.result import OTHER, Availability, Gap, Result, StepResult
+from kube.simulation.scenario.words import count, percent, several, share, span
+
+HEADINGS: Final = ("workload", "ready", "lowest", "without service", "longest gap", "gaps")
+_GAPS: Final = 3
+"""The most gaps of a workload that are described."""
+_INSUFFICIENT: Final = re.compile(r"Insufficient ([\w./-]*\w)|Too many (pods)")
+
+
+def problems(result: Result) -> list[str]:
+    """All that went wrong, the worst first. Each workload counts only for its worst problem."""
+    states = Counter(map(_severity, result.availability))
+    rows, longest = (
+        result.workloads,
+        max((each.downtime for each in result.availability if each.ready), default=0),
+    )
+    steps = [each for each in result.steps if not each.node]
+    found = (
+        (sum(each.outcome == "fails" for each in result.expectations), "expectation", "failed"),
+        (
+            sum(each.outcome == "unchecked" for each in result.expectations),
+            "expectation",
+            "could not be checked",
+        ),
+        (states[4], "workload", "ended without service"),
+        (
+            states[3],
+            "workload",
+            f"had no service for {f'up to {span(longest)}' if longest >= 1 else 'a moment'}",
+        ),
+        (states[2], "workload", "ended with too few replicas"),
+        (states[1], "workload", "had too few replicas for a while"),
+        (sum(not each.completed for each in steps), "step", "did not complete"),
+        (sum(each.refused for each in rows), "object", "could not be created"),
+        (sum(each.waiting for each in rows), "pod", "ended without a node"),
+        (sum(each.stuck for each in rows), "pod", "could not run"),
+        (sum(each.failed for each in rows), "pod", "failed"),
+        (sum(sum(each.disruptions.values()) for each in rows), "pod", "had to leave a node"),
+        (
+            sum(each.unready for each in rows if _is_task(each.name, result)),
+            "task pod",
+            "had a time of not being ready",
+        ),
+        (sum(each.restarts for each in rows), "container restart", "happened"),
+        (len(result.warnings), "warning", "came from controllers"),
+    )
+    said = [f"{several(number, noun)} {what}" for number, noun, what in found if number]
+    return said + (
+        [f"pods waited for a node for up to {span(result.waits.longest)}"]
+        if result.waits.longest >= 60
+        else []
+    )
+
+
+def headline(result: Result) -> str:
+    found = problems(result)
+    text = ", ".join(found) or (
+        "Every workload kept its replicas ready" if result.availability else "No pod had any trouble"
+    )
+    text = f"{text[0].upper()}{text[1:]}."
+    if name := scarcest(result):
+        peak = max(result.requested.get(name, ()), default=None)
+        text += f" The scarcest resource is {name}" + (
+            "." if peak is None else f": up to {share(peak)} is requested."
+        )
+    return text
+
+
+def scarcest(result: Result) -> str:
+    """The resource with the highest peak. If the scheduler has missed any, it is one of those."""
+    texts = [each.reason for each in result.workloads]
+    texts += [cause.text for each in result.availability for gap in each.gaps for cause in gap.causes]
+    missed = sorted({name for text in texts for name in insufficient(text)})
+
+    def height(name: str) -> tuple[float, float]:
+        values = result.requested.get(name) or (1.0,)  # no pod that asks for it has found a node
+        return round(max(values), 2), sum(values) / len(values)
+
+    return max(missed or result.requested, key=height, default="")
+
+
+def insufficient(message: str) -> list[str]:
+    """The resources that a message of the scheduler names."""
+    return [resource or pods for resource, pods in _INSUFFICIENT.findall(message)]
+
+
+def _severity(each: Availability) -> int:
+    if each.ready < each.desired:
+        return 2 if each.ready else 4
+    return 0 if not each.gaps else 1 if each.lowest else 3
+
+
+def _is_task(workload: str, result: Result) -> bool:
+    """Whether the pods of one of the scenario's workloads are not counted as replicas."""
+    return all((each.workload or OTHER) != workload for each in result.availability)
+
+
+def ranked(result: Result) -> list[tuple[str, Availability]]:
+    """The worst first, each with its name: that of the scenario's workload if it has no other replicas."""
+    sizes = Counter(each.workload for each in result.availability)
+    ordered = sorted(result.availability, key=lambda each: (-_severity(each), each.lowest, -each.recovery))
+    return [
+        (each.workload if each.workload and sizes[each.workload] == 1 else each.name, each)
+        for each in ordered
+    ]
+
+
+def row(name: str, each: Availability) -> tuple[str, ...]:
+    """The cells below HEADINGS."""
+    downtime = span(each.downtime) if not each.lowest else "-"
+    recovery = "not recovered" if each.ready < each.desired else span(each.recovery) if each.gaps else "-"
+    return (
+        name,
+        f"{each.ready}/{each.desired}",
+        percent(each.lowest),
+        downtime,
+        recovery,
+        count(each.gap_count),
+    )
+
+
+def gap_remarks(named: Sequence[tuple[str, Availability]]) -> Iterator[str]:
+    for name, each in named:
+        worst = sorted(each.gaps, key=lambda gap: (gap.end is not None, gap.lowest, -gap.downtime))[:_GAPS]
+        for gap in sorted(worst, key=lambda gap: gap.begin):
+            yield f"{name}: {_describe(gap, each)} {' '.join(cause.text for cause in gap.causes)}".strip()
+
+
+def _describe(gap: Gap, each: Availability) -> str:
+    if gap.end is None:
+        state = f"{each.ready} of {each.desired} ready" if each.ready else "without service"
+        return f"{state} in the end, after a gap that began at {span(gap.begin)}."
+    lasted = "until it was replaced" if gap.end - gap.begin < 1 else f"until {span(gap.end)}"
+    state = f"down to {gap.fewest} ready ({percent(gap.lowest)})" if gap.fewest else "without service"
+    downtime = f", {span(gap.downtime)} in total" if gap.downtime >= 1 else ""
+    return f"{state} from {span(gap.begin)} {lasted}{downtime}."
+
+
+def step_remarks(result: Result) -> Iterator[str]:
+    """Of a drain that takes one node after the other, only the nodes with an obstacle are named."""
+    for each in result.steps:
+        if each.obstacle or not each.node:
+            yield f"At {span(each.begin)}, {each.what}: {_ending(each)}"
+
+
+def _ending(step: StepResult) -> str:
+    if not step.completed or step.end is None:
+        return f"not completed. {step.obstacle}".strip()
+    took = f"took {span(step.end - step.begin)}" if step.end - step.begin >= 1 else "done"
+    return f"{took}. For a while, {step.obstacle}" if step.obstacle else f"{took}."
