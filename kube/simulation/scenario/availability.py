@@ -42,12 +42,18 @@ class GapRecord(Struct, kw_only=True):
     begin: float
     end: float | None = None
     fewest: int
-    lowest: float = 1.0
+    ready: int = 1
+    desired: int = 1
+    """Both when their ratio was lowest."""
     downtime: float = 0.0
     has_lost: bool = False
     """Whether a ready replica was lost, as opposed to new ones that are not ready yet."""
     causes: dict[str, str] = {}
     """The findings of ``kube why``, by reason."""
+
+    @property
+    def lowest(self) -> float:
+        return self.ready / self.desired if self.desired else 1.0
 
     def explain(self, found: Iterable[Finding]) -> None:
         """The first cause and the latest ones are kept."""
@@ -97,7 +103,7 @@ class Replicas:
         elif gap is not None:
             self.gap, gap.end = None, now
             if now - gap.begin < BLINK:  # the desired number may have lagged, as that of a DaemonSet does
-                gap.lowest = gap.fewest / desired if desired else 1.0
+                gap.ready, gap.desired = gap.fewest, desired
             if gap.lowest < 1 and (gap.has_lost or gap.causes.keys() - STARTING):
                 self._count(gap, now)
 
@@ -110,7 +116,8 @@ class Replicas:
 
     def _lower(self, gap: GapRecord) -> None:
         gap.fewest = min(gap.fewest, self.ready)
-        gap.lowest = min(gap.lowest, self.ready / self.desired)
+        if self.ready / self.desired < gap.lowest:
+            gap.ready, gap.desired = self.ready, self.desired
 
     def _count(self, gap: GapRecord, now: float) -> None:
         self.gap_count += 1

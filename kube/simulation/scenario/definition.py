@@ -209,6 +209,8 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
 
     def missing_nodes(self, others: Sequence[tuple[str, Mapping[str, str]]]) -> Iterator[tuple[Path, str]]:
         """The failures and steps that concern no node. ``others`` are the names and labels of nodes of no group."""
+        if not self.failures and not self.steps:
+            return
         usual = KubeletConfig(node_name="node")
         configs = list(self.node_configs(lambda _: usual))
         for group in self.nodes:  # the autoscaler may add these

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from kube.simulation.scenario.definition import Expectation
 from kube.simulation.scenario.names import listed
 from kube.simulation.scenario.result import Availability, Check, Result
-from kube.simulation.scenario.words import money, percent, several, span
+from kube.simulation.scenario.words import moment, money, percent, several, span
 
 Outcome = Literal["holds", "fails", "unchecked"]
 EXIT_STATUS: Final[dict[Outcome, int]] = {"holds": 0, "fails": 1, "unchecked": 3}
@@ -55,7 +55,9 @@ def _of_replicas(expectation: Expectation, concerned: Sequence[Availability]) ->
             lambda each: ready.is_met(each.fewest, each.lowest),
             lambda each: -each.lowest,
             lambda each: (
-                f"fell to {each.fewest} ready ({percent(each.lowest)})" if each.gaps else "had no gap"
+                f"fell to {percent(each.lowest) if ready.endswith('%') else each.fewest}"
+                if each.gaps
+                else "had no gap"
             ),
         )
     if (downtime := expectation.max_downtime) is not None:
@@ -67,7 +69,7 @@ def _of_replicas(expectation: Expectation, concerned: Sequence[Availability]) ->
             ),
             lambda each: each.downtime,
             lambda each: (
-                f"was without service for {span(each.downtime)}{' and still is' if _is_down(each) else ''}"
+                f"was without service for {span(0) if each.lowest else moment(each.downtime)}{' and still is' if _is_down(each) else ''}"
             ),
         )
     if (recovery := expectation.max_recovery) is not None:

@@ -22,6 +22,7 @@ from kube.apimachinery.meta.accessor import controller_of
 from kube.apimachinery.quantity import NANO, Quantity, parse_quantity
 from kube.base import text as texts
 from kube.kubelet.config import KubeletConfig
+from kube.kubelet.simulated.node_failures import NodeFailure
 from kube.scheduler.config.load import load as load_configuration
 from kube.scheduler.framework.profile import DEFAULT_SCHEDULER_NAME
 from kube.simulation.scenario import reader, trace
@@ -77,6 +78,18 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
     def machines(self) -> tuple[KubeletConfig, ...]:
         """The nodes that have power at the beginning."""
         return *(self.origin.machines if self.origin else ()), *self.scenario.node_configs(node_config)
+
+    def failures_of(self, machine: KubeletConfig) -> list[NodeFailure]:
+        """The scenario's failures, each resolved to whether it names this node. The labels of a dump are only on its Nodes."""
+        name = machine.node_name
+        node = self.origin and self.origin.stored.get(
+            f"{self.table.resolve('nodes')[0].prefix()}{name}".encode()
+        )
+        labels = node.metadata.labels if node else machine.labels
+        return [
+            replace(each, node=name if each.concerns(name, labels) else "", zone="", labels={})
+            for each in self.scenario.failures
+        ]
 
     def created(self) -> list[Any]:
         """The objects of all workloads and steps."""
@@ -160,8 +173,6 @@ def _with_origin(loaded: LoadedScenario) -> LoadedScenario:
             raise loaded.mistake(("nodes", index, "name"), why)
         if group.adopt and not any(group.adopt.items() <= labels.items() for labels in nodes.values()):
             raise loaded.mistake(("nodes", index, "adopt"), f"no node of {scenario.origin} has these labels")
-    for place, why in scenario.missing_nodes(list(nodes.items())):
-        raise loaded.mistake(place, why)
     define(loaded.table, origin.stored.values())
     return replace(loaded, origin=origin, notes=origin.notes)
 
@@ -242,6 +253,9 @@ def _find(
 
 def _with_targets(loaded: LoadedScenario) -> LoadedScenario:
     """With the objects that steps and expectations name."""
+    nodes = [(obj.metadata.name, obj.metadata.labels) for obj in loaded.everything() if isinstance(obj, Node)]
+    for place, why in loaded.scenario.missing_nodes(nodes):
+        raise loaded.mistake(place, why)
 
     def is_scalable(obj: Any) -> bool:
         row = loaded.table.by_api_version(obj.api_version, obj.kind)

@@ -126,7 +126,7 @@ class Player:
         for workload in scenario.workloads:
             self._tasks.start(self._play(workload), name=workload.name)
         for node in self._cluster.nodes.values():
-            self._failures.follow(node, scenario.failures, self._chance)
+            self._failures.follow(node, self._loaded.failures_of(node.config), self._chance)
         if scenario.steps:
             self._tasks.start(self._take(steps), name="steps")
         if self._loaded.loads:

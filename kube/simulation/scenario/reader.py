@@ -10,7 +10,10 @@ from kube.simulation.scenario.definition import Scenario
 def read(data: bytes, source: str) -> Scenario:
     """Raises ConfigFileError, which calls the file ``source``."""
     scenario = config_files.read(data, source, Scenario, values.decode)
-    # The nodes of a snapshot are known only when it has been loaded.
-    for steps, why in chain(scenario.contradictions(), () if scenario.origin else scenario.missing_nodes(())):
+    # Other nodes than those of the groups are known only when the files have been loaded.
+    failures = (
+        [] if scenario.origin else [each for each in scenario.missing_nodes(()) if "failures" in each[0]]
+    )
+    for steps, why in chain(scenario.contradictions(), failures):
         raise config_files.fault(data, source, steps, why)
     return scenario

@@ -109,10 +109,15 @@ class Gap(_Data, frozen=True, kw_only=True):
     begin: float
     end: float | None
     """None if it lasts until the end."""
-    fewest: int
-    lowest: float
+    ready: int
+    desired: int
+    """Both when their ratio was lowest."""
     downtime: float
     causes: tuple[Cause, ...]
+
+    @property
+    def lowest(self) -> float:
+        return self.ready / self.desired
 
 
 class Availability(_Data, frozen=True, kw_only=True):
@@ -165,8 +170,8 @@ class Availability(_Data, frozen=True, kw_only=True):
                 Gap(
                     begin=round(gap.begin, 3),
                     end=None if gap.end is None else round(gap.end, 3),
-                    fewest=gap.fewest,
-                    lowest=gap.lowest,
+                    ready=gap.ready,
+                    desired=gap.desired,
                     downtime=round(gap.downtime, 3),
                     causes=causes(gap),
                 )
@@ -180,8 +185,8 @@ class Availability(_Data, frozen=True, kw_only=True):
 def causes(gap: GapRecord) -> tuple[Cause, ...]:
     """That replacements take time to start is only worth a mention if nothing else is known."""
     found = [Cause(reason, text if text.endswith(".") else f"{text}.") for reason, text in gap.causes.items()]
-    is_told = gap.end is not None and any(each.reason not in STARTING for each in found)
-    return tuple(each for each in found if not (is_told and each.reason in STARTING))
+    usual = STARTING if gap.end is not None else {"MissingPods"}
+    return tuple(each for each in found if each.reason not in usual) or tuple(found)
 
 
 class Impact(_Data, frozen=True, kw_only=True):

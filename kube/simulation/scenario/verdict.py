@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kube.simulation.scenario.result import OTHER, Availability, Gap, Result, StepResult
-from kube.simulation.scenario.words import count, percent, several, share, span
+from kube.simulation.scenario.words import count, moment, percent, several, share, span
 
 HEADINGS: Final = ("workload", "ready", "lowest", "without service", "longest gap", "gaps")
 _GAPS: Final = 3
@@ -33,7 +33,7 @@ def problems(result: Result) -> list[str]:
         (
             states[3],
             "workload",
-            f"had no service for {f'up to {span(longest)}' if longest >= 1 else 'a moment'}",
+            f"had no service for {'up to ' * (longest >= 1)}{moment(longest)}",
         ),
         (states[2], "workload", "ended with too few replicas"),
         (states[1], "workload", "had too few replicas for a while"),
@@ -45,8 +45,8 @@ def problems(result: Result) -> list[str]:
         (sum(sum(each.disruptions.values()) for each in rows), "pod", "had to leave a node"),
         (
             sum(each.unready for each in rows if _is_task(each.name, result)),
-            "task pod",
-            "had a time of not being ready",
+            "pod",
+            "did not stay ready",
         ),
         (sum(each.restarts for each in rows), "container restart", "happened"),
         (len(result.warnings), "warning", "came from controllers"),
@@ -137,10 +137,11 @@ def _describe(gap: Gap, each: Availability) -> str:
     if gap.end is None:
         state = f"{each.ready} of {each.desired} ready" if each.ready else "without service"
         return f"{state} in the end, after a gap that began at {span(gap.begin)}."
-    lasted = "until it was replaced" if gap.end - gap.begin < 1 else f"until {span(gap.end)}"
-    state = f"down to {gap.fewest} ready ({percent(gap.lowest)})" if gap.fewest else "without service"
-    downtime = f", {span(gap.downtime)} in total" if gap.downtime >= 1 else ""
-    return f"{state} from {span(gap.begin)} {lasted}{downtime}."
+    if gap.ready:
+        state = f"{gap.ready} of {gap.desired} ready"
+    else:
+        state = f"without service for {moment(gap.downtime)}"
+    return f"{state} at {span(gap.begin)}, recovered after {moment(gap.end - gap.begin)}."
 
 
 def step_remarks(result: Result) -> Iterator[str]:

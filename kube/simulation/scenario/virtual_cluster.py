@@ -71,10 +71,9 @@ def machines(loaded: LoadedScenario) -> Iterator[KubeletConfig]:
 
     The objects of the origin have let the heartbeats of its own cluster pass.
     """
-    scenario = loaded.scenario
     is_observed = any(map(_may_notice_heartbeats, loaded.created()))
     for node in loaded.machines():
-        if is_observed or any(failure.concerns(node.node_name, node.labels) for failure in scenario.failures):
+        if is_observed or any(failure.node for failure in loaded.failures_of(node)):
             yield node
         else:
             yield SteadyNodeConfig(**asdict(node))

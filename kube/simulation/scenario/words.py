@@ -10,6 +10,11 @@ def span(seconds: float) -> str:
     return f"{seconds:.1g}s" if 0 < seconds < 1 else human(seconds)
 
 
+def moment(seconds: float) -> str:
+    """Simulated pods can start in no time, but real ones can't."""
+    return span(seconds) if seconds >= 1 else "a moment"
+
+
 def share(value: float) -> str:
     return f"{100 * value:.0f} %"
 
