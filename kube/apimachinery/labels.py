@@ -236,6 +236,24 @@ def from_stored_selector(selector: LabelSelector | None) -> Selector:
         return NOTHING
 
 
+def may_match(selector: LabelSelector | Labels | None, labels: Labels) -> bool:
+    """Whether the labels match, provided that the selector is valid.
+
+    Validating a selector takes fifty times longer, so a search among many of them asks this first.
+    """
+    if not isinstance(selector, LabelSelector):
+        return selector is not None and selector.items() <= labels.items()
+    return selector.match_labels.items() <= labels.items() and all(
+        Requirement(each.key, _FROM_API[each.operator], each.values).matches(labels)
+        for each in selector.match_expressions
+        if each.operator in _FROM_API
+    )
+
+
+def stored_selector_matches(selector: LabelSelector | None, labels: Labels) -> bool:
+    return may_match(selector, labels) and from_stored_selector(selector).matches(labels)
+
+
 def format_label_selector(selector: LabelSelector | None) -> str:
     """The text in a table: `<none>` without requirements, and `<error>` for a malformed selector."""
     try:

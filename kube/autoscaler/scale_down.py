@@ -11,7 +11,7 @@ from kube.api.helpers.pods import is_mirror_pod
 from kube.api.helpers.resource_names import CPU, MEMORY
 from kube.api.types.core_v1 import Node, Pod
 from kube.api.types.policy_v1 import PodDisruptionBudget
-from kube.apimachinery.labels import from_stored_selector
+from kube.apimachinery.labels import stored_selector_matches
 from kube.apimachinery.meta.accessor import controller_of
 from kube.autoscaler.scale_up import age, amount
 from kube.autoscaler.snapshot import Snapshot
@@ -143,5 +143,5 @@ class Planner:
         return [
             budget
             for budget in self._budgets.of_namespace(pod.metadata.namespace).values()
-            if from_stored_selector(budget.spec.selector).matches(pod.metadata.labels)
+            if stored_selector_matches(budget.spec.selector, pod.metadata.labels)
         ]

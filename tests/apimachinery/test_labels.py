@@ -239,3 +239,17 @@ def test_text_form_keeps_the_meaning(terms, held):
 def test_a_set_matches_its_supersets_only(wanted, held):
     assert labels.from_set(wanted).matches({**held, **wanted})
     assert labels.from_set(wanted).matches(held) is (wanted.items() <= held.items())
+
+
+@pytest.mark.long
+@given(label_maps, label_maps, st.sampled_from(["In", "NotIn", "Exists", "DoesNotExist", "Like"]), label_maps)
+def test_the_quick_check_of_a_selector_changes_no_result(wanted, others, operator, more):
+    terms = [(key, (value,) if operator.endswith("In") else ()) for key, value in others.items()]
+    expressions = tuple(
+        LabelSelectorRequirement(key=key, operator=operator, values=each) for key, each in terms
+    )
+    selector = LabelSelector(match_labels=wanted, match_expressions=expressions)
+    for held in (more, wanted, {**wanted, **others}, {**more, **wanted}):
+        expected = labels.from_stored_selector(selector).matches(held)
+        assert labels.stored_selector_matches(selector, held) is expected
+        assert operator == "Like" or labels.may_match(selector, held) is expected

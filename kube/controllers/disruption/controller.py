@@ -12,7 +12,7 @@ from kube.api.helpers.pods import DISRUPTION_TARGET, is_pod_terminal, with_condi
 from kube.api.types.core_v1 import Pod, PodCondition
 from kube.api.types.policy_v1 import PodDisruptionBudget, PodDisruptionBudgetStatus
 from kube.apimachinery.errors import ApiError, is_conflict
-from kube.apimachinery.labels import SelectorError, from_label_selector, from_stored_selector
+from kube.apimachinery.labels import SelectorError, from_label_selector, stored_selector_matches
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import from_seconds, to_seconds
 from kube.client.events import NORMAL, WARNING
@@ -75,7 +75,7 @@ class DisruptionController:
         return [
             budget
             for budget in self._budgets.list(namespace=metadata.namespace)
-            if from_stored_selector(budget.spec.selector).matches(metadata.labels)
+            if stored_selector_matches(budget.spec.selector, metadata.labels)
         ]
 
     def _say_many(self, pod: Pod, first: PodDisruptionBudget) -> None:

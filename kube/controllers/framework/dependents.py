@@ -1,9 +1,9 @@
 """Which owner must be reconciled when a dependent changes."""
 
 from collections.abc import Callable, Iterable
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
-from kube.apimachinery.labels import Selector, SelectorError
+from kube.apimachinery.labels import Selector, SelectorError, may_match
 from kube.apimachinery.meta.accessor import controller_of
 from kube.client.cache.lister import Lister
 from kube.client.keys import HasMetadata, meta_namespace_key
@@ -52,13 +52,15 @@ class DependentObserver(Generic[T]):
         """The keys of all owners whose selector matches an orphan, unless it is being deleted."""
         if obj.metadata.deletion_timestamp is not None:
             return ()
-        owners = self._lister.list(namespace=obj.metadata.namespace)
-        keys = []
+        owners: Iterable[Any] = self._lister.of_namespace(obj.metadata.namespace).values()
+        keys, labels = [], obj.metadata.labels
         for owner in owners:
+            if not may_match(getattr(owner.spec, "selector", None), labels):  # a CronJob has none
+                continue
             try:
                 selector = self._selector(owner)
             except SelectorError:
                 continue  # the owner's own reconcile reports it
-            if not selector.empty and selector.matches(obj.metadata.labels):
+            if not selector.empty and selector.matches(labels):
                 keys.append(meta_namespace_key(owner))
         return tuple(keys)

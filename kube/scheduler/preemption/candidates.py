@@ -11,7 +11,7 @@ from msgspec import Struct
 from kube.api.helpers.pods import DISRUPTION_TARGET
 from kube.api.types.core_v1 import Pod
 from kube.api.types.policy_v1 import PodDisruptionBudget
-from kube.apimachinery.labels import from_stored_selector
+from kube.apimachinery.labels import from_stored_selector, may_match
 from kube.apimachinery.meta.accessor import find_condition
 from kube.scheduler.framework.status import unresolvable
 
@@ -66,6 +66,8 @@ def _protects(budget: PodDisruptionBudget, pod: Pod) -> bool:
     """
     metadata = pod.metadata
     if budget.metadata.namespace != metadata.namespace or metadata.name in budget.status.disrupted_pods:
+        return False
+    if not may_match(budget.spec.selector, metadata.labels):
         return False
     selector = from_stored_selector(budget.spec.selector)
     return not selector.empty and bool(metadata.labels) and selector.matches(metadata.labels)

@@ -170,6 +170,8 @@ def _may_go_unhealthy(pod: Pod, budget: PodDisruptionBudget) -> bool:
 
 
 def _covers(budget: PodDisruptionBudget, pod_labels: Mapping[str, str]) -> bool:
+    if not labels.may_match(budget.spec.selector, pod_labels):
+        return False
     selector = labels.from_stored_selector(budget.spec.selector)
     return not selector.empty and selector.matches(pod_labels)
 

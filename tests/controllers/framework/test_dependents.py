@@ -1,0 +1,23 @@
+"""Which owners are reconciled for an orphan."""
+
+from kube.api.types.apps_v1 import ReplicaSet, ReplicaSetSpec
+from kube.api.types.core_v1 import Pod
+from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
+from kube.client.cache.store import Indexer
+from kube.controllers.framework.dependents import DependentObserver
+from kube.controllers.framework.ownership import selector_of
+
+
+def test_only_the_selectors_that_match_an_orphan_are_parsed():
+    owners, parsed = Indexer(), []
+    for name in "abc":
+        spec = ReplicaSetSpec(selector=LabelSelector(match_labels={"app": name}))
+        owners.put(ReplicaSet(metadata=ObjectMeta(name=name, namespace="shop"), spec=spec))
+
+    def parse(owner):
+        parsed.append(owner.metadata.name)
+        return selector_of(owner)
+
+    orphan = Pod(metadata=ObjectMeta(name="one", namespace="shop", labels={"app": "b"}))
+    assert DependentObserver("ReplicaSet", "apps", owners, parse)(None, orphan) == ("shop/b",)
+    assert parsed == ["b"]
