@@ -12,7 +12,7 @@ from kube.api.helpers.nodes import ZONE_LABEL, is_node_ready
 from kube.api.helpers.pods import DISRUPTION_TARGET, FAILED, PENDING, POD_SCHEDULED, SUCCEEDED, is_pod_ready
 from kube.api.helpers.resources import Amounts, add_amounts, amounts, pod_requests
 from kube.api.types.core_v1 import Node, Pod, PodCondition
-from kube.apimachinery.meta.accessor import find_condition
+from kube.apimachinery.meta.accessor import controller_of, find_condition
 from kube.apimachinery.quantity import NANO
 from kube.simulation.scenario.periods import PERIODS, Counts, Level, Spread
 
@@ -150,7 +150,7 @@ class Collector:
         if after is Stage.ENDED and pod.metadata.deletion_timestamp is None and self.has_begun:
             if pod.status.phase == SUCCEEDED:
                 record.succeeded += 1
-            else:
+            elif not _is_collected(pod):
                 record.failed += 1
 
     def end_wait(self, now: float, pod: Pod) -> None:
@@ -198,7 +198,9 @@ class Collector:
         disrupted = find_condition(status.conditions, DISRUPTION_TARGET)
         if disrupted is not None and disrupted.status == "True":
             known = None if old is None else find_condition(old.status.conditions, DISRUPTION_TARGET)
-            if known is None or known.status != "True":
+            owner = controller_of(new.metadata)
+            is_usual = _is_collected(new) and owner is not None and owner.kind == "DaemonSet"
+            if (known is None or known.status != "True") and not is_usual:
                 record.disruptions[disrupted.reason] += 1
 
     # ---- nodes
@@ -256,6 +258,12 @@ def obstacle(pod: Pod) -> str:
         if waiting is not None and waiting.reason not in ("ContainerCreating", "PodInitializing"):
             return f"{waiting.reason}: {waiting.message}"
     return ""
+
+
+def _is_collected(pod: Pod) -> bool:
+    """Whether the pod is being cleaned up after its node was removed."""
+    disrupted = find_condition(pod.status.conditions, DISRUPTION_TARGET)
+    return disrupted is not None and disrupted.reason == "DeletionByPodGC"
 
 
 def _restarts(pod: Pod) -> int:

@@ -204,7 +204,7 @@ class Steps:
         if removes and is_drained and is_recovered:
             await self._remove(name)
         else:
-            if removes and is_drained:
+            if removes and not is_recovered:  # which is also why a budget allows no further eviction
                 short = (f"{each.name}: {each.cause}" for each in impacts if not each.recovered)
                 self._update(entry, obstacle=next(short, "Other nodes have no room for its pods"))
             await self._cordon(name, unschedulable=node.spec.unschedulable)

@@ -92,7 +92,7 @@ def _difference(first: Figure, other: Figure) -> str:
     if first.value is None or other.value is None:
         return "-"
     change = other.value - first.value
-    text = other.write(abs(change))
+    text = (share if other.write is percent else other.write)(abs(change))
     return "0" if text == other.write(0) else f"{'+' if change > 0 else '-'}{text}"
 
 
