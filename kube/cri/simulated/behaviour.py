@@ -216,6 +216,12 @@ def _own_chance(annotations: Mapping[str, str], chance: random.Random, *what: ob
     return chance if seed is None else random.Random(f"{seed} {what}")  # repeatable on purpose
 
 
+def may_fail_later(annotations: Mapping[str, str]) -> bool:
+    """Whether annotations can make a probe of any container fail after it has succeeded."""
+    keys = {key.removeprefix(PREFIX).partition(".")[0] for key in annotations if key.startswith(PREFIX)}
+    return not keys.isdisjoint(("liveness", "liveness-fail-after", "readiness", "startup"))
+
+
 def has_readiness(annotations: Mapping[str, str], container: str) -> bool:
     """Whether annotations set the readiness, so that a container without a readiness probe is probed too."""
     if not annotations or not is_scripted(annotations):

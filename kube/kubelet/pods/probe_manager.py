@@ -6,7 +6,9 @@ from typing import Final, NamedTuple
 
 from kube.api.types.core_v1 import Container, Pod
 from kube.cri.interface import ContainerState, ContainerStatus, PodStatus, RuntimeServiceError
+from kube.cri.simulated.behaviour import may_fail_later
 from kube.kubelet import events
+from kube.kubelet.config import SteadyNodeConfig
 from kube.kubelet.container import all_containers, api_status, is_sidecar
 from kube.kubelet.containers.prober import ContainerProbes, Health, Prober, has_probes
 from kube.kubelet.host import Background
@@ -69,10 +71,19 @@ class ProbeManager:
             if probes is None:
                 continue
             await self._run_due(_Target(pod, container, known.id, ip), probes, now, background)
-            due = probes.next_due()
+            due = None if self._may_rest(pod, probes) else probes.next_due()
             if due is not None and (next_due is None or due < next_due):
                 next_due = due
         return next_due
+
+    def _may_rest(self, pod: Pod, probes: ContainerProbes) -> bool:
+        """In a scenario, probes that have succeeded and can't fail any more would take most of the time."""
+        return (
+            isinstance(self._node.config, SteadyNodeConfig)
+            and not self._is_ending
+            and all(prober.good and prober.last for prober in probes.probers)
+            and not may_fail_later(self._node.script(pod))
+        )
 
     def is_needed(self, pod: Pod) -> bool:
         """Whether any container has probes. Most pods have none."""

@@ -74,6 +74,8 @@ class NodeRecord:
     def __init__(self, length: float) -> None:
         self.zone = ""
         self.is_ready = False
+        self.is_open = False
+        """Whether it is ready and not cordoned."""
         self.allocatable: Amounts = {}
         self.requested: Amounts = {}
         self.fullness = Level(length)
@@ -104,7 +106,7 @@ class Collector:
         self.nodes: dict[str, NodeRecord] = {}
         self.requested: dict[str, Level] = defaultdict(lambda: Level(length))
         self.allocatable: dict[str, Level] = defaultdict(lambda: Level(length))
-        """Both are sums over the nodes that are ready, by resource."""
+        """Both are sums over the nodes that are ready and not cordoned, by resource."""
         self.waiting: dict[str, float] = {}
         """When each pod without a node was created, by uid."""
         self.unready: dict[str, float] = {}
@@ -216,7 +218,7 @@ class Collector:
                 node = self._node(name)
                 add_amounts(node.requested, wanted)
                 node.update(now)
-                if node.is_ready:
+                if node.is_open:
                     _add(now, self.requested, wanted)
 
     def node(self, now: float, old: Node | None, new: Node | None) -> None:
@@ -226,14 +228,16 @@ class Collector:
         node = self._node(known.metadata.name)
         is_ready = new is not None and is_node_ready(new)
         is_same = old is not None and new is not None and old.status.allocatable == new.status.allocatable
-        if is_same and is_ready == node.is_ready:
+        is_open = is_ready and not known.spec.unschedulable
+        if is_same and (is_ready, is_open) == (node.is_ready, node.is_open):
             return
-        if node.is_ready:
+        if node.is_open:
             _add(now, self.allocatable, node.allocatable, -1)
             _add(now, self.requested, node.requested, -1)
         node.is_ready, node.zone = is_ready, known.metadata.labels.get(ZONE_LABEL, "")
         node.allocatable = amounts(known.status.allocatable)
-        if is_ready:
+        node.is_open = is_open
+        if is_open:
             _add(now, self.allocatable, node.allocatable)
             _add(now, self.requested, node.requested)
         node.update(now)

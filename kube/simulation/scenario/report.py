@@ -48,7 +48,7 @@ _CHARTS: Final = (
     ),
     _Kind(
         "Requested resources",
-        "share of what the ready nodes have",
+        "share of what the ready, uncordoned nodes have",
         lambda result: result.requested,
         charts.lines,
         share,

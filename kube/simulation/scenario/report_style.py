@@ -73,6 +73,7 @@ th { color: var(--dim); font-weight: 500; font-size: 12.5px; }
 th, td { text-align: right; padding: 5px 8px; border-bottom: 1px solid var(--rule); }
 th:first-child, td:first-child { text-align: left; padding-left: 0; }
 table ~ p { margin-top: 8px; color: var(--dim); overflow-wrap: anywhere; }
+td { white-space: nowrap; }
 td svg { width: 100%; min-width: 90px; height: 26px; }
 .one td:has(svg) { width: 36%; padding-right: 0; }
 .verdict { height: 100%; border-left: 5px solid var(--own); overflow-wrap: anywhere; }
