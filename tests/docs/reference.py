@@ -32,6 +32,7 @@ INTERNAL = {
     "Script": ...,
     "PodRule": ...,
     "NodeGroup": ...,
+    "AutoscalerOptions": ...,
     "NodeFailure": ...,
     "AuditOptions": ...,
     "AuthenticationOptions": ...,
