@@ -256,9 +256,10 @@ class StallGuard:
     After a pause, an idle loop and a blocked one look alike. A timer at half the limit tells them apart,
     because it is late only if the loop was blocked. Only this timer adds to the counted time, so several
     readings within one long turn count the turn once. `stop` cancels the timer, and time stands still.
+    Virtual time can't stall, so a `LoopClock` needs no timer.
     """
 
-    __slots__ = ("_anchor", "_clock", "_counted", "_limit", "_lost", "_read", "_timer", "now")
+    __slots__ = ("_anchor", "_clock", "_counted", "_counting", "_limit", "_lost", "_read", "_timer", "now")
 
     def __init__(self, clock: Clock, *, limit: float = 1.0) -> None:
         if limit <= 0:
@@ -266,7 +267,8 @@ class StallGuard:
         self._clock = clock
         self._read = clock.monotonic
         self.now = clock.now
-        self._limit = limit
+        self._limit = math.inf if type(clock) is LoopClock else limit
+        self._counting = False
         self._counted = 0.0
         self._anchor = clock.monotonic()
         self._lost = 0.0
@@ -274,18 +276,21 @@ class StallGuard:
 
     def start(self) -> None:
         """Start counting on the running loop. Idempotent."""
-        if self._timer is None:
+        if not self._counting:
+            self._counting = True
             loop = asyncio.get_running_loop()
             # These clocks look up the loop each time, which takes a system call. `skip` reports the jumps.
             if type(self._clock) in (SystemClock, JumpingClock):
                 self._read = loop.time
             self._anchor = self._read()
-            self._timer = loop.call_later(self._limit / 2, self._turn)
+            if self._limit < math.inf:
+                self._timer = loop.call_later(self._limit / 2, self._turn)
 
     def stop(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
-            self._timer = None
+        if self._counting:
+            self._counting = False
             self._count()
 
     def skip(self, seconds: float) -> None:
@@ -303,7 +308,7 @@ class StallGuard:
         return self._lost
 
     def monotonic(self) -> float:
-        if self._timer is None:
+        if not self._counting:
             return self._counted
         return self._counted + min(self._read() - self._anchor, self._limit)
 

@@ -53,13 +53,15 @@ class Compactor:
     async def run(self, grown: asyncio.Event | None = None) -> None:
         """Compact until cancelled. Errors of the store are logged, and the next check retries.
 
-        ``grown`` is set when much was written. Large objects fill gigabytes between two regular checks.
+        ``grown`` is set when much was written. With it, the size of a small history needs no regular checks.
         """
         async with TaskOwner("compaction") as tasks:
             if grown is not None:
                 tasks.start(self._follow(grown), name="growth")
             while True:
-                await self._clock.sleep(min(self._pause, self._interval))
+                until_due = self._seen_at + self._interval - self._clock.monotonic()
+                is_small = grown is not None and self._pause == CHECK_SECONDS
+                await self._clock.sleep(max(until_due if is_small else 0, min(self._pause, self._interval)))
                 await self._try_check()
 
     async def _follow(self, grown: asyncio.Event) -> None:

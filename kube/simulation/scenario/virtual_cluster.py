@@ -32,19 +32,18 @@ Service.
 
 class VirtualCluster(Cluster):
     """Its components write no Events, because no program can connect and read them. Their watches don't time
-    out, so the kubelets need no bookmarks.
+    out, so they need no bookmarks.
     """
 
     def component_transport(self, component: str, user: UserInfo) -> Transport:
-        return _Quiet(super().component_transport(component, user), has_bookmarks=component != "kubelet")
+        return _Quiet(super().component_transport(component, user))
 
 
 class _Quiet:
     """Implements ``kube.client.interface.Transport`` over another one."""
 
-    def __init__(self, inner: Transport, *, has_bookmarks: bool) -> None:
+    def __init__(self, inner: Transport) -> None:
         self._inner = inner
-        self._has_bookmarks = has_bookmarks
 
     async def call(self, request: Request) -> Any:
         if request.resource.plural == "events":
@@ -52,8 +51,7 @@ class _Quiet:
         return await self._inner.call(request)
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
-        bookmarks = self._has_bookmarks and request.options.allow_watch_bookmarks
-        lasting = replace(request.options, timeout_seconds=_FOREVER, allow_watch_bookmarks=bookmarks)
+        lasting = replace(request.options, timeout_seconds=_FOREVER, allow_watch_bookmarks=False)
         return await self._inner.watch(replace(request, options=lasting), sink)
 
     async def aclose(self) -> None:
