@@ -9,7 +9,6 @@ from msgspec import Struct
 
 from kube.api.types.core_v1 import ServiceAccount
 from kube.base.wire.certificate_request import CertificateRequest
-from kube.controllers.activation import ACTIVATION
 from kube.controllers.framework.interface import Controller, Environment
 
 if TYPE_CHECKING:
@@ -131,13 +130,6 @@ _ARGUMENTS: Final[Mapping[str, Callable[[Any, Settings], Any]]] = {
     "kwok": lambda _, settings: settings.machines,
 }
 """The second argument of the controllers that have flags, computed from their module and the settings."""
-
-
-def import_active() -> None:
-    """Import the controllers that every cluster starts, so that this doesn't block its event loop."""
-    for name, (module, _) in _CONTROLLERS.items():
-        if name not in ACTIVATION:
-            import_module(f"kube.controllers.{module}")
 
 
 def _make(name: str, settings: Settings | None, environment: Environment) -> Controller:

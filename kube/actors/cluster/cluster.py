@@ -23,7 +23,6 @@ from kube.actors.cluster.components import (
 from kube.actors.cluster.config import ClusterConfig, inherit
 from kube.actors.cluster.nodes import ClusterNodes, describe_runtime
 from kube.actors.cluster.out_of_service import return_to_service, take_out_of_service
-from kube.actors.cluster.preload import preload
 from kube.actors.cluster.readiness import is_election, wait_until_usable
 from kube.actors.cluster.registration import register
 from kube.actors.cluster.start import START_SECONDS, Steps
@@ -479,6 +478,3 @@ def _running(part: T | None) -> T:
     if part is None:
         raise RuntimeError("the cluster is not running")
     return part
-
-
-preload()
