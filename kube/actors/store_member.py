@@ -34,7 +34,6 @@ class StoreMember(Actor[Input]):
     """
 
     mailbox: ClassVar[MailboxSpec] = MailboxSpec(capacity=16_384)
-    prompt: ClassVar[bool] = True
 
     def __init__(self, store: LocalStore, member: int) -> None:
         self._store = store

@@ -16,7 +16,7 @@ from kube.apimachinery.managedfields.elements import PART
 from kube.apimachinery.managedfields.fieldsets import FieldSet, Path, key_element
 from kube.apimachinery.managedfields.schema import STRING, List, Map, Node
 from kube.base.cache import memoize
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 _SCALARS = frozenset((str, int, float, bool))
 _STRUCTS = type(Struct)

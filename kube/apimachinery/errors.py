@@ -17,8 +17,8 @@ from kube.apimachinery.field import FieldError, aggregate
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import Status, StatusCause, StatusDetails
 from kube.apimachinery.version import GroupKind, GroupResource
+from kube.base.cost import spend
 from kube.base.errors import PicklableError
-from kube.base.work_budget import spend
 
 UNAUTHORIZED: Final = "Unauthorized"
 FORBIDDEN: Final = "Forbidden"
@@ -63,7 +63,7 @@ _CODES: Final = {
 }
 _KNOWN_REASONS: Final = frozenset((*_CODES, ALREADY_EXISTS, EXPIRED, SERVER_TIMEOUT, STORE_READ_ERROR))
 _ERROR_WORK: Final = 50
-"""The units of `kube.base.work_budget` that it takes to print an error about a field."""
+"""The units of `kube.base.cost` that it takes to print an error about a field."""
 
 OBJECT_MODIFIED: Final = (
     "the object has been modified; please apply your changes to the latest version and try again"

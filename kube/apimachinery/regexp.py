@@ -10,7 +10,7 @@ from weakref import WeakValueDictionary
 
 from kube.apimachinery.regexp_classes import Alphabet, TooLargeError, reduced, tokens
 from kube.base.cache import memoize
-from kube.base.work_budget import SHORT, spend
+from kube.base.cost import SHORT, spend
 
 _BUDGETS: Final = (256 << 10, 2 << 20, 16 << 20)
 """RE2's budgets for one expression. It fills what the program leaves with a cache of states, as strings are matched."""

@@ -1,6 +1,6 @@
 """Runs checks on the event loop, and long ones in a thread, so that no other task waits for them.
 
-A check counts its work (`work_budget.spend`). If that takes too long for the loop, it is repeated in a thread. So a check
+A check reports its cost with `cost.spend`. If it does not fit into a time slice, it is repeated in a thread. So a check
 must have no effects, and the objects that it reads must not change.
 """
 
@@ -11,12 +11,15 @@ from functools import partial
 from typing import Final, TypeVar, TypeVarTuple
 from weakref import WeakKeyDictionary
 
-from kube.base.checkpoints import next_step
-from kube.base.work_budget import ENDLESS, IS_LENGTHY, ON_LOOP, SHORT, LengthyError, Work
+from kube.base.checkpoints import QUEUE, STEP, checkpoint
+from kube.base.cost import ENDLESS, IS_LENGTHY, ON_LOOP, SHORT, UNITS, LengthyError, Work
 
 T = TypeVar("T")
 Values = TypeVarTuple("Values")
 
+_NEGLIGIBLE: Final = SHORT // 8
+"""The checks of ordinary objects cost less. In a client's request they need no checkpoint, because priority and fairness
+limits the requests of an iteration."""
 _TURNS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]] = WeakKeyDictionary()
 """Only one long check runs at a time. Several would slow down the loop, because threads share the interpreter."""
 _RUNNING: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, int]] = WeakKeyDictionary()
@@ -24,7 +27,7 @@ _RUNNING: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, int]] = WeakKeyDict
 
 
 async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
-    """The result of a check of these values. Other tasks may run before it returns, also after a short check."""
+    """The result of a check of these values. It is charged to the time slice, so other tasks may run before this returns."""
     if not IS_LENGTHY.get():
         work = ON_LOOP.get()
         if work is None:  # one for all checks of this task, because setting it takes longer than most of them
@@ -35,9 +38,10 @@ async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
         except LengthyError:
             IS_LENGTHY.set(True)
         finally:
-            work.left = ENDLESS
+            spent, work.left = SHORT - work.left, ENDLESS
         if not IS_LENGTHY.get():
-            await next_step()
+            if spent > _NEGLIGIBLE or QUEUE.get() != "requests":
+                await checkpoint(STEP + spent // UNITS)
             return result
     async with _TURNS.setdefault(asyncio.get_running_loop(), asyncio.Lock()):
         elsewhere = copy_context()

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from typing import Any, Final
 
-from kube.base.work_budget import LengthyError, allowance, spend
+from kube.base.cost import LengthyError, allowance, spend
 from kube.cel import optionals, standard
 from kube.cel.checker import Checker
 from kube.cel.errors import CompileError, CostExceeded, EvaluationError, Issue, report
@@ -20,7 +20,7 @@ from kube.cel.validators import findings
 PER_CALL_LIMIT: Final = 1_000_000
 """The cost limit of one evaluation, as in Kubernetes."""
 _COMPILATION: Final = 50
-"""The time that one character takes to compile, in the units of `kube.base.work_budget`."""
+"""The time that one character takes to compile, in the units of `kube.base.cost`."""
 
 
 def _by_name(functions: Iterable[Overload]) -> dict[str, tuple[Overload, ...]]:

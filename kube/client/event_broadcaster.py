@@ -18,6 +18,7 @@ from kube.apimachinery.errors import ApiError
 from kube.base.chance import Chance
 from kube.base.checkpoints import checkpoint
 from kube.base.clock import Clock
+from kube.base.cost import per_slice
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
 from kube.base.tasks import TaskOwner
@@ -45,8 +46,6 @@ starting, and the events that report this must not delay it.
 """
 TIMEOUT: Final = 1.0
 """After so many seconds without an answer more writers start, because the busy ones may serve unreachable nodes."""
-TURN_EVENTS: Final = 256
-"""The number of events that are correlated before other tasks get a turn."""
 MAX_TRIES: Final = 12
 RETRY_SECONDS: Final = 10.0
 
@@ -229,7 +228,7 @@ class EventBroadcaster:
     def _correlate(self) -> None:
         """Move recorded events to the writes. An event joins the waiting write of the same name."""
         now = self.clock.monotonic()
-        for _ in range(min(len(self._queue), TURN_EVENTS)):
+        for _ in range(min(len(self._queue), per_slice(16))):
             event = self._correlator.correlate(self._event(self._queue.popleft()), now)
             if event is None:
                 self.dropped += 1

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kube.api.resources import ResourceTable
 from kube.api.types.admissionregistration_v1 import ExpressionWarning, TypeChecking, ValidatingAdmissionPolicy
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
-from kube.base.work_budget import load
+from kube.base.cost import load
 from kube.controllers.framework.interface import Environment, Result, Watch
 
 

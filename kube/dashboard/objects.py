@@ -15,8 +15,8 @@ from kube.apimachinery.errors import ApiError, generic
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.yaml.writer import write
+from kube.base.cost import spend
 from kube.base.offload import offload
-from kube.base.work_budget import spend
 from kube.client.typed import TypedClient
 
 SECRETS: Final = "/secrets"

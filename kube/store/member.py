@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, cast
 import msgspec
 
 from kube.base.clock import Clock
+from kube.base.cost import per_slice
 from kube.store.administration import MemberInfo
 from kube.store.apply import StateMachine, StateSnapshot
 from kube.store.errors import DiskFullError, StoreError
@@ -43,13 +44,12 @@ if TYPE_CHECKING:
 
 PRUNE_PORTIONS = 100
 """The memory of compacted revisions is freed in about this many portions."""
-MOST_PRUNED = 4_000
-"""The maximum size of such a portion, in changes: about five milliseconds of work."""
-RESTORED_AT_ONCE = 5_000
-"""The number of a snapshot's key values that are restored in one turn of the loop: about 5 ms."""
-
-APPLIED_AT_ONCE = 2_000
-"""The number of entries that a member with a disk applies in one turn of the loop."""
+MOST_PRUNED = per_slice(1)
+"""The maximum size of such a portion, in changes."""
+RESTORED_AT_ONCE = per_slice(1)
+"""The number of a snapshot's key values that are restored in one iteration of the loop."""
+APPLIED_AT_ONCE = per_slice(2)
+"""The number of entries that a member with a disk applies in one iteration of the loop."""
 ENTRY_BYTES = 64
 """The approximate size of a log entry without its data."""
 

@@ -15,8 +15,8 @@ from kube.api.helpers.resource_names import CPU
 from kube.api.helpers.resources import quantities
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.quantity import NANO
+from kube.base.cost import spend
 from kube.base.offload import offload
-from kube.base.work_budget import spend
 from kube.client.typed import TypedClient
 from kube.scheduler.explain import Explanation
 from kube.scheduler.framework.failures import describe
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 _Plugins = tuple[Sequence[Profile], Mapping[str, PluginFactory]]
 CHOSEN_BY_CREATOR: Final = "the pod was created with this spec.nodeName, so no scheduler chose it"
 _WORK: Final = 120
-"""The units of ``kube.base.work_budget`` that an explanation takes for each node."""
+"""The units of ``kube.base.cost`` that an explanation takes for each node."""
 _INSUFFICIENT: Final = "Insufficient "
 _LOST: Final = "The server no longer has the state in which the pod got its node, so {} one is shown."
 

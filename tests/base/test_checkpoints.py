@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from kube.base.checkpoints import SLICES, STEP, WAVE, Queue, batches, checkpoint, loop_scheduler, next_step
+from kube.base.checkpoints import STEP, Queue, batches, checkpoint, loop_scheduler
+from kube.base.cost import SHORT, SLICE, spend
 from kube.base.offload import offload
 from kube.simulation.loop import run
 
-SLICE = SLICES["requests"]
 STEPS = SLICE // STEP
 
 
@@ -49,20 +49,26 @@ def test_long_tasks_take_whole_slices_by_turns():
     assert found == [[name] * STEPS for name in "aababb"]
 
 
-@pytest.mark.parametrize("end_step", [next_step, lambda: offload(int)], ids=["next_step", "offload"])
-def test_tasks_that_wait_take_each_step_together_and_finish_before_later_ones_begin(end_step):
-    done: list[tuple[int, int]] = []
+def test_checks_that_stay_on_the_loop_use_up_the_slice():
+    done: list[int] = []
 
-    async def work(number: int) -> None:
-        await checkpoint()
-        for step in range(3):
-            done.append((number, step))
-            await end_step()
+    async def work() -> None:
+        for number in range(6):
+            await offload(spend, SHORT // 3)
+            done.append(number)
 
-    run(iterations(done, map(work, range(STEPS + 2 * WAVE))))
-    waves = [[number] for number in range(STEPS)]  # the tasks of the first iteration don't wait
-    waves += [[*range(begin, begin + WAVE)] for begin in (STEPS, STEPS + WAVE)]
-    assert done == [(number, step) for wave in waves for step in range(3) for number in wave]
+    assert run(iterations(done, [work()])) == [[0, 1], [2, 3], [4, 5]]
+
+
+def test_a_task_stays_in_its_queue():
+    done: list[str] = []
+
+    async def pod() -> None:
+        await checkpoint(queue="pods")
+        await checkpoint(SLICE)
+        done.append("pod")
+
+    assert run(iterations(done, [pod(), steps(done, "request")])) == [["request"], ["pod"]]
 
 
 def test_a_queue_does_not_wait_for_another():

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
+from kube.base.cost import IS_LENGTHY, SHORT, allowance, in_order, load, spend
 from kube.base.offload import offload
-from kube.base.work_budget import IS_LENGTHY, SHORT, allowance, in_order, load, spend
 from kube.simulation.loop import run
 
 
@@ -82,7 +82,7 @@ def test_a_simulation_has_no_threads():
 
 
 async def test_large_modules_are_imported_in_a_thread(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr("kube.base.work_budget._LOADED", set())
+    monkeypatch.setattr("kube.base.cost._LOADED", set())
     threads = []
 
     def check():

@@ -2,8 +2,8 @@
 
 import pytest
 
+from kube.base.cost import ON_LOOP, LengthyError, Work
 from kube.base.offload import offload
-from kube.base.work_budget import ON_LOOP, LengthyError, Work
 from kube.cel.environment import Environment
 from kube.cel.errors import CostExceeded
 from kube.cel.types import DYN

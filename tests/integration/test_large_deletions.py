@@ -10,8 +10,9 @@ from kube.actors.cluster.cluster import Cluster
 from kube.api.types.core_v1 import ConfigMap, Container, Namespace, Pod, PodSpec
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.base.checkpoints import SLICES, STEP
+from kube.base.checkpoints import STEP
 from kube.base.clock import LoopClock
+from kube.base.cost import SLICE
 from kube.client.typed import TypedClient
 from kube.simulation.loop import run
 
@@ -44,7 +45,7 @@ def test_dependents_are_handled_over_many_turns_of_the_loop(policy, verb, monkey
 
     counts = run(main())
     assert counts[-1] >= 600
-    assert max(after - before for before, after in pairwise(counts)) <= 2 * SLICES["controllers"] // STEP
+    assert max(after - before for before, after in pairwise(counts)) <= 2 * SLICE // STEP
 
 
 def test_pending_pods_in_a_deleted_namespace_are_no_errors(caplog):

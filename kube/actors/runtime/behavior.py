@@ -19,11 +19,6 @@ class Behavior(Generic[M]):
     stop_timeout: ClassVar[float] = 1.0
     """Seconds for the running handler, and again for `on_stop`, before they are cancelled."""
 
-    prompt: ClassVar[bool] = False
-    """Whether a message from another prompt actor is handled in the same callback of the loop, right after
-    that actor's turn. This is for actors that answer each other many times for one request.
-    """
-
     refusals: ClassVar[tuple[type[Exception], ...]] = ()
     """Exceptions that are answers: if an ask raises one, the asker gets it and the actor goes on."""
 

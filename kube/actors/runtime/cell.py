@@ -19,7 +19,7 @@ from kube.actors.runtime.introspection import ActorInfo
 from kube.actors.runtime.mailbox import MailboxSpec, make_mailbox
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.supervision import Restart, State, Strategy
-from kube.actors.runtime.turns import RunQueue, Turns
+from kube.actors.runtime.turns import Turns
 from kube.base.callbacks import require_sync
 from kube.base.chance import Chance
 from kube.base.clock import Clock
@@ -38,7 +38,7 @@ class System(Protocol):
 
     clock: Clock
     jitter: Chance
-    run_queue: RunQueue
+    stopwatch: Callable[[], float]
     hooks: TaskOwner
     left_over: list[str]
 
@@ -97,7 +97,7 @@ class Cell:
         self._variables = copy_context()
         self._variables.run(HANDLING.set, Reply(self.mailbox))
         self.turns = Turns(
-            self, actor, self.mailbox, self.info, self._variables, run_queue=self.system.run_queue
+            self, actor, self.mailbox, self.info, self._variables, stopwatch=self.system.stopwatch
         )
         actor._attach(self)  # noqa: SLF001  # not for the authors of actors
 

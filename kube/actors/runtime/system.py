@@ -12,7 +12,6 @@ from kube.actors.runtime.errors import StopTimeoutError
 from kube.actors.runtime.introspection import ActorInfo, ActorMetrics, draw
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.supervision import Restart, Supervision
-from kube.actors.runtime.turns import RunQueue
 from kube.base.callbacks import require_sync
 from kube.base.cause import Causes
 from kube.base.chance import Chance
@@ -52,7 +51,6 @@ class ActorSystem:
         self.causes = causes if causes is not None else Causes()
         require_sync("stopwatch", stopwatch)
         self.stopwatch = stopwatch if stopwatch is not None else stopwatch_of(self.clock)
-        self.run_queue = RunQueue(self.stopwatch)
         self.loop_scheduler = loop_scheduler()
         self.loop_scheduler.stopwatch = self.stopwatch
         self.objects = itertools.count(1)

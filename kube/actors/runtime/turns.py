@@ -6,7 +6,6 @@ no task.
 """
 
 import asyncio
-from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from contextvars import Context as Variables
 from functools import partial
@@ -18,13 +17,14 @@ from kube.actors.runtime.errors import ActorFailedError
 from kube.actors.runtime.introspection import ActorInfo
 from kube.actors.runtime.mailbox import BREAK, Mailbox
 from kube.base.cause import CURRENT, Cause
+from kube.base.cost import SLICE
 from kube.base.logging import get_logger
 
 BATCH: Final = 256
 """Messages per turn."""
 
-TURN: Final = 0.005
-"""Seconds per turn, and for turns of prompt actors that follow each other."""
+TURN: Final = SLICE / 1e6
+"""Seconds per turn."""
 
 _current_cause = CURRENT.get
 
@@ -61,7 +61,7 @@ class Turns:
         info: ActorInfo,
         variables: Variables,
         *,
-        run_queue: "RunQueue",
+        stopwatch: Callable[[], float],
     ) -> None:
         self._cell = cell
         self._actor = actor
@@ -69,7 +69,7 @@ class Turns:
         self._receive_batch = actor.receive_batch
         self._mailbox = mailbox
         self._info = info
-        self._stopwatch = run_queue.stopwatch
+        self._stopwatch = stopwatch
         self.causes: Sequence[Cause | None] = ()
         self._resting: Reply[Any] | None = variables[HANDLING]
         """The value of `HANDLING` while no ask is handled."""
@@ -80,13 +80,11 @@ class Turns:
         """Awaits handlers that wait."""
         self._waiting: Waiting | None = None
         self._next_turn = partial(asyncio.get_running_loop().call_soon, self.take, context=variables)
-        prompt_turn = partial(run_queue.add, (variables, self.take))
-        self._wake = prompt_turn if actor.prompt else self._next_turn
 
     def begin(self) -> None:
         """Handle messages from now on, until `running` is set to False."""
         self.running = True
-        self._mailbox.wake = self._wake
+        self._mailbox.wake = self._next_turn
         self._mailbox.awake = bool(self._mailbox.queue)
         if self._mailbox.awake:
             self._next_turn()
@@ -222,42 +220,3 @@ class Turns:
                 return
             reply.fail(ActorFailedError(self._mailbox.path, error))
         self._cell.fail(error, message=type(message).__name__)
-
-
-Turn = tuple[Variables, Callable[[float], float]]
-"""`Turns.take` of a prompt actor, and the context that it runs in."""
-
-
-class RunQueue:
-    """Runs the turns of prompt actors in their order. Those that are added meanwhile follow in the same
-    callback of the loop.
-
-    So a message that goes from actor to actor and back does not wait for the loop at every step.
-    """
-
-    def __init__(self, stopwatch: Callable[[], float]) -> None:
-        self.stopwatch = stopwatch
-        self._loop = asyncio.get_running_loop()
-        self._due: deque[Turn] = deque()
-        self._scheduled = False
-        """Whether a callback of the loop is due or runs."""
-        self._variables = Variables()
-        """An empty context for the callback, because each turn enters its own."""
-
-    def add(self, turn: Turn) -> None:
-        self._due.append(turn)
-        if not self._scheduled:
-            self._scheduled = True
-            self._loop.call_soon(self._run, context=self._variables)
-
-    def _run(self) -> None:
-        due = self._due
-        now = begin = self.stopwatch()
-        try:
-            while due and now - begin < TURN:
-                variables, take = due.popleft()
-                now = variables.run(take, now)
-        finally:
-            self._scheduled = bool(due)
-            if due:
-                self._loop.call_soon(self._run, context=self._variables)

@@ -13,7 +13,7 @@ from kube.api.apiextensions.schema import Schema
 from kube.apimachinery.errors import request_entity_too_large
 from kube.apimachinery.json.body_limits import MAX_BYTES
 from kube.apimachinery.json.text import JsonTree
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 _ABSENT: Final = object()
 _CONTAINERS: Final = (dict, list)

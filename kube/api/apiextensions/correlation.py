@@ -11,7 +11,7 @@ from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.api.validation_base.field import PART
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.serializer import encode, is_same
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 NEVER_KEPT: Final = ("kind", "apiVersion")
 """The fields of a whole object that must be valid also if they have not changed."""

@@ -18,10 +18,10 @@ from kube.apimachinery.json import text as jsontext
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import STRICT, DecodeError, decode, decode_strict, encode
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 _WALKS: Final = 30
-"""The units of `kube.base.work_budget` for one field of a schema."""
+"""The units of `kube.base.cost` for one field of a schema."""
 
 
 def embeds_objects(schema: JSONSchemaProps) -> bool:

@@ -29,7 +29,7 @@ from kube.apimachinery.serializer import (
     encode,
     is_same,
 )
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 _GO_MAP: Final = "map[string]interface {}"
 

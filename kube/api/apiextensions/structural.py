@@ -13,7 +13,7 @@ from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.api.validation_base.field import Field
 from kube.apimachinery.meta.struct import EMPTY_MAP, NO_RAW
 from kube.apimachinery.regexp import RegexpError, compile_regexp
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 Level = Literal["root", "item", "field"]
 
@@ -37,7 +37,7 @@ _NOT_WITHIN: Final = {
 """The attributes that schemas inside of allOf, anyOf, oneOf and not may not have, by the word in the message."""
 
 _CHECK: Final = 150
-"""The time that all checks of a definition need for one part of its schema, in the units of `kube.base.work_budget`."""
+"""The time that all checks of a definition need for one part of its schema, in the units of `kube.base.cost`."""
 
 
 def validate_structural(schema: JSONSchemaProps, field: Field) -> bool:

@@ -16,7 +16,7 @@ from kube.apimachinery import field
 from kube.apimachinery.gofmt import general, quote
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.serializer import encode, is_same
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 _INT32: Final = range(-(2**31), 2**31)
 _INT64: Final = range(-(2**63), 2**63)

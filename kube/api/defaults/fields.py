@@ -15,10 +15,10 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import asdict, replace
 
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 _ITEM_WORK: Final = 20
-"""The units of `kube.base.work_budget` that the defaults of an item take, without those of its own items."""
+"""The units of `kube.base.cost` that the defaults of an item take, without those of its own items."""
 
 Default = Callable[[Any], Any]
 """Returns the very object that it was given when nothing is missing."""

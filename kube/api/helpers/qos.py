@@ -11,14 +11,14 @@ from kube.api.helpers.resources import is_pod_level_resources_set
 from kube.api.types.core_v1 import Pod, PodSpec, ResourceRequirements
 from kube.apimachinery.quantity import Quantity, parse_quantity
 from kube.base.cache import memoize, once_for_equals
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 GUARANTEED: Final = "Guaranteed"
 BURSTABLE: Final = "Burstable"
 BEST_EFFORT: Final = "BestEffort"
 
 _CONTAINER_WORK: Final = 20
-"""The units of `kube.base.work_budget` that a container takes."""
+"""The units of `kube.base.cost` that a container takes."""
 
 
 def pod_qos(pod: Pod) -> str:

@@ -19,7 +19,7 @@ from kube.apimachinery.managedfields.fieldsets import FieldSet
 from kube.apimachinery.managedfields.schema import Node
 from kube.apimachinery.patch.strategic import PatchSchema
 from kube.apimachinery.serializer import IGNORE, Decoded, DecodeError, decode, decode_strict, encode
-from kube.base.work_budget import in_order
+from kube.base.cost import in_order
 
 StructType = type[Struct]
 

@@ -14,12 +14,12 @@ from kube.api.types.core_v1 import ConfigMap, Secret
 from kube.api.validation_base import metadata
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 MAX_SIZE: Final = 1024 * 1024
 """Bytes of all values together."""
 _WORK_OF_KEY: Final = 20
-"""The units of `kube.base.work_budget` that the check of a key takes."""
+"""The units of `kube.base.cost` that the check of a key takes."""
 
 _IMMUTABLE: Final = "field is immutable when `immutable` is set"
 _JSON_KEYS: Final = {

@@ -22,13 +22,13 @@ from kube.api.validation_base.internal_form import shown
 from kube.apimachinery import field
 from kube.apimachinery.field import FieldError, NamedText, Path
 from kube.apimachinery.names import longer_than
-from kube.base.work_budget import Work, current_work, spend
+from kube.base.cost import Work, current_work, spend
 
 T = TypeVar("T")
 
 IMMUTABLE: Final = "field is immutable"
 PART: Final = 100
-"""The work for an element or an entry, see `kube.base.work_budget`."""
+"""The work for an element or an entry, see `kube.base.cost`."""
 NEGATIVE: Final = "must be greater than or equal to 0"
 
 

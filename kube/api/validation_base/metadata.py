@@ -15,7 +15,7 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry, ObjectMeta, OwnerReference
 from kube.apimachinery.names import NameCheck
 from kube.base.cache import memoize, once_for_equals
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 TOTAL_ANNOTATIONS_SIZE: Final = 256 * 1024
 """Bytes of all keys and values together."""

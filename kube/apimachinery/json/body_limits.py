@@ -16,7 +16,7 @@ import msgspec
 
 from kube.apimachinery.errors import ApiError, bad_request, request_entity_too_large
 from kube.apimachinery.json.text import MAX_DEPTH_EXCEEDED, JsonSyntaxError, check_range
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 MAX_BYTES: Final = 3 * 1024 * 1024
 """The longest text, as in Kubernetes."""

@@ -8,7 +8,7 @@ from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.managedfields.elements import ABSENT, PART, element_of, form_of, same
 from kube.apimachinery.managedfields.fieldsets import FieldSet, Path
 from kube.apimachinery.managedfields.schema import DEDUCED, List, Map, Node
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 
 class Comparison(msgspec.Struct, frozen=True):

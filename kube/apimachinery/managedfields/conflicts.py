@@ -7,7 +7,7 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.managedfields.fieldsets import message_order, show
 from kube.apimachinery.managedfields.updater import Conflict, Manager
 from kube.apimachinery.meta.v1 import StatusCause, StatusDetails
-from kube.base.work_budget import in_order
+from kube.base.cost import in_order
 
 
 def apply_conflict(conflicts: Sequence[Conflict]) -> ApiError:

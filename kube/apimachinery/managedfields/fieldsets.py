@@ -16,7 +16,7 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.text import MAX_DEPTH_EXCEEDED, JsonTree
 from kube.apimachinery.serializer import encode
 from kube.base.cache import memoize
-from kube.base.work_budget import in_order, spend
+from kube.base.cost import in_order, spend
 
 Path = tuple[str, ...]
 FieldSet = frozenset[Path]

@@ -13,7 +13,7 @@ from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.managedfields.elements import ABSENT, PART, element_of, form_of, same
 from kube.apimachinery.managedfields.fieldsets import Path
 from kube.apimachinery.managedfields.schema import DEDUCED, List, Map, Node
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 
 def merge(node: Node, live: JsonTree, applied: JsonTree) -> JsonTree:

@@ -12,7 +12,7 @@ from kube.apimachinery.managedfields.fieldsets import EMPTY, FieldSet, Path
 from kube.apimachinery.managedfields.merge import Selection, merge, remove
 from kube.apimachinery.managedfields.schema import Node
 from kube.base.cache import memoize
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 Filter = Callable[[FieldSet], FieldSet]
 """Leaves out the fields that a write can't change: status in an update of the object itself, for example."""

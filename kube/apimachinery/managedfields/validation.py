@@ -10,7 +10,7 @@ from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.managedfields.elements import PART, ElementError, element_of, form_of
 from kube.apimachinery.managedfields.fieldsets import Path, show
 from kube.apimachinery.managedfields.schema import STRING, List, Map, Node, Scalar
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 
 def problems(node: Node, tree: JsonTree) -> list[str]:

@@ -4,7 +4,7 @@ PyYAML is imported with the first document, because the import takes 10 ms and m
 """
 
 from kube.apimachinery.yaml.errors import YamlError
-from kube.base.work_budget import load
+from kube.base.cost import load
 
 __all__ = ["YamlError", "warnings_of", "yaml_to_json"]
 

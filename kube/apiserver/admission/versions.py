@@ -16,8 +16,8 @@ from kube.apiserver.admission.attributes import Attributes, admission_request, b
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.authorization.interface import Authorizer
 from kube.apiserver.registry.rest import Registry
+from kube.base.cost import spend
 from kube.base.offload import offload
-from kube.base.work_budget import spend
 
 
 class Versions:

@@ -13,8 +13,8 @@ from kube.apiserver.registry.api_services import Outcome
 from kube.apiserver.webhook.errors import OutgoingError
 from kube.apiserver.webhook.services import Objects, ready_endpoints, slices_of
 from kube.apiserver.webhook.target import Answer
+from kube.base.cost import spend
 from kube.base.offload import offload
-from kube.base.work_budget import spend
 
 PASSED: Final = ("True", "Passed", "all checks passed")
 

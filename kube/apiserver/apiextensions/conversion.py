@@ -31,9 +31,9 @@ from kube.apiserver.storage.interface import (
     WatchOptions,
 )
 from kube.base.byte_limit import ByteLimit
+from kube.base.cost import IS_LENGTHY
 from kube.base.offload import offload
 from kube.base.tasks import TaskOwner, ended
-from kube.base.work_budget import IS_LENGTHY
 
 MAX_WAITING: Final = 10_000
 """The most events of one watch that wait for their conversion."""

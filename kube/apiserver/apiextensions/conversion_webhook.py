@@ -25,13 +25,13 @@ from kube.apiserver.webhook.errors import OutgoingError
 from kube.apiserver.webhook.review import VERSIONS
 from kube.apiserver.webhook.target import target_of
 from kube.base.chance import Chance
+from kube.base.cost import spend
 from kube.base.offload import offload
-from kube.base.work_budget import spend
 
 SECONDS: Final = 30.0
 _QUERY: Final = "?timeout=30s"
 _WORK: Final = 200
-"""The units of `kube.base.work_budget` that encoding an object takes."""
+"""The units of `kube.base.cost` that encoding an object takes."""
 _PAGE_BYTES: Final = 256 * 1024
 """The size of a portion, unless a single object is larger. So an answer stays within the limits for one body."""
 _GROUP: Final = "apiextensions.k8s.io"

@@ -7,7 +7,7 @@ import msgspec
 from msgspec import Raw
 
 from kube.apimachinery.yaml import yaml_to_json
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 _MEMBERS: Final = msgspec.json.Decoder(dict[str, Raw])
 _ELEMENTS: Final = msgspec.json.Decoder(list[Raw] | None)

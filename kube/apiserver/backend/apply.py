@@ -13,7 +13,7 @@ from kube.apimachinery.json.text import JsonTree, kind_of, may_repeat_keys, pars
 from kube.apimachinery.serializer import STRICT, WARN
 from kube.apimachinery.yaml import YamlError, warnings_of, yaml_to_json
 from kube.apiserver.registry.context import Context
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 from kube.client.interface import Options, Patch
 
 APPLY_PATCH: Final = "application/apply-patch+yaml"

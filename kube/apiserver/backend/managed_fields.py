@@ -36,7 +36,7 @@ from kube.apiserver.registry.given_lists import ALWAYS_PRESENT, GIVEN_EMPTY, Lis
 from kube.apiserver.registry.metadata import with_entries
 from kube.apiserver.registry.reset_fields import everything, reset_fields
 from kube.base.cache import LruCache, memoize
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 _PLAIN: Final = frozenset(
     (

@@ -26,7 +26,7 @@ from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.errors import kind_is_missing, other_kind, split_api_version, unconvertible
 from kube.apiserver.registry.given_lists import as_given
 from kube.apiserver.storage.interface import Entry
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 from kube.client.interface import Patch
 
 JSON_PATCH: Final = "application/json-patch+json"

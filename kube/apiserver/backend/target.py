@@ -1,6 +1,5 @@
 """How one resource or subresource is served, and the conversion between its API version and the stored one."""
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from functools import cached_property, partial
 from typing import Any, Final
@@ -17,12 +16,11 @@ from kube.apiserver.registry.metadata import with_entries
 from kube.apiserver.registry.rest import METHODS, Registry, Result, StatusResult
 from kube.apiserver.registry.selection import Selectors
 from kube.apiserver.storage.interface import Entry, ListOptions, ListResult, Selection, StoredEvent
+from kube.base.checkpoints import batches
 from kube.base.offload import offload
 
 _WITHOUT_MANAGERS: Final = ("Binding", "Eviction")
 """Kinds of bodies that are neither stored nor returned."""
-_CONVERTED_AT_ONCE: Final = 200
-"""Objects of a list that are converted in one turn of the event loop."""
 _TOO_LARGE: Final = (
     "the object is too large for all its managedFields, so only those of applied configurations are kept"
 )
@@ -158,15 +156,13 @@ class Target:
         return await offload(self._to_storage, new, self.objects.default_merged)
 
     async def served(self, result: Result) -> Result:
-        """A result of the registry, converted to the served version. A long list takes several turns of the loop."""
+        """A result of the registry, converted to the served version."""
         if isinstance(result, StatusResult):
             return result
         if isinstance(result, ListResult):
             entries: list[Entry] = []
-            for start in range(0, len(result.entries), _CONVERTED_AT_ONCE):
-                if start:
-                    await asyncio.sleep(0)
-                entries += map(self.entry, result.entries[start : start + _CONVERTED_AT_ONCE])
+            async for batch in batches(result.entries, cost=20):
+                entries += map(self.entry, batch)
             return replace(result, entries=entries)
         if result.entry is None:
             obj = self.resource.objects.convert(result.object)

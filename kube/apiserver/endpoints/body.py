@@ -24,8 +24,8 @@ from kube.apiserver.registry.context import add_warnings
 from kube.apiserver.registry.deletion import check_delete_options
 from kube.apiserver.registry.errors import kind_is_missing, other_kind, split_api_version, unconvertible
 from kube.apiserver.registry.given_lists import as_given
+from kube.base.cost import spend
 from kube.base.offload import offload
-from kube.base.work_budget import spend
 from kube.client.interface import Patch
 
 INLINE_YAML: Final = 4 * 1024

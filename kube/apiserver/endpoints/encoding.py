@@ -23,9 +23,9 @@ from kube.apiserver.http.messages import Piece
 from kube.apiserver.registry.rest import ObjectResult, Result, StatusResult
 from kube.apiserver.storage.interface import Entry, ListResult
 from kube.base.checkpoints import checkpoint
+from kube.base.cost import load, spend
 from kube.base.offload import offload
 from kube.base.on_demand import OnDemand
-from kube.base.work_budget import load, spend
 
 if TYPE_CHECKING:
     from kube.apimachinery.yaml import writer as yaml_writer
@@ -38,7 +38,7 @@ Body = bytes | Iterator[Piece]
 PIECE: Final = 256 * 1024
 """Bytes of one piece of a long answer, which takes at most a few milliseconds."""
 _YAML_WORK: Final = 5
-"""The units of `kube.base.work_budget` that a byte of JSON takes to become YAML."""
+"""The units of `kube.base.cost` that a byte of JSON takes to become YAML."""
 _YAML_AT_ONCE: Final = 128 * 1024
 """The most bytes of JSON that are given to the writer of YAML at once, if the object can be divided."""
 _MEMBERS: Final = 1000

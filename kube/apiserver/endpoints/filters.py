@@ -47,9 +47,9 @@ from kube.apiserver.registry.context import Observation
 from kube.base.cause import Causes, because
 from kube.base.chance import Chance
 from kube.base.clock import Clock
+from kube.base.cost import IS_LENGTHY
 from kube.base.logging import get_logger
 from kube.base.offload import offload
-from kube.base.work_budget import IS_LENGTHY
 
 if TYPE_CHECKING:
     from kube.apiserver.audit.events import Auditor

@@ -13,9 +13,9 @@ from multidict import CIMultiDict
 
 from kube.apimachinery.errors import bad_request, request_entity_too_large
 from kube.apimachinery.json.body_limits import MAX_BYTES
+from kube.base.cost import spend
 from kube.base.offload import offload
 from kube.base.tasks import TaskOwner
-from kube.base.work_budget import spend
 from kube.client.errors import ConnectionFailedError
 
 MAX_TARGET: Final = 256 * 1024

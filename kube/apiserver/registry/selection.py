@@ -18,7 +18,7 @@ from kube.apimachinery.errors import bad_request
 from kube.apimachinery.names import dns1123_label
 from kube.apiserver.storage.interface import EVERYTHING, Selection
 from kube.base.cache import memoize
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 Filter = Callable[[Any], bool]
 FieldGetter = Callable[[Any], str]
@@ -71,7 +71,7 @@ def _string_path(value: Any, path: str) -> str | None:
 _LONG: Final = 1024
 """A selector counts as one more filter for each so many characters."""
 _WORK: Final = 7
-"""The units of `kube.base.work_budget` that a character of a selector takes."""
+"""The units of `kube.base.cost` that a character of a selector takes."""
 
 
 class Selectors:

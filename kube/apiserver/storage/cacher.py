@@ -6,9 +6,7 @@ The cache starts when it is first needed. One watch of the store (``store_follow
 Lists come from the cache once it has reached the store's revision (KEP-2340).
 """
 
-import asyncio
 from collections.abc import Callable, Mapping, Sequence
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -23,7 +21,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.storage import continue_token
 from kube.apiserver.storage.cache_metrics import CacheCounts
 from kube.apiserver.storage.errors import CorruptObjectError, KeyNotFoundError
-from kube.apiserver.storage.etcd3 import Etcd3Storage
+from kube.apiserver.storage.etcd3 import DECODE_COST, Etcd3Storage
 from kube.apiserver.storage.interface import (
     INITIAL_EVENTS_END,
     Entry,
@@ -34,16 +32,14 @@ from kube.apiserver.storage.interface import (
     StoredEvent,
     WatchOptions,
 )
-from kube.apiserver.storage.store_follower import AT_ONCE, LOADED_AT_ONCE, WAIT_SECONDS, StoreFollower
+from kube.apiserver.storage.store_follower import WAIT_SECONDS, StoreFollower
 from kube.apiserver.storage.watch_cache import CacheEvent, FieldGetter, WatchCache
 from kube.apiserver.storage.watchers import Watcher, Watchers
+from kube.base.checkpoints import batches, checkpoint
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
 from kube.store.errors import CompactedError
 from kube.store.kv import Event, EventType, WatchBatch
-
-MATCHED_AT_ONCE: Final = 2_000
-"""The number of objects that are matched against selectors in one turn of the event loop."""
 
 
 class Cacher:
@@ -269,13 +265,8 @@ class Cacher:
         in_memory = asked >= self._cache.floor
         changes = self._cache.since(asked) if in_memory else await self._replay(asked)
         events: list[StoredEvent] = []
-        for start in range(0, len(changes), MATCHED_AT_ONCE):
-            if start:
-                await asyncio.sleep(0)
-            seen = [
-                self._watchers.seen_by(watcher, each) for each in changes[start : start + MATCHED_AT_ONCE]
-            ]
-            events += filter(None, seen)
+        async for batch in batches(changes, cost=2):
+            events += filter(None, (self._watchers.seen_by(watcher, each) for each in batch))
         return events
 
     async def _select(self, selection: Selection, *, is_list: bool = False) -> Sequence[Entry]:
@@ -288,19 +279,14 @@ class Cacher:
         if matches is None:
             return found
         selected: list[Entry] = []
-        at_once = max(1, MATCHED_AT_ONCE // selection.work)
-        for start in range(0, len(found), at_once):
-            if start:
-                await asyncio.sleep(0)
-            selected += [entry for entry in found[start : start + at_once] if matches(entry.object)]
+        async for batch in batches(found, cost=selection.work):
+            selected += [entry for entry in batch if matches(entry.object)]
         return selected
 
     async def _state(self, entries: Sequence[Entry]) -> list[StoredEvent]:
         events: list[StoredEvent] = []
-        for start in range(0, len(entries), AT_ONCE):
-            if start:
-                await asyncio.sleep(0)
-            events += [StoredEvent("ADDED", entry) for entry in entries[start : start + AT_ONCE]]
+        async for batch in batches(entries, cost=1):
+            events += [StoredEvent("ADDED", entry) for entry in batch]
         return events
 
     async def _replay(self, after: int) -> list[CacheEvent]:
@@ -321,8 +307,7 @@ class Cacher:
                     known[kv.key] = entry
                 namespace = self._cache.namespace_of(kv.key)
                 changes.append(CacheEvent(kv.key, namespace, kv.mod_revision, entry=entry, prev=prev))
-                if len(changes) % LOADED_AT_ONCE == 0:
-                    await asyncio.sleep(0)
+                await checkpoint(DECODE_COST)
         except CompactedError as error:
             raise too_old_resource_version(after, error.compact_revision) from None
         except CorruptObjectError as error:  # the value existed for a while

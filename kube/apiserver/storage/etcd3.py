@@ -7,7 +7,6 @@ decoded twice.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterator, Callable
 from typing import TYPE_CHECKING, Any, Final
 
@@ -39,16 +38,19 @@ from kube.apiserver.storage.interface import (
 from kube.apiserver.storage.lease_manager import LeaseManager
 from kube.apiserver.storage.preconditions import check_preconditions
 from kube.base.cause import CURRENT
+from kube.base.checkpoints import checkpoint
+from kube.base.cost import IS_LENGTHY, per_slice
 from kube.base.offload import offload
-from kube.base.work_budget import IS_LENGTHY
 from kube.store.errors import CompactedError, FutureRevisionError
 from kube.store.kv import Event, KeyValue, RangeResult, Store, WatchSink, WatchStream, prefix_end
 
 if TYPE_CHECKING:
     from kube.apiserver.storage.encryption import Transformer
 
-PAGE: Final = 500
-"""The most keys of one range request. Their objects are decoded in one turn of the event loop."""
+DECODE_COST: Final = 16
+"""The microseconds that it takes to decode an object."""
+PAGE: Final = per_slice(DECODE_COST)
+"""The most keys of one range request."""
 
 
 class Etcd3Storage:
@@ -99,8 +101,8 @@ class Etcd3Storage:
 
     async def read(self, key: bytes, *, dry_run: bool = False) -> Entry | None:
         """The present state of a key; None if it does not exist."""
-        if dry_run:  # yield to the loop, because one request can try thousands of deletions
-            await asyncio.sleep(0)
+        if dry_run:  # one request can try thousands of deletions, none of which waits for the store
+            await checkpoint()
         result = await self._kv.range(key)
         return self.entry(result.kvs[0]) if result.kvs else None
 
@@ -261,13 +263,13 @@ class Etcd3Storage:
             yield result, revision
             if not result.more:
                 return
-            await asyncio.sleep(0)
+            await checkpoint(page * DECODE_COST)
             start = result.kvs[-1].key + b"\0"
             page = min(page * 2, PAGE) if filtered else page
 
-    async def everything(self, *, page: int = PAGE) -> AsyncIterator[tuple[list[Entry], int]]:
+    async def everything(self) -> AsyncIterator[tuple[list[Entry], int]]:
         """All objects in pages, with their revision. A watch cache starts from them."""
-        async for result, revision in self._ranges(self.prefix, self.end, 0, page, filtered=False):
+        async for result, revision in self._ranges(self.prefix, self.end, 0, PAGE, filtered=False):
             yield [self.entry(kv) for kv in result.kvs], revision
 
     # -- changes

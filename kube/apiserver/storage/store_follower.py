@@ -15,6 +15,7 @@ from kube.apiserver.storage.interface import Entry, Presence
 from kube.apiserver.storage.watch_cache import WatchCache
 from kube.apiserver.storage.watchers import Watchers
 from kube.base.backoff import Backoff, BackoffState
+from kube.base.checkpoints import batches
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
@@ -27,10 +28,6 @@ WAIT_SECONDS: Final = 3.0
 """How long a request waits for the cache, to start or to reach a revision (upstream's blockTimeout)."""
 PROGRESS_SECONDS: Final = 0.1
 """How often a store in another process is asked for progress while a request waits."""
-AT_ONCE: Final = 2_000
-"""Objects that are put into the cache, or initial events that are made, in one turn of the event loop."""
-LOADED_AT_ONCE: Final = 200
-"""Objects that are decoded in one turn of the event loop."""
 CORRUPT_SECONDS: Final = 1.0
 """How often a value that could not be read is read again, as often as upstream restarts its cache."""
 _RETRY: Final = Backoff(initial=0.1, cap=10.0)
@@ -204,18 +201,16 @@ class StoreFollower:
         self._watchers.close()
         revision = 0
         listed: list[Entry] = []
-        async for entries, at in self._storage.everything(page=LOADED_AT_ONCE):
+        async for entries, at in self._storage.everything():
             revision = at
             listed += entries
-            await asyncio.sleep(0)
         if self._corrupt is not None:
             log.warning("watch cache can read the stored objects again", prefix=self._prefix)
             self._corrupt = None
         self._cache.clear()
-        for start in range(0, len(listed), AT_ONCE):
-            for entry in listed[start : start + AT_ONCE]:
+        async for batch in batches(listed, cost=1):
+            for entry in batch:
                 self._cache.load(entry)
-            await asyncio.sleep(0)
         self._cache.revision = self._cache.floor = revision
         self._cache.starts += 1
         self._cache.loaded += len(listed)

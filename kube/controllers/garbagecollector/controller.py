@@ -14,6 +14,7 @@ from kube.api.resources import Resource
 from kube.api.types.core_v1 import ObjectReference
 from kube.apimachinery.errors import ApiError, ignoring, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference, Preconditions
+from kube.base.cost import per_slice
 from kube.client.events import WARNING
 from kube.client.keys import HasMetadata
 from kube.client.typed import PropagationPolicy
@@ -31,8 +32,6 @@ IGNORED: Final = (("", "events"), ("events.k8s.io", "events"))
 """Events have no owners and no dependents."""
 VIRTUAL_RETRY: Final = 1.0
 """Seconds until the next check of an owner that exists but that no watch has shown."""
-TURN_DEPENDENTS: Final = 500
-"""The number of an owner's dependents that are looked at between two checkpoints."""
 
 
 class UnknownOwnerError(NotYetError):
@@ -255,7 +254,7 @@ class GarbageCollector:
         if not any(each.blocks(node) for each in node.dependents.values()):
             await self._remove_finalizer(node.identity, FINALIZER_FOREGROUND)
             return
-        async for portion in self._portions(node):
+        async for portion in self._batches(node):
             self._enqueue(
                 each.identity.uid for each in portion if not each.being_deleted and each.blocks(node)
             )
@@ -263,7 +262,7 @@ class GarbageCollector:
     async def _orphan_dependents(self, node: Node) -> None:
         owners = [node.identity.uid]
         results = []
-        async for portion in self._portions(node):
+        async for portion in self._batches(node):
             results += await self._environment.gather(
                 [
                     partial(self._patch, each.identity, without_owners(each.identity.uid, owners))
@@ -275,13 +274,13 @@ class GarbageCollector:
                 raise result
         await self._remove_finalizer(node.identity, FINALIZER_ORPHAN)
 
-    async def _portions(self, node: Node) -> AsyncIterator[list[Node]]:
-        """The present dependents. Other tasks run between two portions."""
-        dependents = list(node.dependents.values())
-        for start in range(0, len(dependents), TURN_DEPENDENTS):
+    async def _batches(self, node: Node) -> AsyncIterator[list[Node]]:
+        """The present dependents. Other tasks run between two batches."""
+        dependents, size = list(node.dependents.values()), per_slice(8)
+        for start in range(0, len(dependents), size):
             if start:
                 await self._environment.rest()
-            yield dependents[start : start + TURN_DEPENDENTS]
+            yield dependents[start : start + size]
 
     # The server
 

@@ -12,6 +12,7 @@ from msgspec import Struct, field
 
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.base.cache import LruCache
+from kube.base.cost import per_slice
 
 FINALIZER_ORPHAN: Final = "orphan"
 FINALIZER_FOREGROUND: Final = "foregroundDeletion"
@@ -19,8 +20,8 @@ ABSENT_OWNERS: Final = 500
 FEW_OWNERS: Final = 16
 """Up to this number, references are searched linearly. More of them are found by bisection."""
 
-LINKED_AT_ONCE: Final = 1000
-"""So many owners are linked to a dependent in one turn of the event loop, which takes about 3 ms."""
+LINKED_AT_ONCE: Final = per_slice(4)
+"""The most owners that are linked to a dependent in one iteration of the event loop."""
 
 _UID: Final = attrgetter("uid")
 

@@ -193,14 +193,16 @@ def adapted(
     return msgspec.structs.replace(behaviour, **changes) if changes else behaviour
 
 
+def scripts_pull(annotations: Mapping[str, str]) -> bool:
+    return f"{PREFIX}{_PULL_DELAY}" in annotations or f"{PREFIX}{_PULL_FAILURES}" in annotations
+
+
 def pull_behaviour(annotations: Mapping[str, str], chance: random.Random) -> PullBehaviour:
     """Raises BehaviourError."""
-    if not annotations or not is_scripted(annotations):
+    if not scripts_pull(annotations):
         return _PRESENT
     delay = annotations.get(f"{PREFIX}{_PULL_DELAY}")
     failures = annotations.get(f"{PREFIX}{_PULL_FAILURES}")
-    if delay is None and failures is None:
-        return _PRESENT
     seconds, times = 0.0, 0.0
     if delay is not None:
         drawn_by = _own_chance(annotations, chance, _PULL_DELAY)

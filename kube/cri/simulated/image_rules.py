@@ -40,11 +40,15 @@ class ImageScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True,
             raise FieldError("pull-time", str(error)) from None
 
 
+def rule_for(rules: Sequence[ImageScript], image: str) -> ImageScript | None:
+    names = image_names(image)
+    return next((rule for rule in rules if any(fits(rule.image, name) for name in names)), None)
+
+
 def find_pull(rules: Sequence[ImageScript], image: str, chance: random.Random) -> PullBehaviour | None:
     """What the first rule for an image says, or None if there is no rule."""
-    names = image_names(image)
-    for rule in rules:
-        if any(fits(rule.image, name) for name in names):
-            delay, failures = drawn(rule.pull_time, chance), 0.0 if rule.exists else inf
-            return PullBehaviour(delay=delay, failures=failures, absent=bool(delay or failures))
-    return None
+    rule = rule_for(rules, image)
+    if rule is None:
+        return None
+    delay, failures = drawn(rule.pull_time, chance), 0.0 if rule.exists else inf
+    return PullBehaviour(delay=delay, failures=failures, absent=bool(delay or failures))

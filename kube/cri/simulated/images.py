@@ -10,8 +10,8 @@ from kube.base.cache import LruCache, memoize
 from kube.base.chance import Chance
 from kube.base.clock import Clock
 from kube.cri.interface import AuthConfig, Image, ImageSpec, RuntimeServiceError
-from kube.cri.simulated.behaviour import BehaviourError, PullBehaviour, pull_behaviour
-from kube.cri.simulated.image_rules import ImageScript, find_pull
+from kube.cri.simulated.behaviour import BehaviourError, PullBehaviour, pull_behaviour, scripts_pull
+from kube.cri.simulated.image_rules import ImageScript, find_pull, rule_for
 from kube.cri.stats import ImageFsInfo
 
 _MISSING: Final = PullBehaviour(failures=inf, absent=True)
@@ -47,6 +47,12 @@ class SimulatedImages:
         if behaviour.absent:
             self._try_pull(spec.image, behaviour.failures)
         return image_of(spec.image)
+
+    def is_instant(self, spec: ImageSpec) -> bool:
+        """Whether no annotation or rule can make a pull slow or fail."""
+        if says_missing(spec.image) or scripts_pull(spec.annotations):
+            return False
+        return not self._rules or rule_for(self._rules, spec.image) is None
 
     def _behaviour(self, spec: ImageSpec) -> PullBehaviour:
         """The pod's annotations count first, then the rules. Raises RuntimeServiceError."""

@@ -23,6 +23,7 @@ from kube.cri.interface import (
     RuntimeService,
 )
 from kube.cri.linux import DEFAULT_POD, HOST_NETWORK, LinuxContainerConfig
+from kube.cri.simulated.images import SimulatedImages
 from kube.kubelet.container import all_containers
 from kube.kubelet.containers.downward import PodFacts, field_value
 from kube.kubelet.containers.linux_resources import container_resources
@@ -98,6 +99,9 @@ class RuntimeHelper:
         """Remove what the pod has on the node besides its sandbox."""
 
     # Containers
+
+    def pulls_instantly(self, spec: ImageSpec) -> bool:
+        return isinstance(self._images, SimulatedImages) and self._images.is_instant(spec)
 
     async def pull_image(self, pod: Pod, spec: ImageSpec) -> Image:
         return await self._images.pull_image(spec)

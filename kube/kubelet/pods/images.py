@@ -4,8 +4,8 @@ Semantics: pkg/kubelet/images/image_manager.go.
 """
 
 import re
-from collections.abc import Iterable
-from typing import Final
+from collections.abc import Coroutine, Iterable
+from typing import Any, Final
 
 from kube.api.helpers.images import parse_image_name
 from kube.api.types.core_v1 import Container, ObjectReference, Pod
@@ -71,6 +71,9 @@ class ImagePulls:
                 return image.id, None
             if policy == "Never":
                 return None, self._never(container, reference)
+        if self._node.helper.pulls_instantly(spec):  # so the pod needs no status for the wait
+            await self._begin_pull(pod, container.name, spec, reference)
+            return self._pulled[container.image], None
         return None, self._pull_or_wait(pod, container, spec, reference, background)
 
     def _names_program(self, image: str) -> bool:
@@ -122,10 +125,15 @@ class ImagePulls:
                 error = self._errors.get(image, "")
                 self._waiting[name] = "ImagePullBackOff", f"{message}: ErrImagePull: {error}"
             return due
-        self._node.note(reference, events.PULLING_IMAGE, f'Pulling image "{image}"')
-        self._pulling[image] = None
-        background(self._pull(pod, name, spec, reference), f"pull {image}")
+        background(self._begin_pull(pod, name, spec, reference), f"pull {image}")
         return None
+
+    def _begin_pull(
+        self, pod: Pod, name: str, spec: ImageSpec, reference: ObjectReference
+    ) -> Coroutine[Any, Any, None]:
+        self._node.note(reference, events.PULLING_IMAGE, f'Pulling image "{spec.image}"')
+        self._pulling[spec.image] = None
+        return self._pull(pod, name, spec, reference)
 
     async def _pull(self, pod: Pod, name: str, spec: ImageSpec, reference: ObjectReference) -> None:
         started = self._node.clock.now()

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from kube.api.helpers.pods import is_phase_terminal
 from kube.api.types.core_v1 import Pod, PodStatus
-from kube.base.checkpoints import checkpoint, next_step
+from kube.base.checkpoints import checkpoint
 from kube.base.timers import Timer
 from kube.kubelet import events
 from kube.kubelet.containers.prober import Prober
@@ -57,8 +57,6 @@ class PodWorker:
         """Another pass has to follow."""
         self._running = False
         self._timer: Timer | None = None
-        self._has_new_work = False
-        """The last sync has started work in the background, such as a pull."""
         self._retries: Retries | None = None
         self._rejection: Rejection | None = None
         self._preemptor: Preemptor | None = None
@@ -91,14 +89,9 @@ class PodWorker:
         self._running = False
 
     async def _pass(self) -> None:
-        """Do all that can be done now.
-
-        Admission, the runtime's work, computing the status and writing it are separate steps. When many pods start
-        together, they take each step one after the other, which is faster (see ``kube.base.checkpoints``).
-        """
+        """Do all that can be done now."""
         if self.stage is Stage.ADMISSION:
             await self._admit()
-            await next_step()
         if self.stage is Stage.SYNC:
             await self._sync()
         if self.stage is Stage.TERMINATING:
@@ -157,9 +150,6 @@ class PodWorker:
             if self._runtime.finished:
                 self.stage = Stage.TERMINATING
                 return
-            if self._has_new_work and await self._is_work_done():
-                return  # the next pass writes the status
-            await next_step()
         status = self._status(terminal=False)
         if is_phase_terminal(status.phase):  # its resources count as free, so its containers must stop
             self.stage = Stage.TERMINATING
@@ -168,15 +158,6 @@ class PodWorker:
         self._runtime.rest()
         if self._runtime.wake_at is not None and not self._dirty:
             self._sleep(self._runtime.wake_at - node.clock.now())
-
-    async def _is_work_done(self) -> bool:
-        """Let new background work take its first step, in which most simulated pulls end.
-
-        A status for such a pull would be outdated before it is written, and add a fifth to the cost of the pod's start.
-        """
-        self._has_new_work = False
-        await asyncio.sleep(0)
-        return self._dirty
 
     async def _is_lost(self) -> bool:
         """Whether the containers of an earlier kubelet have vanished and the restart policy forbids to start
@@ -278,7 +259,6 @@ class PodWorker:
         pod = self.pod
         self._node.helper.count_status(pod, self._written or pod.status, status)
         self._written = status
-        await next_step()
         written = await self._manager.write(pod, status)
         if written is None:
             self.removed = True
@@ -394,7 +374,6 @@ class PodWorker:
 
     def _background(self, work: Coroutine[Any, Any, None], name: str) -> None:
         """Run work in the background, and another pass when it is done."""
-        self._has_new_work = True
         task = self._host.start(self._then_wake(work), name)
         task.add_done_callback(lambda _: work.close())  # the kubelet may stop before the task's first step
 

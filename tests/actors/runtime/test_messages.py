@@ -114,7 +114,7 @@ async def test_a_turn_ends_when_its_time_is_up():
         for number in range(10):
             ref.tell(number)
         await asyncio.sleep(0)
-        assert seen == [0, 1, 2], "5 ms at 2 ms a message"
+        assert seen == [0, 1], "4 ms at 2 ms a message"
 
 
 async def test_a_batch_is_what_has_arrived_up_to_its_limit_and_to_the_next_ask(system):

@@ -6,7 +6,7 @@ from kube.api.apiextensions.custom_object import tree_of
 from kube.api.apiextensions.objects import CustomObjects
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.apimachinery.serializer import DecodeError, decode, encode
-from kube.base.work_budget import ON_LOOP, LengthyError, Work
+from kube.base.cost import ON_LOOP, LengthyError, Work
 
 OBJECT = {
     "type": "object",

@@ -10,8 +10,6 @@ from msgspec.structs import replace
 from kube.api.types.core_v1 import ConfigMap, Pod, PodSpec
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.storage import cacher as cacher_module
-from kube.apiserver.storage import store_follower
 from kube.apiserver.storage.errors import KeyNotFoundError
 from kube.apiserver.storage.interface import INITIAL_EVENTS_END, ListOptions, Selection, WatchOptions
 from kube.base.tasks import TaskOwner
@@ -47,6 +45,12 @@ async def test_readers_hear_of_the_first_object_and_of_the_end_of_the_last_one(c
     assert heard == [True, False, True]
 
 
+def shorten_slice(monkeypatch):
+    """Only one item fits into an iteration of the loop."""
+    monkeypatch.setattr("kube.base.cost.SLICE", 1)
+    monkeypatch.setattr("kube.base.checkpoints.SLICE", 1)
+
+
 class TestLists:
     async def test_the_latest_state_is_there_without_a_turn_of_the_loop(self, cacher, fill):
         await cacher.start()
@@ -64,7 +68,7 @@ class TestLists:
         assert (await cacher.get(made[0].key)) is made[0]
 
     async def test_a_long_selection_takes_turns_and_is_of_one_revision(self, cacher, fill, monkeypatch):
-        monkeypatch.setattr(cacher_module, "MATCHED_AT_ONCE", 2)
+        shorten_slice(monkeypatch)
         *_, last = await fill("a", "b", "c", "d", "e")
         await cacher.start()
         selection = Selection(matches=lambda obj: obj.metadata.name != "b")
@@ -76,7 +80,7 @@ class TestLists:
         assert (names(result), result.resource_version) == (["a", "c", "d", "e"], str(last.revision))
 
     async def test_a_cache_is_loaded_by_portions(self, cacher, etcd3, fill, monkeypatch):
-        monkeypatch.setattr(store_follower, "LOADED_AT_ONCE", 2)
+        monkeypatch.setattr("kube.apiserver.storage.etcd3.PAGE", 2)
         await fill("a", "b", "c", "d", "e")
         portions, everything = [], type(etcd3).everything
 
@@ -288,7 +292,7 @@ class TestWatch:
         assert sink.seen == [("ADDED", "b")]
 
     async def test_events_during_a_long_start_come_after_it(self, cacher, fill, sink, monkeypatch):
-        monkeypatch.setattr(cacher_module, "AT_ONCE", 2)
+        shorten_slice(monkeypatch)
         await fill("a", "b", "c", "d", "e")
         await cacher.start()
         starting = asyncio.create_task(cacher.watch(WatchOptions(), sink))

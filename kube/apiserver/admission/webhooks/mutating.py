@@ -25,8 +25,8 @@ from kube.apiserver.admission.reinvocation import calls_of
 from kube.apiserver.admission.versions import Versioned, Versions
 from kube.apiserver.admission.webhooks.caller import Caller
 from kube.apiserver.admission.webhooks.hooks import Configuration, Hook, Hooks
+from kube.base.cost import spend
 from kube.base.offload import offload
-from kube.base.work_budget import spend
 
 PLUGIN: Final = "MutatingAdmissionWebhook"
 _MUTATION: Final = "mutation.webhook.admission.k8s.io/"

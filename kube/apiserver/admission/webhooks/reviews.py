@@ -18,7 +18,7 @@ from kube.apimachinery.meta.v1 import Status
 from kube.apimachinery.serializer import DecodeError, TypeMeta, decode, encode, peek
 from kube.apiserver.admission.versions import Versioned
 from kube.apiserver.webhook.review import VERSIONS
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 GROUP: Final = "admission.k8s.io"
 

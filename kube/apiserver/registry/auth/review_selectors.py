@@ -15,13 +15,13 @@ from kube.api.validation.selectors import validate_key_and_values, validate_requ
 from kube.api.validation_base.field import Field
 from kube.apimachinery import fields, labels
 from kube.apimachinery.meta.v1 import FieldSelectorRequirement, LabelSelectorRequirement
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 AnySelector = FieldSelectorAttributes | LabelSelectorAttributes
 AnyRequirement = FieldSelectorRequirement | LabelSelectorRequirement
 
 _WORK: Final = 50
-"""The units of `kube.base.work_budget` that a value takes."""
+"""The units of `kube.base.cost` that a value takes."""
 
 _OPERATORS: Final = {
     "In": labels.IN,

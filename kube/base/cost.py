@@ -1,6 +1,7 @@
-"""Counts the work of a check, so that long checks can leave the event loop (see `offload`).
+"""The time slice of `kube.base.checkpoints`, for pure code, which can't await a checkpoint.
 
-Outside of the loop, checks may take any time.
+A check reports its cost with `spend`. One that does not fit into a slice is repeated in a thread (see `offload`), where
+it may take any time.
 """
 
 from collections.abc import Callable, Sequence
@@ -11,8 +12,12 @@ from typing import Any, Final, TypeVar
 
 T = TypeVar("T")
 
-SHORT: Final = 100_000
-"""The most work of a check on the loop. A unit takes about 100 ns."""
+SLICE: Final = 4_000
+"""The microseconds that one kind of work gets in an iteration of the event loop."""
+UNITS: Final = 10
+"""The units of `spend` in a microsecond."""
+SHORT: Final = SLICE * UNITS
+"""The most that a check may spend on the loop."""
 ENDLESS: Final = 2**62
 """The budget between two checks, which never runs out."""
 
@@ -36,13 +41,18 @@ class Work:
 
 _LOADED: Final[set[str]] = set()
 
-ON_LOOP: Final[ContextVar[Work | None]] = ContextVar("kube_work_budget", default=None)
+ON_LOOP: Final[ContextVar[Work | None]] = ContextVar("kube_cost", default=None)
 """The work of the checks of this task; None before the first one, and in other threads."""
 
 IS_LENGTHY: Final[ContextVar[bool]] = ContextVar("kube_is_lengthy", default=False)
 """Whether the current request has had a check that was too long for the loop. Its further checks, which have the
 same objects, then go straight to a thread. Each request sets this to False first.
 """
+
+
+def per_slice(cost: float) -> int:
+    """The number of items that fit into a slice, if each takes ``cost`` microseconds."""
+    return max(1, int(SLICE / cost))
 
 
 def current_work() -> Work:
@@ -71,7 +81,7 @@ def load(module: str) -> None:
         _LOADED.add(module)
 
 
-_SORTED_AT_ONCE: Final = 10_000
+_SORTED_AT_ONCE: Final = per_slice(0.4)
 
 
 def in_order(items: Sequence[T], key: Callable[[T], Any] | None = None) -> list[T]:
