@@ -37,8 +37,8 @@ test-long: $(DEV)
 check: $(DEV)
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
-	$(BIN)/python -m kube.api.generator --check
-	$(BIN)/python -m kube.etcd.protobuf.generator --check
+	$(BIN)/python -m scripts.generate_api_types --check
+	$(BIN)/python -m scripts.generate_etcd_messages --check
 	$(BIN)/lint-imports
 	@$(MAKE) --no-print-directory -j 2 types-linux types-darwin types-win32
 

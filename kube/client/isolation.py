@@ -11,6 +11,8 @@ from typing import Any, Final, TypeVar
 
 from msgspec.structs import force_setattr
 
+from kube.api.patch_schema import type_key
+from kube.api.schema import GoType, fields_of
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.version import GroupVersion
@@ -47,11 +49,23 @@ def _checked_copy(obj: T, field_validation: str) -> T:
 
 
 @memoize(1024)
-def _map_fields(cls: type) -> tuple[str, ...]:
-    """The fields in which there can be maps. None are known for custom resources."""
-    from kube.api.map_fields import MAP_FIELDS  # noqa: PLC0415  # only embedding programs need the table
+def _map_fields(cls: Any) -> tuple[str, ...]:
+    """The fields in which there can be maps, at any depth. None are known for custom resources."""
+    if not cls.__module__.startswith(("kube.api.types.", "kube.apimachinery.meta.v1")):
+        return ()
+    own = type_key(cls)
+    wanted = {field.json for field in fields_of(*own) if _has_maps(field.type, (own,))}
+    names = zip(cls.__struct_fields__, cls.__struct_encode_fields__, strict=True)
+    return tuple(name for name, in_json in names if in_json in wanted)
 
-    return MAP_FIELDS.get(f"{cls.__module__}.{cls.__name__}", ())
+
+def _has_maps(kind: GoType, outer: tuple[tuple[str, str], ...]) -> bool:
+    if "map" in kind.wrappers or kind.name.startswith("JSONSchemaProps"):  # the table lacks its unions
+        return True
+    key = kind.package, kind.name
+    if not kind.is_struct or key in outer:
+        return False
+    return any(_has_maps(field.type, (*outer, key)) for field in fields_of(*key))
 
 
 class Copier:

@@ -6,7 +6,7 @@ schedule_one.go).
 
 import random
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, Any, cast
 from msgspec.structs import replace
 
 from kube.api.defaults import default
-from kube.api.types.core_v1 import Namespace, Node, Pod
+from kube.api.types.core_v1 import Namespace, Pod
 from kube.client.cache.lister import Lister
 from kube.client.typed import TypedClient
-from kube.scheduler import beside_nominated, comparer
+from kube.scheduler import beside_nominated
 from kube.scheduler.cache.cache import Cache
 from kube.scheduler.event_handlers import EventHandlers, hints_of
 from kube.scheduler.explain import Explanation
@@ -224,15 +224,6 @@ class Scheduler:
         except Exception as error:  # noqa: BLE001  # a plugin that fails is the explanation
             weights = cycle.framework.weights
             return Explanation((), (), weights, describe(error, weights))
-
-    def compare(self, nodes: Iterable[Node], pods: Iterable[Pod]) -> list[str]:
-        """The differences between the scheduler's state and these objects, which are all nodes and pods;
-        empty if it is right.
-
-        No binding may be in progress.
-        """
-        self.nominations.hide()
-        return list(comparer.differences(self.cache, self.queue, self.cycles, nodes, pods))
 
     def _failed(
         self, queued: QueuedPod, rejected: Rejected, now: float, error: Exception | None = None

@@ -24,11 +24,11 @@ def test_the_command_is_for_this_interpreter(monkeypatch: pytest.MonkeyPatch, tm
 
 
 def test_no_message_has_an_install_command_of_its_own_or_names_a_file_of_the_checkout() -> None:
-    """Docstrings are for readers of the source, except those of commands. The generators run only in a checkout."""
+    """Docstrings are for readers of the source, except those of commands."""
     found = []
     for path in Path(kube.__file__).parent.rglob("*.py"):
         text = path.read_text(encoding="utf-8")
-        if path.name in ("extras.py", "generator.py") or not any(
+        if path.name == "extras.py" or not any(
             each in text for each in ("pip ", "actors[", "docs/", "examples/")
         ):
             continue

@@ -14,6 +14,7 @@ from scheduler_objects import node, pod
 from kube.client.cache.store import Indexer
 from kube.scheduler.framework.status import Code, Status
 from kube.scheduler.scheduler import Bind, Failed, Scheduler
+from tests.scheduler.comparer import differences
 
 CPU = 4
 NAMES = "abcde"
@@ -207,7 +208,7 @@ class Cluster:
                 self.watch()
             self.schedule()
             idle = 0 if self.binding else idle + 1
-        assert self.scheduler.compare(self.nodes.values(), self.pods.values()) == []
+        assert differences(self.scheduler, self.nodes.values(), self.pods.values()) == []
 
 
 WEIGHTS = {

@@ -19,6 +19,7 @@ from kube.scheduler.evaluation import REJECTED
 from kube.scheduler.framework.diagnosis import Diagnosis, FitError, Rejection
 from kube.scheduler.schedule_one import SchedulingCycle
 from kube.scheduler.scheduler import Bind
+from tests.scheduler.comparer import differences
 
 SEEDS = 1000 if os.environ.get("HYPOTHESIS_PROFILE") == "search" else 30
 STEPS = 30
@@ -83,7 +84,7 @@ def test_filters_reasons_and_scores_are_those_of_the_description(seed):
             for cycle in cycles(cluster):
                 assert without_indifference(answers(cycle, each)) == wanted
     pods = [each for found in cluster.placed.values() for each in found]
-    assert cluster.scheduler.compare(cluster.nodes.values(), pods) == []
+    assert differences(cluster.scheduler, cluster.nodes.values(), pods) == []
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))

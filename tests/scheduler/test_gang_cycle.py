@@ -21,6 +21,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.store import Indexer
 from kube.scheduler.framework.events import NODE_ADD
 from kube.scheduler.scheduler import Bind, Failed, Scheduler
+from tests.scheduler.comparer import differences
 
 UNSCHEDULABLE = "pod group is unschedulable"
 WHOLE = DisruptionMode(all=AllDisruptionMode())
@@ -108,7 +109,7 @@ def test_enough_pods_are_bound_or_none(seed):
     room = min(count, sum(cpu // size for cpu in cpus))
     assert place.bound() == (room if room >= minimum else 0)
     assert len(failures) == count - place.bound()
-    assert place.core.compare(place.core.cache.columns.nodes[: len(cpus)], place.pods.values()) == []
+    assert differences(place.core, place.core.cache.columns.nodes[: len(cpus)], place.pods.values()) == []
 
 
 def test_two_gangs_do_not_hold_room_from_each_other():
@@ -200,7 +201,7 @@ def test_a_gang_preempts_only_if_all_of_it_will_fit():
     assert place.bound() == 3
     assert place.bound("large") == 0
     assert sum(each.metadata.uid in place.pods for each in small) == 1
-    assert place.core.compare(place.core.cache.columns.nodes[:2], place.pods.values()) == []
+    assert differences(place.core, place.core.cache.columns.nodes[:2], place.pods.values()) == []
 
 
 @pytest.mark.parametrize("seed", range(30))
@@ -232,7 +233,7 @@ def test_a_gang_preempts_no_more_than_it_needs(seed):
     assert bool(lost) == (place.bound() > sum(free))
     assert all(each.spec.priority < 3 for each in lost)
     columns = place.core.cache.columns
-    assert place.core.compare(columns.nodes[: len(cpus)], place.pods.values()) == []
+    assert differences(place.core, columns.nodes[: len(cpus)], place.pods.values()) == []
 
 
 @pytest.mark.parametrize("mode", [None, WHOLE], ids=["single", "all"])
@@ -290,7 +291,7 @@ def test_a_gang_that_fits_in_another_way_preempts_nothing():
     place.put(member(4, priority=3, node_selector={"type": "special"}))
     assert place.go_on() == []
     assert (place.bound(), len(place.pods)) == (2, 3)
-    assert place.core.compare(place.core.cache.columns.nodes[:2], place.pods.values()) == []
+    assert differences(place.core, place.core.cache.columns.nodes[:2], place.pods.values()) == []
 
 
 def test_an_error_without_a_text_binds_no_pod_of_a_gang(monkeypatch):

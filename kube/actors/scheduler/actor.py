@@ -69,10 +69,6 @@ class Explain(Request[Explanation]):
         self.pod = pod
 
 
-class Compare(Request[list[str]]):
-    """Asks for differences between the scheduler's state and the informers' caches; for tests."""
-
-
 class _GoOn(msgspec.Struct, frozen=True):
     """There are more pods to schedule."""
 
@@ -81,7 +77,7 @@ class _Due(msgspec.Struct, frozen=True):
     """A back-off has ended."""
 
 
-Message = WaitSynced | Explain | Compare | Changed | _GoOn | _Due
+Message = WaitSynced | Explain | Changed | _GoOn | _Due
 
 _GO_ON: Final = _GoOn()
 _ALWAYS_HEARD: Final = frozenset({"Node", "Pod"})
@@ -225,8 +221,6 @@ class SchedulerActor(Actor[Message]):
                 return self.context.answer_later(self.informers.wait_synced(), name="wait synced")
             case Explain():
                 return self._explain(message.pod)
-            case Compare():
-                return self.core.compare(self._lister(Node).list(), self._lister(Pod).list())
             case _:
                 self.receive_batch([message])
                 return None

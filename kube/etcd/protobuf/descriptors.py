@@ -1,6 +1,6 @@
 """The classes of etcd's messages, made from tables of names and numbers.
 
-``fields.tsv`` is written by ``kube.etcd.protobuf.generator``. ``concurrency.tsv`` (the lock, election and
+``fields.tsv`` is written by ``scripts.generate_etcd_messages``. ``concurrency.tsv`` (the lock, election and
 health services) is kept by hand, after etcd's documentation of ``v3lockpb`` and ``v3electionpb`` and that of
 ``grpc.health.v1``. Columns are separated by tabs:
 

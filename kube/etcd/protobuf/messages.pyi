@@ -1,4 +1,4 @@
-"""Written by kube.etcd.protobuf.generator: what the classes of messages.py have."""
+"""Written by scripts.generate_etcd_messages: what the classes of messages.py have."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any, Literal

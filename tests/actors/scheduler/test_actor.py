@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.supervision import Supervision
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.scheduler.actor import Compare, Explain, SchedulerActor, WaitSynced
+from kube.actors.scheduler.actor import Explain, SchedulerActor, WaitSynced
 from kube.actors.store_member import start_members
 from kube.api.helpers.nodes import HOSTNAME_LABEL
 from kube.api.helpers.pods import DISRUPTION_TARGET
@@ -52,6 +52,7 @@ from kube.scheduler.plugins.registry import IN_TREE
 from kube.sdk.client import Client
 from kube.store.local import LocalStore, StoreConfig
 from tests.apiserver.strategies import strategy_of
+from tests.scheduler.comparer import actor_differences
 
 TIMEOUT = 10.0
 
@@ -134,7 +135,8 @@ class World:
         """Wait until the scheduler knows all objects."""
 
         async def nothing_differs():
-            return not await ref.ask(Compare(), timeout=TIMEOUT)
+            await ref.ask(WaitSynced(), timeout=TIMEOUT)  # it is answered after the earlier messages
+            return not actor_differences(self.actors[-1])
 
         await self.until(nothing_differs)
 
@@ -543,5 +545,5 @@ async def test_many_requests_do_not_stop_the_scheduler(world):
     ref = world.start()
     with pytest.raises(KeyError):
         await ref.ask(Explain(pod("web", scheduler_name="other")), timeout=TIMEOUT)
-    assert await ref.ask(Compare(), timeout=TIMEOUT) == []
+    await world.at_rest(ref)
     assert len(world.actors) == 1

@@ -8,10 +8,10 @@ import pytest
 from kube.api import descriptions as texts
 from kube.api import schema
 from kube.api.descriptions import Descriptions
-from kube.api.generator import GENERATED
 from kube.api.json_schema.builder import INT_OR_STRING, QUANTITY, RAW_EXTENSION, SchemaBuilder
 from kube.api.json_schema.names import definition_name
 from kube.api.resources import builtin_table
+from scripts.generate_api_types import GENERATED
 
 NO_TEXTS = Descriptions("", {})
 

@@ -8,8 +8,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from kube.api import generator, schema
+from kube.api import schema
 from kube.api.schema import Field, GoType
+from scripts import generate_api_types as generator
 
 KINDS = [
     pytest.param(package, name, id=f"{package}.{name}")

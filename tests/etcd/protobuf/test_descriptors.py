@@ -10,12 +10,13 @@ from google.protobuf import descriptor_pb2
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.etcd.protobuf import generator, messages
+from kube.etcd.protobuf import messages
 from kube.etcd.protobuf.descriptors import TABLES, describe, methods, package_of
+from scripts import generate_etcd_messages as generator
 
 
 def described() -> dict[str, descriptor_pb2.FileDescriptorProto]:
-    return describe("".join((Path(generator.__file__).parent / table).read_text() for table in TABLES))
+    return describe("".join((generator.FOLDER / table).read_text() for table in TABLES))
 
 
 def test_the_committed_files_equal_the_generators_output(capsys: pytest.CaptureFixture[str]) -> None:

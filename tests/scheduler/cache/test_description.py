@@ -3,7 +3,7 @@
 from kube.api.types.core_v1 import Node, NodeSpec, Taint
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.scheduler.cache.cache import Cache
-from kube.scheduler.cache.description import describe_row
+from tests.scheduler.cache.description import describe_row
 
 
 def node(name, tainted_at):

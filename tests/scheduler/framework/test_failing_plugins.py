@@ -15,6 +15,7 @@ from kube.scheduler.framework.status import SUCCESS, Code, Status, unschedulable
 from kube.scheduler.plugins.registry import IN_TREE
 from kube.scheduler.queue.queued_pod import Place
 from kube.scheduler.scheduler import Bind, Failed, Scheduler
+from tests.scheduler.comparer import differences
 
 
 class Picky(VectorPlugin):
@@ -95,7 +96,7 @@ def test_a_plugin_that_raises_fails_one_pod(point, result):
     assert {each.metadata.name for each in bound} == {"first", "last"} == plugin.reserved | {"first", "last"}
     assert made.queue.get(bad.metadata.uid).place is Place.BACKOFF
     assert made.schedule_one(0.5) is None
-    assert made.compare(made.objects, [*bound, bad]) == []
+    assert differences(made, made.objects, [*bound, bad]) == []
     plugin.cured = True
     assert isinstance(made.schedule_one(1.0), Bind)
 
@@ -153,7 +154,7 @@ def test_a_node_that_cannot_be_taken_in_is_set_aside(caplog):
             made.node_changed(made.objects[1], broken, 0.0)
             made.node_changed(None, replace(broken, metadata=replace(broken.metadata, name="new")), 0.0)
     assert len([r for r in caplog.records if "the scheduler ignores an object" in r.message]) == 2
-    assert made.compare(made.objects, []) == []
+    assert differences(made, made.objects, []) == []
 
 
 def test_what_the_columns_cannot_take_leaves_no_trace():
@@ -163,7 +164,7 @@ def test_what_the_columns_cannot_take_leaves_no_trace():
     made.pod_changed(None, first, 0.0)
     made.cache.facts.of(second).host_ports = (("neither address nor protocol",),)
     made.pod_changed(None, second, 0.0)
-    assert made.compare(made.objects, [first]) == []
+    assert differences(made, made.objects, [first]) == []
 
 
 def test_a_pod_that_was_bound_after_all_keeps_what_is_reserved():

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from kube.actors.node.kubelet import Compare, Kubelet
+from kube.actors.node.kubelet import Kubelet
 from kube.actors.node.machine import SimulatedNode, SimulatedNodes
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_members
@@ -39,6 +39,7 @@ from kube.kubelet.config import KubeletConfig
 from kube.sdk.client import Client
 from kube.store.local import LocalStore, StoreConfig
 from tests.apiserver.strategies import strategy_of
+from tests.kubelet.comparer import differences
 from tests.simulation.cluster.connection import Connection
 from tests.simulation.trace import Trace
 
@@ -137,8 +138,9 @@ class World:
 
     async def differences(self, node: SimulatedNode, *pods: Pod) -> list[str]:
         """The differences between the kubelet's records and these pods, by default the API server's."""
-        assert node.ref is not None
-        return await node.ref.ask(Compare(pods or (await self.client.list(Pod)).items), timeout=5)
+        pods = pods or (await self.client.list(Pod)).items
+        await self.settle()
+        return await differences(self.kubelet(node), pods)
 
     async def get_node(self, name: str = "node-0") -> Node:
         return await self.client.get(Node, name)

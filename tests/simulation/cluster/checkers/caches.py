@@ -5,8 +5,6 @@ from typing import Any, Final
 
 from kube.actors import controller_manager
 from kube.actors.cluster.components import CONTROLLER_MANAGER_NAME, SCHEDULER_NAME
-from kube.actors.node import kubelet
-from kube.actors.scheduler import actor as scheduler
 from kube.api.resources import builtin_table
 from kube.api.types.apps_v1 import DaemonSet, Deployment, ReplicaSet
 from kube.api.types.batch_v1 import Job
@@ -14,6 +12,8 @@ from kube.api.types.core_v1 import Namespace, Node, Pod, Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.client.cache.lister import Lister
 from kube.client.keys import meta_namespace_key
+from tests.kubelet import comparer as kubelet
+from tests.scheduler.comparer import actor_differences
 from tests.simulation.cluster.cluster import SimulatedCluster
 
 SECONDS: Final = 10.0
@@ -38,17 +38,16 @@ async def differences(cluster: SimulatedCluster) -> list[str]:
         for kind in kinds:
             newest = {meta_namespace_key(each): each for each in (await cluster.reader.list(kind)).items}
             found += _different(f"{component}'s informer of {kind.__name__}", informers.lister(kind), newest)
-    manager, scheduling = (cluster.system.lookup(f"/{name}") for name in FOLLOWED)
+    manager = cluster.system.lookup(f"/{CONTROLLER_MANAGER_NAME}")
     assert manager is not None
-    assert scheduling is not None
     for controller, lines in (await manager.ask(controller_manager.Compare(), timeout=SECONDS)).items():
         found += [f"{controller}: {line}" for line in lines]
-    found += [f"scheduler: {line}" for line in await scheduling.ask(scheduler.Compare(), timeout=SECONDS)]
+    found += [f"scheduler: {line}" for line in actor_differences(cluster.actor(f"/{SCHEDULER_NAME}"))]
     pods = (await cluster.reader.list(Pod)).items
     for name, node in cluster.nodes.items():
         assert node.ref is not None
         own = [pod for pod in pods if pod.spec.node_name == name]
-        found += [f"{name}: {line}" for line in await node.ref.ask(kubelet.Compare(own), timeout=SECONDS)]
+        found += [f"{name}: {line}" for line in await kubelet.differences(cluster.actor(node.ref.path), own)]
     return found
 
 

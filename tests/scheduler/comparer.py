@@ -9,24 +9,22 @@ from typing import Any
 
 import numpy as np
 
+from kube.actors.scheduler.actor import SchedulerActor
 from kube.api.helpers.pods import is_pod_terminal
 from kube.api.types.core_v1 import Node, Pod
 from kube.scheduler.cache.cache import Cache
-from kube.scheduler.cache.description import describe_all, describe_row
 from kube.scheduler.evaluation import Evaluation
 from kube.scheduler.queue.queued_pod import Place
 from kube.scheduler.queue.scheduling_queue import SchedulingQueue
 from kube.scheduler.schedule_one import SchedulingCycle
+from kube.scheduler.scheduler import Scheduler
+from tests.scheduler.cache.description import describe_all, describe_row
 
 
-def differences(
-    cache: Cache,
-    queue: SchedulingQueue,
-    cycles: Mapping[str, SchedulingCycle],
-    nodes: Iterable[Node],
-    pods: Iterable[Pod],
-) -> Iterator[str]:
-    """One line for each difference."""
+def differences(scheduler: Scheduler, nodes: Iterable[Node], pods: Iterable[Pod]) -> list[str]:
+    """One line for each difference from these objects, which are all nodes and pods. No binding may be in progress."""
+    scheduler.nominations.hide()
+    cache, queue, cycles = scheduler.cache, scheduler.queue, scheduler.cycles
     expected = Cache()
     for node in nodes:
         expected.put_node(node)
@@ -38,11 +36,13 @@ def differences(
             expected.put_pod(pod)
         elif pod.spec.scheduler_name in cycles and pod.metadata.deletion_timestamp is None:
             waiting[pod.metadata.uid] = pod
-    yield from _pods(cache, expected)
-    yield from _columns(cache, expected)
-    for cycle in cycles.values():
-        yield from _cached_evaluations(cycle)
-    yield from _queue(queue, waiting)
+    evaluations = [line for cycle in cycles.values() for line in _cached_evaluations(cycle)]
+    return [*_pods(cache, expected), *_columns(cache, expected), *evaluations, *_queue(queue, waiting)]
+
+
+def actor_differences(actor: SchedulerActor) -> list[str]:
+    """The differences from the caches of the actor's informers."""
+    return differences(actor.core, actor.informers.lister(Node).list(), actor.informers.lister(Pod).list())
 
 
 def _named(pod: Pod) -> str:

@@ -1,4 +1,4 @@
-"""Writes ``fields.tsv`` and ``messages.pyi``: ``python -m kube.etcd.protobuf.generator``, with ``--check`` to
+"""Writes ``fields.tsv`` and ``messages.pyi``: ``python -m scripts.generate_etcd_messages``, with ``--check`` to
 compare only.
 
 The numbers come from the descriptors in the package ``aetcd`` on PyPI. Its modules are read and not imported:
@@ -17,12 +17,12 @@ from google.protobuf import descriptor_pb2
 
 from kube.etcd.protobuf.descriptors import SCALARS, STREAMS, TABLES, Field, describe
 
-_HERE: Final = Path(__file__).parent
+FOLDER: Final = Path(__file__).resolve().parents[1] / "kube/etcd/protobuf"
 _MODULES: Final = ("kv", "auth", "rpc")
-_HEADER: Final = "# Written by kube.etcd.protobuf.generator; see descriptors.py for the columns.\n"
+_HEADER: Final = "# Written by scripts.generate_etcd_messages; see descriptors.py for the columns.\n"
 _SCALARS: Final = {kind: name for name, kind in SCALARS.items()}
 _PYTHON: Final = {Field.TYPE_BOOL: "bool", Field.TYPE_STRING: "str", Field.TYPE_BYTES: "bytes"}
-_STUB_HEADER: Final = '''"""Written by kube.etcd.protobuf.generator: what the classes of messages.py have."""
+_STUB_HEADER: Final = '''"""Written by scripts.generate_etcd_messages: what the classes of messages.py have."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any, Literal
@@ -130,19 +130,19 @@ def _type(field: descriptor_pb2.FieldDescriptorProto) -> str:
 def main(arguments: list[str]) -> int:
     """Returns 0 if both files are up to date. With ``--check`` nothing is written."""
     fields = table()
-    others = [(_HERE / name).read_text("utf-8") for name in TABLES[1:]]
+    others = [(FOLDER / name).read_text("utf-8") for name in TABLES[1:]]
     outputs = {"fields.tsv": fields, "messages.pyi": stub("".join((fields, *others)))}
     stale = [
         name
         for name, text in outputs.items()
-        if not (_HERE / name).exists() or (_HERE / name).read_text("utf-8") != text
+        if not (FOLDER / name).exists() or (FOLDER / name).read_text("utf-8") != text
     ]
     if "--check" in arguments:
         for name in stale:
-            print(f"{name} is not what the generator writes: run python -m kube.etcd.protobuf.generator")  # noqa: T201  # the command's output
+            print(f"{name} is not what the generator writes: run python -m scripts.generate_etcd_messages")  # noqa: T201  # the command's output
         return 1 if stale else 0
     for name in stale:
-        (_HERE / name).write_text(outputs[name], "utf-8")
+        (FOLDER / name).write_text(outputs[name], "utf-8")
     return 0
 
 
