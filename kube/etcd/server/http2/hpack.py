@@ -1,86 +1,24 @@
 """Header compression (RFC 7541): a decoder with its dynamic table, and an encoder without one.
 
 A server's headers hardly vary, so they are encoded once, without the dynamic table. Clients mostly repeat
-theirs, so a block is decoded once while the table stays the same. (The library ``hpack`` takes four times as
-long for each new block.)
+theirs, so a block is decoded once while the table stays the same. (The decoder of the library ``hpack`` takes four
+times as long for each new block, so only its tables are used.)
 """
 
 from collections import deque
 from collections.abc import Iterable
 from typing import Final, TypeAlias
 
-from kube.base.cache import LruCache
-from kube.etcd.server.http2 import huffman
+from hpack import HPACKDecodingError
+from hpack.huffman_table import decode_huffman
+from hpack.table import HeaderTable
+
+from kube.base.cache import LruCache, memoize
 
 Header: TypeAlias = tuple[bytes, bytes]
 Headers: TypeAlias = tuple[Header, ...]
 
-_STATIC: Final = """\
-:authority
-:method GET
-:method POST
-:path /
-:path /index.html
-:scheme http
-:scheme https
-:status 200
-:status 204
-:status 206
-:status 304
-:status 400
-:status 404
-:status 500
-accept-charset
-accept-encoding gzip, deflate
-accept-language
-accept-ranges
-accept
-access-control-allow-origin
-age
-allow
-authorization
-cache-control
-content-disposition
-content-encoding
-content-language
-content-length
-content-location
-content-range
-content-type
-cookie
-date
-etag
-expect
-expires
-from
-host
-if-match
-if-modified-since
-if-none-match
-if-range
-if-unmodified-since
-last-modified
-link
-location
-max-forwards
-proxy-authenticate
-proxy-authorization
-range
-referer
-refresh
-retry-after
-server
-set-cookie
-strict-transport-security
-transfer-encoding
-user-agent
-vary
-via
-www-authenticate
-"""
-STATIC_TABLE: Final[Headers] = tuple(
-    (name.encode(), value.encode()) for name, _, value in (row.partition(" ") for row in _STATIC.splitlines())
-)
+STATIC_TABLE: Final[Headers] = tuple(HeaderTable.STATIC_TABLE)
 """RFC 7541, appendix A; the first has index 1."""
 
 TABLE_SIZE: Final = 4096
@@ -90,6 +28,7 @@ never changes.
 ENTRY_OVERHEAD: Final = 32
 _MEMO: Final = 256
 """The number of cached blocks."""
+_decode_huffman: Final = memoize(1024)(decode_huffman)
 
 
 class HpackError(ValueError):
@@ -238,6 +177,6 @@ def _string(block: bytes, position: int) -> tuple[bytes, int]:
     if not compressed:
         return data, end
     try:
-        return huffman.decode(data), end
-    except huffman.HuffmanError as error:
+        return _decode_huffman(data), end
+    except HPACKDecodingError as error:
         raise HpackError(str(error)) from None

@@ -1,15 +1,11 @@
 """Header compression (RFC 7541), compared with another implementation."""
 
-import random
-
 import hpack as hpack_package
 import pytest
-from hpack.huffman_constants import REQUEST_CODES, REQUEST_CODES_LENGTH
-from hpack.table import HeaderTable
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.etcd.server.http2 import hpack, huffman
+from kube.etcd.server.http2 import hpack
 
 FIELDS = st.lists(
     st.tuples(
@@ -21,21 +17,10 @@ FIELDS = st.lists(
 )
 
 
-def test_the_static_table() -> None:
-    assert tuple(HeaderTable.STATIC_TABLE) == hpack.STATIC_TABLE
-
-
-def test_the_huffman_code() -> None:
-    codes = {
-        (length, code): symbol
-        for symbol, (length, code) in enumerate(zip(REQUEST_CODES_LENGTH, REQUEST_CODES, strict=True))
-    }
-    assert huffman.codes() == codes
-
-
 def test_the_rfcs_own_example() -> None:
     """RFC 7541, section C.4.1."""
-    assert huffman.decode(bytes.fromhex("f1e3c2e5f23a6ba0ab90f4ff")) == b"www.example.com"
+    block = bytes.fromhex("418cf1e3c2e5f23a6ba0ab90f4ff")
+    assert hpack.Decoder(1024).decode(block) == ((b":authority", b"www.example.com"),)
 
 
 @given(blocks=st.lists(st.tuples(FIELDS, st.booleans(), st.sampled_from([None, 0, 100, 4096])), max_size=6))
@@ -109,15 +94,6 @@ def test_garbage_is_refused_or_decoded_but_nothing_else(block: bytes) -> None:
         return
 
 
-def test_long_strings_take_time_in_proportion() -> None:
-    data = b"\x00" * 40_000  # 40,000 bytes of the symbol "0", which has five bits
-    assert huffman.decode(data + b"\x07" if len(data) * 8 % 5 else data) == b"0" * (len(data) * 8 // 5)
-
-
-@given(st.randoms(use_true_random=False))
-def test_huffman_reads_what_its_codes_say(chance: random.Random) -> None:
-    text = chance.randbytes(chance.randrange(0, 90))
-    by_symbol = {symbol: code for code, symbol in huffman.codes().items()}
-    bits = "".join(format(code, f"0{length}b") for length, code in (by_symbol[each] for each in text))
-    bits += "1" * (-len(bits) % 8)
-    assert huffman.decode(int(bits or "0", 2).to_bytes(len(bits) // 8, "big")) == text
+def test_a_long_huffman_string_is_decoded() -> None:
+    fields = ((b"x-a", b"0" * 64_000),)
+    assert hpack.Decoder(1 << 20).decode(hpack_package.Encoder().encode(fields, huffman=True)) == fields
