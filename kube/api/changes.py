@@ -1,12 +1,10 @@
-"""The fields that a struct has set, and those in which two structs differ, for the most frequent writes.
+"""The fields in which two structs differ, for the most frequent writes.
 
-Heartbeats and progress only replace values by other values, and many new objects have only fields with one owner each.
-For all others, JSON trees are compared, which takes longer.
+Heartbeats and progress only replace values by other values. For all other writes, JSON trees are compared, which takes
+longer.
 """
 
 from functools import cache
-from itertools import compress
-from operator import is_not
 from typing import Any
 
 from msgspec import Struct
@@ -15,70 +13,12 @@ from msgspec.structs import astuple
 from kube.apimachinery.managedfields.elements import PART
 from kube.apimachinery.managedfields.fieldsets import FieldSet, Path, key_element
 from kube.apimachinery.managedfields.schema import STRING, List, Map, Node
-from kube.base.cache import memoize
 from kube.base.cost import spend
 
 _SCALARS = frozenset((str, int, float, bool))
 _STRUCTS = type(Struct)
 """The class of struct types. Asking for it is faster than `isinstance`."""
 _FEW = 64
-
-Shape = tuple[Any, ...]
-
-
-def shape(node: Node, obj: Struct) -> Shape | None:
-    """Returns what is set in an object, but not the values: equal shapes mean that the same fields have an owner.
-
-    None if the object has lists whose items have owners of their own, or large maps.
-    """
-    return None if node.map is None else _shape(node.map, obj)
-
-
-def _shape(kind: Map, obj: Struct) -> Shape | None:
-    cls, values = obj.__class__, astuple(obj)
-    empty = _empty(cls)
-    # The encoder, too, omits a value only if it is the default itself.
-    is_set = tuple(map(is_not, values, empty))
-    found: list[Any] = [cls, is_set]
-    for position, is_whole, node in _parts(kind, cls, is_set):
-        value = values[position]
-        if value.__class__ in _SCALARS:
-            continue
-        if is_whole:
-            found.append(value != empty[position])
-        elif isinstance(value, Struct) and node is not None and node.map is not None:
-            inner = _shape(node.map, value)
-            if inner is None:
-                return None
-            found.append(inner)
-        elif isinstance(value, dict) and len(value) <= _FEW and node is not None and _has_texts(node):
-            found.append(tuple(value))
-        else:
-            return None
-    return tuple(found)
-
-
-@cache
-def _empty(cls: type[Struct]) -> tuple[Any, ...]:
-    """The values of an empty struct."""
-    return astuple(cls())
-
-
-@memoize(1024)
-def _parts(
-    kind: Map, cls: type[Struct], is_set: tuple[bool, ...]
-) -> tuple[tuple[int, bool, Node | None], ...]:
-    """The set fields that need a closer look: their positions, whether they have one owner for all their parts, and their
-    types. The schema may lack a field.
-    """
-    parts = []
-    fields = zip(cls.__struct_encode_fields__, _empty(cls), strict=True)
-    for position, (name, default) in compress(enumerate(fields), is_set):
-        node = kind.fields.get(name)
-        is_whole = node is not None and (node.is_atomic or (node.map is None and node.list is None))
-        if default.__class__ not in _SCALARS and (isinstance(default, Struct) or not is_whole):
-            parts.append((position, is_whole, node))
-    return tuple(parts)
 
 
 def _has_texts(node: Node) -> bool:

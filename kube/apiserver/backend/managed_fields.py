@@ -6,7 +6,6 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.changes import Shape, shape
 from kube.api.resources import Objects, Resource, ResourceTable, Subresource
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError, bad_request
@@ -35,18 +34,8 @@ from kube.apiserver.registry.errors import split_api_version
 from kube.apiserver.registry.given_lists import ALWAYS_PRESENT, GIVEN_EMPTY, ListPath, taken_out
 from kube.apiserver.registry.metadata import with_entries
 from kube.apiserver.registry.reset_fields import everything, reset_fields
-from kube.base.cache import LruCache, memoize
+from kube.base.cache import memoize
 from kube.base.cost import spend
-
-_PLAIN: Final = frozenset(
-    (
-        *("ConfigMap", "Event", "Lease", "Namespace", "Secret"),
-        *("ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"),
-    )
-)
-"""Kinds of which there are many, without lists that are merged by keys."""
-
-_MOST_SHAPES: Final = 256
 
 
 class _Versions:
@@ -110,13 +99,11 @@ class ManagedFields:
         self._manager = FieldManager(updater, self._version, subresource)
         has_status = "status" in self._objects.zero.__struct_fields__
         self._resets_status = has_status and not keep(frozenset((("f:status",),)))
-        # Three caches. Each figure is the share of a benchmark's processor time that it saves.
+        # Two caches. Each figure is the share of a benchmark's processor time that it saves.
         self._transitions = Transitions()
         """Updates of pods' statuses: 12 % of cluster/rollout."""
         self._of_known_content = memoize(256)(self._of_content)
         """New objects with equal content: 0.13 ms for each pod of a template, over 10 % of apiserver/create."""
-        self._of_shape: LruCache[Shape, Entries] = LruCache(_MOST_SHAPES)
-        """New objects with the same fields, such as events: 4 % of cluster/rollout."""
 
     def write(self, old: Any, new: Any, manager: str, now: float) -> Any:
         """Returns ``new`` with its managed fields. ``old`` is the object that it replaces, or None."""
@@ -143,15 +130,6 @@ class ManagedFields:
 
     def _of_new(self, new: Any) -> Entries:
         """The entry of a new object, without its manager and time."""
-        key = shape(self._objects.merge_schema, new) if self._kind in _PLAIN else None
-        if key is None:
-            return self._of_object(new)
-        found = self._of_shape.get(key)
-        if found is None:
-            found = self._of_shape[key] = self._of_object(new)
-        return found
-
-    def _of_object(self, new: Any) -> Entries:
         if self._resets_status:  # a Node is created with a large status
             new = replace(new, status=self._objects.zero.status)
         # The values of labels and annotations often have the object's name, and don't matter for their owner. Leaving them

@@ -14,7 +14,7 @@ from kube.api.helpers.resource_names import CPU, MEMORY
 from kube.api.helpers.resources import pod_requests
 from kube.api.helpers.volumes import uses_storage
 from kube.api.types.core_v1 import Container, NodeSelector, Pod, PodSpec, PreferredSchedulingTerm, Toleration
-from kube.apimachinery.quantity import NANO, parse_quantity
+from kube.apimachinery.quantity import NANO
 from kube.base.cache import LruCache
 
 DEFAULT_MILLI_CPU: Final = 100
@@ -49,9 +49,7 @@ class PodFacts:
 
     def __init__(self, pod: Pod, *, use_status: bool = False) -> None:
         spec = pod.spec
-        requests = _plain_requests(pod) if not use_status else None
-        if requests is None:
-            requests = pod_requests(pod, use_status=use_status)
+        requests = pod_requests(pod, use_status=use_status)
         self.requests: Mapping[str, int] = {
             name: amount for name, nano in requests.items() if (amount := units(name, nano))
         }
@@ -84,21 +82,6 @@ class PodFacts:
             and self.non_zero_memory == other.non_zero_memory
             and self.host_ports == other.host_ports
         )
-
-
-def _plain_requests(pod: Pod) -> dict[str, int] | None:
-    """A faster ``pod_requests`` for pods with only one container; None for other pods."""
-    spec = pod.spec
-    if (
-        len(spec.containers) != 1
-        or spec.init_containers
-        or spec.overhead
-        or spec.resources is not None
-        or pod.status.node_allocatable_resource_claim_statuses
-    ):
-        return None
-    requests = spec.containers[0].resources.requests
-    return {name: parse_quantity(quantity) for name, quantity in requests.items()}
 
 
 def _requests_both(container: Container) -> bool:
