@@ -40,7 +40,7 @@ class Timer:
 class Timers:
     """Calls functions at times of a clock, in the order of their deadlines.
 
-    Unlike `loop.call_later` it works with a `FakeClock` and a `StallGuard`, and each timer costs one heap
+    Unlike `loop.call_later` it works with any `Clock`, and each timer costs one heap
     entry instead of a task. A call runs in a copy of the context in which `after` was called, and so with the
     same cause. If a call raises, the task's owner gets the exception, and later timers still work.
     """

@@ -13,9 +13,9 @@ from kube.base.backoff import Backoff
 from kube.base.cause import CURRENT, because
 from kube.base.chance import Chance
 from kube.base.checkpoints import STEP
-from kube.base.clock import FakeClock
 from kube.base.cost import SLICE
 from kube.client.workqueue import NotYetError, Result
+from tests.clock import FakeClock
 
 
 async def settle(turns=30):

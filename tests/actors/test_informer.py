@@ -20,11 +20,11 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.watch import WatchEvent
 from kube.base.cause import CURRENT, Cause
 from kube.base.chance import Chance
-from kube.base.clock import FakeClock
 from kube.client.cache.mutation_detector import CacheMutatedError, MutationDetector
 from kube.client.cache.reflector import Reflector
 from kube.client.cache.store import Indexer
 from kube.client.keys import meta_namespace_key
+from tests.clock import FakeClock
 
 sys.path.append(str(Path(__file__).parent.parent / "client"))
 

@@ -27,10 +27,11 @@ from kube.apiserver.registry.table import serve
 from kube.apiserver.storage.factory import StorageFactory
 from kube.apiserver.storage.interface import ListResult, StoredEvent
 from kube.base.chance import Chance
-from kube.base.clock import FakeClock, SystemClock
+from kube.base.clock import SystemClock
 from kube.base.tasks import TaskOwner
 from kube.client.interface import Options, Request
 from kube.store.local import LocalStore, StoreConfig
+from tests.clock import FakeClock
 
 ADMIN = UserInfo(username="admin", groups=("system:masters",))
 

@@ -19,8 +19,8 @@ from kube.apiserver.authorization.options import AuthorizationOptions
 from kube.apiserver.followed_file import changes_of
 from kube.apiserver.pki import token_key
 from kube.base.chance import Chance
-from kube.base.clock import FakeClock
 from kube.base.metrics import Metrics
+from tests.clock import FakeClock
 
 JANE = Attributes(user=UserInfo(username="jane"), verb="get", resource="pods")
 

@@ -3,7 +3,8 @@ import time
 
 import pytest
 
-from kube.base.clock import FakeClock, LoopClock, SystemClock
+from kube.base.clock import LoopClock, SystemClock
+from tests.clock import FakeClock
 
 
 async def test_the_system_clock_measures_by_the_loop_and_tells_the_wall_time():

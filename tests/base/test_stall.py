@@ -2,8 +2,9 @@ import asyncio
 
 import pytest
 
-from kube.base.clock import FakeClock, StallGuard, SystemClock
+from kube.base.clock import StallGuard, SystemClock
 from kube.simulation.loop import VirtualTimeLoop
+from tests.clock import FakeClock
 
 
 class BlockedLoop(VirtualTimeLoop):

@@ -1,9 +1,10 @@
 import asyncio
 
 from kube.base.cause import CURRENT, Causes, because
-from kube.base.clock import FakeClock, SystemClock
+from kube.base.clock import SystemClock
 from kube.base.tasks import TaskOwner
 from kube.base.timers import Timers
+from tests.clock import FakeClock
 
 
 async def settle():

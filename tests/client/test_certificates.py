@@ -6,11 +6,11 @@ import pytest
 
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import Chance
-from kube.base.clock import FakeClock
 from kube.client import certificates
 from kube.client.certificates import keep_valid
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig.exec_credential import Credential
+from tests.clock import FakeClock
 
 
 class Clock(FakeClock):

@@ -11,7 +11,6 @@ from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import Chance
 from kube.base.checkpoints import checkpoint
-from kube.base.clock import FakeClock
 from kube.base.cost import SLICE
 from kube.base.metrics import Metrics
 from kube.client.errors import ConnectionFailedError
@@ -26,6 +25,7 @@ from kube.client.events import (
     repetition,
 )
 from kube.sdk.client import Client
+from tests.clock import FakeClock
 
 SOURCE = EventSource(component="kubelet", host="n1")
 

@@ -9,10 +9,10 @@ from kube.api.types.apiregistration_v1 import APIService, APIServiceSpec, Servic
 from kube.apimachinery.meta.v1 import APIResource, APIResourceList
 from kube.apiserver.registry.api_services import LOCAL, with_outcome
 from kube.base.chance import Chance
-from kube.base.clock import FakeClock
 from kube.client.extension_kinds import extension_kinds
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.simulated.runtime import SimulatedRuntime
+from tests.clock import FakeClock
 
 SERVER = ServiceReference(namespace="ns", name="s")
 FLUNDERS = APIResource(name="flunders", kind="Flunder", namespaced=True, verbs=("list", "delete"))

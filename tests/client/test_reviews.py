@@ -11,9 +11,9 @@ from kube.api.types.authentication_v1 import TokenReview, TokenReviewStatus, Use
 from kube.api.types.authorization_v1 import NonResourceAttributes, SubjectAccessReviewStatus
 from kube.apimachinery.serializer import encode
 from kube.apiserver.http.messages import HttpRequest
-from kube.base.clock import FakeClock
 from kube.base.metrics import Metrics
 from kube.client.reviews import ALLOWED_SECONDS, REFUSED_SECONDS, USER_SECONDS, Reviews
+from tests.clock import FakeClock
 
 JANE = UserInfo(username="jane")
 

@@ -6,12 +6,12 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 from prometheus_client.parser import text_string_to_metric_families
 
-from kube.base.clock import FakeClock
 from kube.base.metrics import Metrics
 from kube.client.workqueue import (
     RateLimiter,
     WorkQueue,
 )
+from tests.clock import FakeClock
 
 
 @pytest.fixture

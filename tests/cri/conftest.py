@@ -6,7 +6,6 @@ from collections.abc import AsyncIterator
 import pytest
 
 from kube.base.chance import Chance
-from kube.base.clock import FakeClock
 from kube.base.tasks import TaskOwner
 from kube.base.timers import Timers
 from kube.cri.interface import CONTAINER_TYPE, RESTART_POLICY, ContainerConfig, PodSandboxConfig
@@ -14,6 +13,7 @@ from kube.cri.simulated.behaviour import PREFIX
 from kube.cri.simulated.images import SimulatedImages
 from kube.cri.simulated.runtime import SimulatedRuntime
 from kube.cri.simulated.streams import SimulatedStreams
+from tests.clock import FakeClock
 from tests.cri.gate import refuse
 from tests.cri.leftovers import host_network, machines
 

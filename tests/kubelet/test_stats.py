@@ -6,11 +6,11 @@ import pytest
 
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.base.clock import FakeClock
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.stats import ContainerStats, CpuUsage, MemoryUsage, PodSandboxStats
 from kube.kubelet.stats.pages import StatsPages
 from kube.kubelet.stats.usage import Collector, total
+from tests.clock import FakeClock
 
 SECOND = 10**9
 PODS = [Pod(metadata=ObjectMeta(name="web", uid="u"))]

@@ -4,8 +4,8 @@ import asyncio
 import json
 
 from kube.api.types.core_v1 import Node, NodeSpec, Taint
-from kube.base.clock import FakeClock
 from kube.proxy.proxy_health import LATE_SECONDS, ProxyHealth
+from tests.clock import FakeClock
 
 LEAVING = Taint(key="ToBeDeletedByClusterAutoscaler", effect="NoSchedule")
 

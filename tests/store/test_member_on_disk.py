@@ -6,7 +6,6 @@ from collections.abc import Sequence
 
 import pytest
 
-from kube.base.clock import FakeClock
 from kube.store.kv import Put
 from kube.store.member import Campaign, Member, MemberConfig, settle
 from kube.store.proposals import Proposal, Proposals
@@ -23,6 +22,7 @@ from kube.store.transport import Inbox
 from kube.store.wal.segment import Identity
 from kube.store.wal.storage import WalStorage, first_snapshot
 from kube.store.wal.syncer import InlineSyncer
+from tests.clock import FakeClock
 from tests.store.wal.conftest import SMALL, MemoryDisk
 
 

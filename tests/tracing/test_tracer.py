@@ -4,9 +4,9 @@ import pytest
 
 from kube.base.cause import CURRENT, Causes, because
 from kube.base.chance import Chance
-from kube.base.clock import FakeClock
 from kube.tracing.context import SpanContext, from_headers
 from kube.tracing.tracer import TRACE_SECONDS, SpanTracer, TracedCauses
+from tests.clock import FakeClock
 
 TRACE, PARENT = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 

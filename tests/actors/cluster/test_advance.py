@@ -22,11 +22,12 @@ from kube.api.helpers.nodes import is_node_ready
 from kube.api.types.authentication_v1 import TokenRequest, TokenRequestSpec, UserInfo
 from kube.api.types.certificates_v1 import CertificateSigningRequestCondition
 from kube.apimachinery.time import to_seconds
-from kube.base.clock import FakeClock, LoopClock
+from kube.base.clock import LoopClock
 from kube.client.http.codec import JSON, HTTPRequest
 from kube.client.http.transport import HTTPTransport
 from kube.simulation import loop as virtual
 from tests.apiserver.webhook.servers import Received, answer, serve
+from tests.clock import FakeClock
 
 LISTEN = ("127.0.0.1", 0)
 BARE: dict[str, Any] = {"nodes": 0, "controllers": (), "scheduler": False}

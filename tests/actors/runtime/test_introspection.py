@@ -7,7 +7,8 @@ from prometheus_client.parser import text_string_to_metric_families
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.system import ActorSystem
-from kube.base.clock import FakeClock, StallGuard, SystemClock
+from kube.base.clock import StallGuard, SystemClock
+from tests.clock import FakeClock
 
 
 class Worker(Actor):

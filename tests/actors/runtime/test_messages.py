@@ -19,7 +19,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.actors.runtime.turns import BATCH
 from kube.base.cause import CURRENT, because
 from kube.base.chance import Chance
-from kube.base.clock import FakeClock
+from tests.clock import FakeClock
 
 
 async def settle(turns=20):

@@ -16,7 +16,7 @@ from kube.actors.runtime.errors import (
 from kube.actors.runtime.supervision import Restart, Strategy, Supervision
 from kube.actors.runtime.system import ActorSystem
 from kube.base.backoff import Backoff
-from kube.base.clock import FakeClock
+from tests.clock import FakeClock
 
 AT_ONCE = Backoff(initial=0, cap=0)
 

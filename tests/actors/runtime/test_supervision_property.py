@@ -15,7 +15,7 @@ from kube.actors.runtime.supervision import Restart, Strategy, Supervision
 from kube.actors.runtime.system import ActorSystem
 from kube.base.backoff import Backoff
 from kube.base.chance import Chance
-from kube.base.clock import FakeClock
+from tests.clock import FakeClock
 
 NAMES = "abcd"
 

@@ -5,8 +5,8 @@ import gc
 
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.system import ActorSystem
-from kube.base.clock import FakeClock
 from kube.base.timers import Timer
+from tests.clock import FakeClock
 
 
 async def settle(turns=20):

@@ -5,9 +5,9 @@ import asyncio
 import pytest
 
 from kube import Cluster, NotFoundError, Snapshot, SnapshotError
-from kube.base.clock import FakeClock
 from kube.simulation import LoopClock, run
 from kube.store.local import LocalStore
+from tests.clock import FakeClock
 
 EPOCH = 1_800_000_000
 SHOP = """

@@ -1,7 +1,7 @@
 """A full file is replaced, and old ones are deleted."""
 
 from kube.apiserver.audit.log import LogFile, LogOptions
-from kube.base.clock import FakeClock
+from tests.clock import FakeClock
 
 
 async def test_rotation(tmp_path):

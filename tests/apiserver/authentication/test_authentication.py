@@ -22,8 +22,8 @@ from kube.apiserver.authentication.union import RequestAuthenticator
 from kube.apiserver.authentication.x509 import CertificateAuthenticator
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import Chance
-from kube.base.clock import FakeClock
 from kube.base.metrics import Metrics
+from tests.clock import FakeClock
 
 ADMIN = UserInfo(username="admin", groups=("system:masters",))
 

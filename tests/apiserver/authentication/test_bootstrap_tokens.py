@@ -7,7 +7,7 @@ from kube.api.types.core_v1 import Secret
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import from_seconds
 from kube.apiserver.authentication.bootstrap_tokens import BootstrapTokens
-from kube.base.clock import FakeClock
+from tests.clock import FakeClock
 
 DATA = {
     "token-id": b"abcdef",

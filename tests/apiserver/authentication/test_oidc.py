@@ -14,8 +14,8 @@ from kube.apiserver.authentication.oidc import WELL_KNOWN, OpenIDTokens
 from kube.apiserver.pki import token_key
 from kube.apiserver.webhook.client import WebhookClient
 from kube.base.chance import Chance
-from kube.base.clock import FakeClock
 from tests.apiserver.webhook.servers import answer, serve
+from tests.clock import FakeClock
 
 KEY = jwt.SigningKey(token_key(Chance(1)))
 CLAIMS = {"sub": "jane", "aud": "kube", "role": ["dev", "ops"], "email": "jane@x.org", "email_verified": True}

@@ -21,8 +21,8 @@ from kube.apiserver.authentication.service_account_metrics import TokenMetrics
 from kube.apiserver.authentication.service_account_tokens import ServiceAccountTokens
 from kube.apiserver.pki import token_key
 from kube.base.chance import Chance
-from kube.base.clock import FakeClock
 from kube.base.metrics import Metrics
+from tests.clock import FakeClock
 
 API = ("api",)
 OBJECTS = {

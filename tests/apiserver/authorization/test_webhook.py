@@ -22,8 +22,8 @@ from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.review import Reviewer, ReviewWebhook
 from kube.apiserver.webhook.target import Target
 from kube.apiserver.webhook.tls import Trust
-from kube.base.clock import FakeClock
 from tests.apiserver.webhook.servers import answer, serve
+from tests.clock import FakeClock
 
 JANE = UserInfo(username="jane", groups=("dev",))
 

@@ -5,9 +5,9 @@ import asyncio
 import pytest
 
 from kube.apiserver.coordination.session import Session
-from kube.base.clock import FakeClock
 from kube.store.errors import NoLeaderError
 from kube.store.kv import Store
+from tests.clock import FakeClock
 from tests.store.waiting import until
 
 

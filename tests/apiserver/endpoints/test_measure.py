@@ -23,8 +23,8 @@ from kube.apiserver.endpoints.access_metrics import AccessMetrics
 from kube.apiserver.endpoints.measure import RequestMetrics
 from kube.apiserver.endpoints.requestinfo import request_info
 from kube.apiserver.http.messages import HttpRequest, HttpResponse
-from kube.base.clock import FakeClock
 from kube.base.metrics import Metrics
+from tests.clock import FakeClock
 
 
 def answered(requests, method, target, status, *, waited=0.0, **headers):

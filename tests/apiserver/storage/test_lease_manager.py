@@ -5,9 +5,9 @@ import asyncio
 import pytest
 
 from kube.apiserver.storage.lease_manager import MAX_OBJECTS, LeaseManager
-from kube.base.clock import FakeClock
 from kube.store.errors import LeaseNotFoundError, RequestTimeoutError
 from kube.store.kv import LeaseGrant, LeaseStatus
+from tests.clock import FakeClock
 
 
 class Leases:

@@ -9,9 +9,9 @@ from kube.api.types.core_v1 import Pod, PodSpec
 from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import Chance
-from kube.base.clock import FakeClock
 from kube.client.cache.informer import Informer
 from kube.sdk.client import Client
+from tests.clock import FakeClock
 
 
 def pod(name: str, *, node: str = "", **labelled: str) -> Pod:

@@ -20,7 +20,6 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta, Status
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import Chance
-from kube.base.clock import FakeClock
 from kube.base.metrics import Metrics
 from kube.client.errors import ConnectionFailedError, KubeconfigError
 from kube.client.http import codec as http_codec
@@ -28,6 +27,7 @@ from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.connection import Connection, ExecConfig, ExecEnv
 from kube.sdk.client import Client
+from tests.clock import FakeClock
 
 
 def pod(name: str, **labelled: str) -> Pod:

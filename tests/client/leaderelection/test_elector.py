@@ -15,10 +15,11 @@ from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import Chance
-from kube.base.clock import Clock, FakeClock
+from kube.base.clock import Clock
 from kube.client.leaderelection.candidate import Candidate, ElectionConfig
 from kube.client.leaderelection.elector import LeaderElector, LeaderTransport
 from kube.sdk.client import Client
+from tests.clock import FakeClock
 
 
 @pytest.mark.parametrize(

@@ -23,7 +23,6 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
 from kube.apimachinery.time import from_seconds
-from kube.base.clock import FakeClock
 from kube.client.cache.store import Indexer
 from kube.client.errors import ConnectionFailedError
 from kube.client.keys import meta_namespace_key
@@ -31,6 +30,7 @@ from kube.controllers.disruption.budget import disrupted, go_text, new_status
 from kube.controllers.disruption.controller import DisruptionController
 from kube.controllers.framework.pacing import PACED_FROM
 from kube.controllers.initializers import INITIALIZERS
+from tests.clock import FakeClock
 
 NOW = 1_700_000_000.0
 

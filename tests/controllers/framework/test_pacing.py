@@ -1,7 +1,7 @@
 import pytest
 
-from kube.base.clock import FakeClock
 from kube.controllers.framework.pacing import PACE, PACED_FROM, Pacing
+from tests.clock import FakeClock
 
 
 @pytest.fixture

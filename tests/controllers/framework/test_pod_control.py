@@ -7,10 +7,10 @@ from objects import meta, template
 from kube.api.types.apps_v1 import ReplicaSet
 from kube.apimachinery.errors import ApiError, forbidden, not_found
 from kube.apimachinery.meta.v1 import StatusCause, StatusDetails
-from kube.base.clock import FakeClock
 from kube.base.metrics import Metrics
 from kube.controllers.framework.interface import Environment
 from kube.controllers.framework.pod_control import PodControl, pod_from_template, pod_prefix, slow_start
+from tests.clock import FakeClock
 
 OWNER = ReplicaSet(metadata=meta("web", uid="u1"))
 FORBIDDEN = forbidden("pods", "", "exceeded quota")

@@ -6,8 +6,8 @@ from objects import meta, selector, template
 
 from kube.api.types.apps_v1 import ReplicaSet, ReplicaSetSpec, StatefulSet, StatefulSetSpec
 from kube.api.types.core_v1 import Pod, PodCondition
-from kube.base.clock import FakeClock
 from kube.controllers.framework.replacement import REJECTED_BACKOFF, Replacements
+from tests.clock import FakeClock
 
 
 def test_the_first_replacement_is_made_at_once_and_later_ones_after_growing_pauses():

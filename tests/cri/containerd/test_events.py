@@ -4,12 +4,12 @@ import pytest
 
 pytest.importorskip("grpc")
 
-from kube.base.clock import FakeClock
 from kube.cri.containerd.client import CallError
 from kube.cri.containerd.events import RELIST_SECONDS, ContainerEvents
 from kube.cri.containerd.fields import Container
 from kube.cri.containerd.messages import encode, request
 from kube.cri.interface import ContainerEvent, ContainerState, EventType
+from tests.clock import FakeClock
 from tests.store.waiting import until
 
 

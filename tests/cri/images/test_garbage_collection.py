@@ -1,9 +1,9 @@
 import pytest
 
-from kube.base.clock import FakeClock
 from kube.cri.images.garbage_collection import DiskSpace, ImageGC, ImageGCError, ImageGCPolicy
 from kube.cri.interface import Image
 from kube.cri.stats import FilesystemUsage, ImageFsInfo
+from tests.clock import FakeClock
 
 
 class Images:

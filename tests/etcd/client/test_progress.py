@@ -8,9 +8,10 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from kube.base.clock import Clock, FakeClock, SystemClock
+from kube.base.clock import Clock, SystemClock
 from kube.etcd.client.config import Etcd3Config
 from kube.store.kv import ALL_KEYS_END, WatchBatch, WatchStream
+from tests.clock import FakeClock
 from tests.etcd.administrator import Administrator
 from tests.store.servers import DISTRO, Server, etcd
 

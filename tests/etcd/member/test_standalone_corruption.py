@@ -10,7 +10,6 @@ from typing import Any
 import msgspec
 import pytest
 
-from kube.base.clock import FakeClock
 from kube.etcd.member.standalone import Standalone, memory_storage
 from kube.store.administration import Alarm, AlarmType, MemberInfo
 from kube.store.config import StoreConfig
@@ -19,6 +18,7 @@ from kube.store.local import LocalStore
 from kube.store.member import Member, Tick
 from kube.store.membership import MemberTable
 from kube.store.raft.messages import Message
+from tests.clock import FakeClock
 
 
 class Net:

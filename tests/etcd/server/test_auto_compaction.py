@@ -5,11 +5,11 @@ import random
 
 import pytest
 
-from kube.base.clock import FakeClock
 from kube.base.tasks import TaskOwner
 from kube.etcd.server.auto_compaction import REVISION_PERIOD, compact_periodically, compact_revisions
 from kube.store.errors import CompactedError, StoppedError
 from kube.store.kv import StoreStatus
+from tests.clock import FakeClock
 
 
 class History:

@@ -2,13 +2,13 @@
 
 import pytest
 
-from kube.base.clock import FakeClock
 from kube.etcd.protobuf import messages
 from kube.etcd.protobuf.descriptors import methods
 from kube.etcd.server.calls import Endpoint, Head
 from kube.etcd.server.leadership import Leadership
 from kube.store.errors import LearnerError, NoLeaderError, StoppedError
 from kube.store.kv import StoreStatus
+from tests.clock import FakeClock
 
 
 class Member:

@@ -4,10 +4,10 @@ from types import SimpleNamespace
 
 from kube.api.types.core_v1 import Node, Pod, PodStatus
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.base.clock import FakeClock
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.node.eviction import Observation
 from kube.kubelet.node.eviction_manager import EvictionManager
+from tests.clock import FakeClock
 
 
 class Disk:

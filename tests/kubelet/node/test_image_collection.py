@@ -5,12 +5,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from kube.base.clock import FakeClock
 from kube.cri.images.garbage_collection import DiskSpace
 from kube.cri.interface import ContainerState, ContainerStatus, Image, PodStatus, RuntimeServiceError
 from kube.cri.stats import FilesystemUsage, ImageFsInfo
 from kube.kubelet.node import image_collection
 from kube.kubelet.node.image_collection import ImageCollection
+from tests.clock import FakeClock
 
 
 class Node:

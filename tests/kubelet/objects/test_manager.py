@@ -3,9 +3,9 @@
 from kube import Cluster
 from kube.api.types.core_v1 import ConfigMap
 from kube.base.cache import LruCache
-from kube.base.clock import FakeClock
 from kube.kubelet.objects.manager import MAX_NAMESPACES, ObjectReader
 from kube.kubelet.objects.references import ROOT_CA, Reference
+from tests.clock import FakeClock
 
 
 async def test_the_shared_table_of_root_cas_does_not_grow_with_deleted_namespaces():
