@@ -194,58 +194,6 @@ class LoopClock:
         await asyncio.sleep(seconds)
 
 
-class FakeClock:
-    """Time that only a test moves. `monotonic` starts at zero, `now` at `start`."""
-
-    __slots__ = ("_elapsed", "_sequence", "_sleepers", "_start")
-
-    def __init__(self, start: float = 1_700_000_000.0) -> None:
-        self._start = start
-        self._elapsed = 0.0
-        self._sequence = itertools.count()
-        self._sleepers: list[tuple[float, int, asyncio.Future[None]]] = []
-
-    def now(self) -> float:
-        return self._start + self._elapsed
-
-    def monotonic(self) -> float:
-        return self._elapsed
-
-    def set_now(self, now: float) -> None:
-        """Set the wall clock as an administrator would. `monotonic` and sleepers are not affected."""
-        self._start = now - self._elapsed
-
-    async def sleep(self, seconds: float) -> None:
-        if seconds <= 0:
-            await asyncio.sleep(0)
-            return
-        sleeper = asyncio.get_running_loop().create_future()
-        heapq.heappush(self._sleepers, (self._elapsed + seconds, next(self._sequence), sleeper))
-        await sleeper
-
-    def advance(self, seconds: float) -> None:
-        """Move time forward and wake the sleepers that are due, in the order of their deadlines.
-
-        They run in the loop's next turn, not within this call.
-        """
-        if seconds < 0:
-            raise ValueError(f"time cannot be advanced by {seconds} s: give a positive number")
-        self._elapsed += seconds
-        while self._sleepers and self._sleepers[0][0] <= self._elapsed:
-            sleeper = heapq.heappop(self._sleepers)[2]
-            if not sleeper.done():
-                sleeper.set_result(None)
-
-    def sleepers(self) -> int:
-        """The number of `sleep` calls that wait for `advance`."""
-        return sum(not sleeper.done() for _, _, sleeper in self._sleepers)
-
-    def next_deadline(self) -> float | None:
-        """The seconds until the next sleeper is due, or None."""
-        live = [deadline for deadline, _, sleeper in self._sleepers if not sleeper.done()]
-        return min(live) - self._elapsed if live else None
-
-
 class StallGuard:
     """A `Clock` whose `monotonic` and `sleep` count a block of the loop as at most `limit` seconds.
 
@@ -256,9 +204,10 @@ class StallGuard:
     After a pause, an idle loop and a blocked one look alike. A timer at half the limit tells them apart,
     because it is late only if the loop was blocked. Only this timer adds to the counted time, so several
     readings within one long turn count the turn once. `stop` cancels the timer, and time stands still.
+    Virtual time can't stall, so a `LoopClock` needs no timer.
     """
 
-    __slots__ = ("_anchor", "_clock", "_counted", "_limit", "_lost", "_read", "_timer", "now")
+    __slots__ = ("_anchor", "_clock", "_counted", "_counting", "_limit", "_lost", "_read", "_timer", "now")
 
     def __init__(self, clock: Clock, *, limit: float = 1.0) -> None:
         if limit <= 0:
@@ -266,7 +215,8 @@ class StallGuard:
         self._clock = clock
         self._read = clock.monotonic
         self.now = clock.now
-        self._limit = limit
+        self._limit = math.inf if type(clock) is LoopClock else limit
+        self._counting = False
         self._counted = 0.0
         self._anchor = clock.monotonic()
         self._lost = 0.0
@@ -274,18 +224,21 @@ class StallGuard:
 
     def start(self) -> None:
         """Start counting on the running loop. Idempotent."""
-        if self._timer is None:
+        if not self._counting:
+            self._counting = True
             loop = asyncio.get_running_loop()
             # These clocks look up the loop each time, which takes a system call. `skip` reports the jumps.
             if type(self._clock) in (SystemClock, JumpingClock):
                 self._read = loop.time
             self._anchor = self._read()
-            self._timer = loop.call_later(self._limit / 2, self._turn)
+            if self._limit < math.inf:
+                self._timer = loop.call_later(self._limit / 2, self._turn)
 
     def stop(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
-            self._timer = None
+        if self._counting:
+            self._counting = False
             self._count()
 
     def skip(self, seconds: float) -> None:
@@ -303,7 +256,7 @@ class StallGuard:
         return self._lost
 
     def monotonic(self) -> float:
-        if self._timer is None:
+        if not self._counting:
             return self._counted
         return self._counted + min(self._read() - self._anchor, self._limit)
 

@@ -34,7 +34,7 @@ Service.
 
 class VirtualCluster(Cluster):
     """It stores only the Events that explain a gap: warnings, except for the scheduler's, which pods repeat in a
-    condition. The watches of its components don't time out, so the kubelets need no bookmarks.
+    condition. The watches of its components don't time out, so they need no bookmarks.
     """
 
     def component_transport(self, component: str, user: UserInfo) -> Transport:
@@ -46,7 +46,6 @@ class _Quiet:
 
     def __init__(self, inner: Transport, component: str) -> None:
         self._inner = inner
-        self._has_bookmarks = component != "kubelet"
         self._has_events = component != "scheduler"
 
     async def call(self, request: Request) -> Any:
@@ -58,8 +57,7 @@ class _Quiet:
         return await self._inner.call(request)
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
-        bookmarks = self._has_bookmarks and request.options.allow_watch_bookmarks
-        lasting = replace(request.options, timeout_seconds=_FOREVER, allow_watch_bookmarks=bookmarks)
+        lasting = replace(request.options, timeout_seconds=_FOREVER, allow_watch_bookmarks=False)
         return await self._inner.watch(replace(request, options=lasting), sink)
 
     async def aclose(self) -> None:
