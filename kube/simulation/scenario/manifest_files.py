@@ -57,6 +57,8 @@ def _items(
         written: list[tuple[config_files.Path, Any]] = [(place, folder / given)]
     elif isinstance(given, list):
         written = [((*place, index), tree) for index, tree in enumerate(given)]
+        if not written:
+            raise mistake(place, "it has no objects")
     else:
         written = [(place, given)]
     for inner, source in written:

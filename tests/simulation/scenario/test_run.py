@@ -11,7 +11,7 @@ from kube.controllers.names import enabled
 from kube.simulation.scenario.result import Result
 from kube.simulation.scenario.run import simulate
 from kube.simulation.scenario.summary import figures, remarks
-from kube.simulation.scenario.virtual_cluster import CONTROLLERS
+from kube.simulation.scenario.virtual_cluster import LEFT_OUT
 
 SCENARIO = """\
 duration: 12m
@@ -66,7 +66,7 @@ def test_the_pods_of_a_dead_zone_are_counted_as_not_ready(result: Result) -> Non
     assert web.longest_unready == pytest.approx(11 * 60 - 50, abs=15)
     charted = sum(result.pods["running, but not ready"]) * result.period
     assert web.unready_seconds == pytest.approx(charted, abs=1)
-    assert next(remarks(result)).startswith("web: 4 pods not ready for up to 10m, ")
+    assert not any(each.startswith("web") for each in remarks(result))  # they have been replaced
     assert ("pods were not ready", "4") in figures(result)
 
 
@@ -151,7 +151,7 @@ workloads:
 
 def test_only_the_controllers_of_connections_to_services_are_left_out() -> None:
     known = initializers(Settings(root_ca=""))
-    assert set(enabled(known, ("*",))) - set(enabled(known, CONTROLLERS)) == {
+    assert set(enabled(known, ("*",))) - set(enabled(known, ("*", *LEFT_OUT))) == {
         "endpoint",
         "endpointslice",
         "endpointslicemirroring",

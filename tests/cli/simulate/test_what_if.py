@@ -1,0 +1,76 @@
+"""Expectations, CSV and questions, as a user calls them."""
+
+import asyncio
+import csv
+import json
+from pathlib import Path
+
+import pytest
+
+from kube import Cluster
+from kube.client.kubeconfig import kubeconfig as files
+from tests.cli.test_commands import kube
+from tests.simulation.scenario.objects import DUMP, workload, write
+from tests.simulation.scenario.test_origin import MONITOR, crd
+
+pytestmark = pytest.mark.long
+
+
+def test_a_failed_expectation_sets_the_exit_status_and_csv_has_each_pod(tmp_path: Path) -> None:
+    path = write(tmp_path, workload("web", 3, cpu="3"), expect=[{"minReady": "100%"}], duration="10s")
+    done = kube("simulate", str(path), "-o", "csv", home=tmp_path)
+    assert done.returncode == 1
+    assert "minReady 100% fails: fell to 66 %" in done.stderr
+    rows = list(csv.DictReader(done.stdout.splitlines()))
+    assert sorted(row["state"] for row in rows) == ["ready", "ready", "waiting for a node"]
+
+
+async def test_a_live_cluster_gets_only_list_requests_and_keeps_its_secrets(tmp_path: Path) -> None:
+    secret = {
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "metadata": {"name": "login"},
+        "stringData": {"key": "canary"},
+    }
+    web = workload("web", 2, cpu="10", volumes=[{"name": "login", "secret": {"secretName": "login"}}])
+    async with Cluster(nodes=1, listen=("127.0.0.1", 0), test_bench=True) as cluster:
+        owner = (await cluster.client.apply([crd("Monitor"), MONITOR, secret]))[1]
+        reference = {
+            "apiVersion": owner.api_version,
+            "kind": "Monitor",
+            "name": "web",
+            "uid": owner.metadata.uid,
+        }
+        await cluster.client.create({**web, "metadata": {"name": "web", "ownerReferences": [reference]}})
+        await cluster.client.wait_for("deployment", "web", lambda each: each.status.ready_replicas == 2)
+        files.write(tmp_path / "kubeconfig", cluster.kubeconfig())
+        before = len(cluster.requests)
+        flags = ("--kubeconfig", str(tmp_path / "kubeconfig"), "--write-scenario", str(tmp_path / "asked"))
+        done = await asyncio.to_thread(kube, "simulate", "--fit", "deploy/web", *flags, home=tmp_path)
+        requests = list(cluster.requests)[before:]
+    assert done.returncode == 0, done.stderr
+    assert done.stdout.startswith("1 more replica of deployment/web fits.")
+    assert "nothing acts on the objects of these kinds: Monitor" in done.stdout
+    assert {each.verb for each in requests} == {"list"}
+    assert not {each.resource for each in requests} & {"secrets", "configmaps"}
+    again = kube("simulate", str(tmp_path / "asked" / "fit.yaml"), "-o", "json", home=tmp_path)
+    assert json.loads(again.stdout)["availability"][0]["ready"] == 3
+
+
+@pytest.mark.parametrize(
+    ("flags", "status", "message"),
+    [
+        ((), 2, "Name a scenario, or ask one of"),
+        (("--survive",), 2, "needs either --from with a dump, or --kubeconfig"),
+        (("s.yaml", "--from", str(DUMP)), 2, "--from is for a question"),
+        (("--survive", "--from", str(DUMP), "--real-time"), 2, "--real-time is for scenarios"),
+        (("--survive", "--from", "absent"), 1, "absent: No such file"),
+        (("--fit", "deploy/ap", "--from", str(DUMP)), 1, "did you mean deployment/api?"),
+    ],
+)
+def test_a_wrong_question_is_refused(
+    flags: tuple[str, ...], status: int, message: str, tmp_path: Path
+) -> None:
+    done = kube("simulate", *flags, home=tmp_path)
+    assert (done.returncode, done.stdout) == (status, "")
+    assert message in done.stderr

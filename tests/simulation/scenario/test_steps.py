@@ -1,0 +1,138 @@
+"""Steps in time, shared load, and nodes with prices."""
+
+from pathlib import Path
+
+import pytest
+
+from kube.simulation.scenario import verdict
+from kube.simulation.scenario.files import load
+from kube.simulation.scenario.pod_log import PodLog
+from kube.simulation.scenario.run import ScenarioRun, in_virtual_time
+from tests.simulation.scenario.objects import budget, of, play, pod_spec, workload, write
+
+AUTOSCALER = {
+    "apiVersion": "autoscaling/v2",
+    "kind": "HorizontalPodAutoscaler",
+    "metadata": {"name": "web"},
+    "spec": {
+        "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"},
+        "maxReplicas": 10,
+        "metrics": [
+            {
+                "type": "Resource",
+                "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 60}},
+            }
+        ],
+    },
+}
+DRAIN = [{"at": "1m", "drain": {"zone": "b"}}]
+
+
+def test_a_budget_paces_a_drain(tmp_path: Path) -> None:
+    result = play(tmp_path, workload("web", 4, delay=20), budget("one", "web", maxUnavailable=1), steps=DRAIN)
+    (step,) = result.steps
+    assert step.completed
+    assert step.end == pytest.approx(83, abs=4)
+    assert "The disruption budget one needs 3 healthy pods" in step.obstacle
+    assert of(result, "deployment/web").lowest == 0.75
+    assert result.requested["cpu"][-1] == 1  # a cordoned node offers no room
+
+
+@pytest.mark.parametrize(
+    ("names", "message"),
+    [(["all"], "The disruption budget all needs 2"), (["all", "more"], "Its budgets are all, more.")],
+)
+def test_a_blocked_drain_names_the_budget(names: list[str], message: str, tmp_path: Path) -> None:
+    budgets = [budget(name, "web", minAvailable=2) for name in names]
+    result = play(tmp_path, workload("web", 2), *budgets, steps=DRAIN, expect=[{"stepsComplete": True}])
+    assert message in next(verdict.step_remarks(result))
+    assert "1 step did not complete" in verdict.problems(result)
+    assert result.expectations[0].outcome == "fails"
+
+
+def test_a_drain_takes_single_replicas_down_and_leaves_daemons(tmp_path: Path) -> None:
+    path = write(
+        tmp_path,
+        workload("web"),
+        workload("agent", None, "DaemonSet"),
+        {"metadata": {"name": "bare"}, "spec": pod_spec()},
+        nodes=[{"name": "old"}, {"name": "new", "taints": ["new:PreferNoSchedule"]}],
+        steps=[{"at": "1m", "drain": "old-0"}],
+        expect=[{"workload": "deployment/web", "maxDowntime": 0}],
+    )
+    log = PodLog()
+    result = in_virtual_time(ScenarioRun(load(path), log=log))
+    ends = {each.name: (each.lowest, each.ready) for each in result.availability}
+    assert ends == {"deployment/web": (0, 1), "daemonset/agent": (1, 2), "pod/bare": (0, 0)}
+    assert result.expectations[0].outcome == "fails"
+    rows = [
+        (row.node, row.created, row.ended, row.state, row.reason)
+        for row in log.rows.values()
+        if "web" in row.pod
+    ]
+    assert rows == [("old-0", 0, 60, "deleted", "EvictionByEvictionAPI"), ("new-0", 60, None, "ready", "")]
+
+
+def test_apply_creates_and_changes_objects(tmp_path: Path) -> None:
+    steps = [
+        {"at": "1m", "apply": [workload("web", 4, cpu="200m", delay=10), workload("new", 2)]},
+        {"at": "2m", "scale": "deployment/new", "replicas": 3},
+        {"at": "2m", "delete": "deployment/new"},
+        {"at": "150s", "scale": "deployment/new", "replicas": 1},
+    ]
+    result = play(tmp_path, workload("web", 4, cpu="100m", delay=10), steps=steps)
+    assert of(result, "deployment/web").lowest == 0.75  # the rolling update
+    assert [each.completed for each in result.steps] == [True, True, True, False]
+    assert '"new" not found' in result.steps[-1].obstacle
+
+
+def test_an_autoscaler_settles_where_the_load_needs_it(tmp_path: Path) -> None:
+    result = play(
+        tmp_path,
+        workload("web", cpu="500m"),
+        AUTOSCALER,
+        load=[{"workload": "app", "cpu": "900m"}],
+        duration="8m",
+    )
+    web = of(result, "deployment/web")
+    assert (web.ready, max(web.desired_over_time), verdict.problems(result)) == (3, 3, [])
+
+
+@pytest.mark.long
+def test_the_load_follows_a_time_series_from_a_spreadsheet(tmp_path: Path) -> None:
+    (tmp_path / "load.csv").write_text("Traffic\n\nTime (min);CPU\n0;0,3\n2;1,5\n6;0,6\n", encoding="utf-16")
+    shared = [{"workload": "deploy/web", "cpu": "load.csv"}]
+    result = play(tmp_path, workload("web", cpu="500m"), AUTOSCALER, load=shared, duration="15m")
+    desired = of(result, "deployment/web").desired_over_time
+    assert (desired[20], desired[70], desired[-1]) == (1, 5, 2)
+
+
+def test_nodes_are_paid_for_while_they_exist(tmp_path: Path) -> None:
+    result = play(
+        tmp_path,
+        workload("web", 3, cpu="3"),
+        duration="6m",
+        nodes=[
+            {"name": "free", "capacity": {"cpu": 1}},
+            {"name": "paid", "count": 1, "max": 5, "boot": "50s", "price": 60, "capacity": {"cpu": 4}},
+        ],
+        steps=[{"at": "3m", "remove": "free-0"}],
+        expect=[{"maxCost": 17}, {"maxCost": 15}],
+    )
+    assert (
+        result.node_counts["paid"][0],
+        result.node_counts["paid"][-1],
+        result.node_counts["free"][-1],
+    ) == (1, 3, 0)
+    assert result.cost == pytest.approx(16, abs=0.4)
+    assert result.node_hours == pytest.approx(19 / 60, abs=0.01)
+    assert [each.outcome for each in result.expectations] == ["holds", "fails"]
+    assert "without the 1 node" in result.expectations[0].detail
+
+
+def test_a_failure_also_hits_nodes_that_were_added(tmp_path: Path) -> None:
+    nodes = [{"count": 0, "max": 1, "zones": ["a"]}]
+    web = of(
+        play(tmp_path, workload("web"), nodes=nodes, failures=[{"zone": "a", "at": "2m"}]), "deployment/web"
+    )
+    assert (web.ready, web.gaps[-1].begin) == (0, pytest.approx(120))
