@@ -19,9 +19,7 @@ from kube.store.kv import Store
 
 
 class ApiServer(Actor[None]):
-    """`loopback` leads to the instance while this actor runs. After a restart the server listens on the same
-    port.
-    """
+    """`loopback` leads to the instance while this actor runs. After a restart the server listens on the same port."""
 
     stop_timeout: ClassVar[float] = 2.0
 

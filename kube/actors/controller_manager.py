@@ -1,6 +1,4 @@
-"""The controller manager: one actor for each controller, and one informer for each resource that controllers
-watch.
-"""
+"""The controller manager: one actor for each controller, and one informer for each resource that controllers watch."""
 
 import asyncio
 import math

@@ -1,6 +1,4 @@
-"""One member of the store as an actor: its mailbox is where proposals, raft messages and ticks become one
-batch.
-"""
+"""One member of the store as an actor: its mailbox is where proposals, raft messages and ticks become one batch."""
 
 import asyncio
 from collections.abc import Awaitable, Callable

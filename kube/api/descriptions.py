@@ -19,8 +19,7 @@ from kube.apimachinery.serializer import prepared
 
 PACKAGE: Final = "kubernetes_validate"
 MINOR: Final = 37
-"""The preferred minor version. If it is missing, the newest older one is taken, or else the oldest newer one.
-"""
+"""The preferred minor version. If it is missing, the newest older one is taken, or else the oldest newer one."""
 
 _FOLDER: Final = re.compile(r"v1\.(\d+)\.\d+-local")
 
@@ -36,7 +35,6 @@ class TypeText(Struct):
     properties: Mapping[str, _Described] = field(default_factory=dict)
 
     def of(self, name: str) -> str:
-        """The description of one property."""
         described = self.properties.get(name)
         return described.description if described else ""
 

@@ -84,5 +84,4 @@ def type_key(cls: type) -> tuple[str, str]:
 
 
 def patch_schema(cls: type) -> PatchSchema:
-    """The schema of a generated Struct."""
     return _struct(*type_key(cls))

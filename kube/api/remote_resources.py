@@ -30,7 +30,6 @@ class RemoteResource(Resource, frozen=True, kw_only=True):
 
 @memoize(256)
 def _objects(api_version: str, kind: str) -> Objects:
-    """Objects with any fields."""
     return CustomObjects(api_version, kind, JSONSchemaProps(x_kubernetes_preserve_unknown_fields=True))
 
 

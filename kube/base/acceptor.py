@@ -40,9 +40,7 @@ log = get_logger(__name__)
 
 
 class _Listener(socket.socket):
-    """Remembers accepted connections until a task handles them, because a cancelled ``sock_accept`` would
-    lose them.
-    """
+    """Remembers accepted connections until a task handles them, because a cancelled ``sock_accept`` would lose them."""
 
     def __init__(self, listening: socket.socket) -> None:
         super().__init__(listening.family, listening.type, fileno=listening.detach())

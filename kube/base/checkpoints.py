@@ -137,7 +137,6 @@ _SCHEDULERS: Final[WeakValueDictionary[int, LoopScheduler]] = WeakValueDictionar
 
 
 def loop_scheduler() -> LoopScheduler:
-    """The scheduler of the running loop."""
     loop = asyncio.get_running_loop()
     found = _SCHEDULERS.get(id(loop))
     if found is None:

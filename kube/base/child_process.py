@@ -66,7 +66,6 @@ class Process:
         self._exit.set_result(self.returncode)
 
     async def connect(self) -> None:
-        """Make streams of the pipes."""
         running = self._running
         if running.stdin is not None:
             transport, protocol = await self._loop.connect_write_pipe(

@@ -247,7 +247,6 @@ class StallGuard:
 
     @property
     def clock(self) -> Clock:
-        """The original clock."""
         return self._clock
 
     @property

@@ -24,7 +24,6 @@ _COMPILATION: Final = 50
 
 
 def _by_name(functions: Iterable[Overload]) -> dict[str, tuple[Overload, ...]]:
-    """Returns all overloads of each function."""
     named: dict[str, list[Overload]] = {}
     for overload in functions:
         named.setdefault(overload.name, []).append(overload)
@@ -115,7 +114,6 @@ class Environment:
         self._constants = _TYPE_NAMES | _named(types or {})
 
     def extend(self, variables: Mapping[str, Type]) -> "Environment":
-        """An environment that has more variables."""
         extended = Environment(self.variables | dict(variables), self.types, binds=self._binds)
         extended._functions = self._functions
         return extended

@@ -46,9 +46,7 @@ class EventRecorder(Protocol):
     """Records events. It never blocks or fails: events that find no room are dropped and counted."""
 
     def event(self, obj: HasMetadata | ObjectReference, type_: str, reason: str, message: str) -> None:
-        """``type_`` is Normal or Warning, ``reason`` a short UpperCamelCase word, and ``message`` a text for
-        people.
-        """
+        """``type_`` is Normal or Warning, ``reason`` a short UpperCamelCase word, and ``message`` a text for people."""
 
 
 def reference_to(obj: Any, field_path: str = "") -> ObjectReference:

@@ -127,9 +127,7 @@ class IsolatedTransport:
         self._calls = 0
 
     async def call(self, request: Request) -> Any:
-        """See ``Transport.call``. Raises ApiError (400) for a body whose fields do not have their declared
-        types.
-        """
+        """See ``Transport.call``. Raises ApiError (400) for a body whose fields do not have their declared types."""
         self._calls += 1
         must_yield = not self._calls % _CALLS_PER_YIELD  # after the call, so that requests keep their order
         try:

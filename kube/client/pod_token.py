@@ -13,9 +13,7 @@ from kube.client.typed import TypedClient
 async def pod_token(
     client: TypedClient, pod: Pod, projection: ServiceAccountTokenProjection
 ) -> TokenRequestStatus:
-    """The token and the time when it expires. A kubelet asks again after four fifths of this time. Raises
-    ApiError.
-    """
+    """The token and the time when it expires. A kubelet asks again after four fifths of this time. Raises ApiError."""
     meta = pod.metadata
     spec = TokenRequestSpec(
         audiences=(projection.audience,) if projection.audience else (),

@@ -8,9 +8,7 @@ from kube.client.kubeconfig.connection import Connection
 
 
 def tls_context(connection: Connection, certificate: bytes = b"", key: bytes = b"") -> ssl.SSLContext:
-    """A context for a connection. ``certificate`` and ``key`` replace the connection's own. Raises
-    KubeconfigError.
-    """
+    """A context for a connection. ``certificate`` and ``key`` replace the connection's own. Raises KubeconfigError."""
     try:
         context = pem.client_context(connection.ca, insecure=connection.insecure)
     except (ssl.SSLError, pem.PEMError) as error:

@@ -120,9 +120,7 @@ class TypedClient:
         namespace: str | None = None,
         resource_version: str | None = None,
     ) -> T:
-        """``resource_version="0"`` lets the server answer from its cache; by default the answer is the
-        latest.
-        """
+        """``resource_version="0"`` lets the server answer from its cache; by default the answer is the latest."""
         options = options_of(resource_version=resource_version) if resource_version else NO_OPTIONS
         return await self._named("get", kind, name, namespace, options)
 
@@ -209,9 +207,7 @@ class TypedClient:
         field_manager: str = "",
         field_validation: str = "",
     ) -> T:
-        """Replace the object. Raises ApiError (Conflict) if its resourceVersion is set and not the current
-        one.
-        """
+        """Replace the object. Raises ApiError (Conflict) if its resourceVersion is set and not the current one."""
         options = _write_options(dry_run, field_manager, field_validation)
         written: T = await self._write("update", obj, namespace, options, subresource)
         return written

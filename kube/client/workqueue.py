@@ -40,9 +40,7 @@ class InvalidObjectError(ValueError):
 
 
 class NotYetError(Exception):
-    """A reconciler has to wait for something that it cannot influence. The log gets one line without a
-    traceback.
-    """
+    """A reconciler has to wait for something that it cannot influence. The log gets one line without a traceback."""
 
 
 class Reconciler(Protocol):
@@ -196,9 +194,7 @@ class WorkQueue(Generic[K]):
                 self.add(item)
 
     def next_ready(self) -> float | None:
-        """The seconds until `release` has an item to add (0 or less if it has one now); None if no item is
-        delayed.
-        """
+        """The seconds until `release` has an item to add (0 or less if it has one now); None if no item is delayed."""
         heap = self._waiting_heap
         while heap and self._waiting.get(heap[0][2]) != heap[0][0]:
             heapq.heappop(heap)

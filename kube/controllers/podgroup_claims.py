@@ -26,7 +26,6 @@ def _member_keys(pod: Pod) -> Sequence[str]:
 
 
 def _holders(claim: ResourceClaim) -> Iterable[str]:
-    """The groups that a claim is reserved for."""
     return {
         key_of(claim.metadata.namespace, user.name) for user in claim.status.reserved_for if is_group(user)
     }

@@ -254,7 +254,6 @@ class PodStatus(msgspec.Struct, frozen=True, gc=False):
     containers: tuple[ContainerStatus, ...] = ()
 
     def find(self, name: str) -> ContainerStatus | None:
-        """The newest container with this name."""
         for status in self.containers:
             if status.name == name:
                 return status

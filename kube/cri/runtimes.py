@@ -58,7 +58,6 @@ async def choose(name: str, folder: Path | None = None) -> Choice:
 
 
 async def best(verdict_on: Callable[[str], Awaitable[Verdict]]) -> Choice:
-    """The choice of ``auto``."""
     if _IS_LINUX and not is_root():
         return Choice(SIMULATED, _NO_ROOT)
     reasons: list[str] = []

@@ -13,9 +13,7 @@ RESTARTS_FORGOTTEN: Final = 600.0
 
 
 class Backoff:
-    """``forgotten``: the seconds without a failure after which a key starts over, by default twice the
-    maximum.
-    """
+    """``forgotten``: the seconds without a failure after which a key starts over, by default twice the maximum."""
 
     def __init__(
         self, initial: float = INITIAL, maximum: float = MAX, *, forgotten: float | None = None

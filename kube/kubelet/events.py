@@ -1,6 +1,4 @@
-"""The reasons of the events that a kubelet records (pkg/kubelet/events), and how they name pods and
-containers.
-"""
+"""The reasons of the events that a kubelet records (pkg/kubelet/events), and how they name pods and containers."""
 
 from typing import Final
 

@@ -1,6 +1,4 @@
-"""The endpoints of a Service, from all its EndpointSlices. Source of the semantics:
-pkg/proxy/endpointslicecache.go.
-"""
+"""The endpoints of a Service, from all its EndpointSlices. Source of the semantics: pkg/proxy/endpointslicecache.go."""
 
 from collections.abc import Iterable
 from operator import itemgetter

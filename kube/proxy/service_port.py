@@ -60,9 +60,7 @@ class ServicePort(msgspec.Struct, frozen=True):
 
 
 def service_ports(service: Service, family: str) -> dict[ServicePortName, ServicePort]:
-    """The ports that kube-proxy serves. Headless Services and those without an address of the family have
-    none.
-    """
+    """The ports that kube-proxy serves. Headless Services and those without an address of the family have none."""
     spec, metadata = service.spec, service.metadata
     cluster_ips = of_family(spec.cluster_ips or (spec.cluster_ip,), family)
     if spec.type == EXTERNAL_NAME or is_headless(service) or not cluster_ips:
@@ -111,7 +109,6 @@ def _source_ranges(ranges: Iterable[str], family: str) -> tuple[str, ...]:
 
 
 def ranges_of_family(cidrs: Iterable[str], family: str) -> tuple[str, ...]:
-    """Like ``of_family``, for CIDRs."""
     return tuple(str(each) for each in map(parse_cidr, cidrs) if each and f"IPv{each.version}" == family)
 
 

@@ -1,6 +1,4 @@
-"""Which endpoints may answer for a Service's port on this node. Source of the semantics:
-pkg/proxy/topology.go.
-"""
+"""Which endpoints may answer for a Service's port on this node. Source of the semantics: pkg/proxy/topology.go."""
 
 from collections.abc import Callable, Sequence
 
@@ -65,9 +63,7 @@ def _usable(endpoints: Sequence[Endpoint]) -> tuple[Endpoint, ...]:
 
 
 def _preference(endpoints: Sequence[Endpoint], node_name: str, zone: str) -> Callable[[Endpoint], bool]:
-    """Follow the hints for nodes, else those for zones, if all ready endpoints have them and one is for this
-    node.
-    """
+    """Follow the hints for nodes, else those for zones, if all ready endpoints have them and one is for this node."""
     ready = [each for each in endpoints if each.is_ready]
     if all(each.nodes for each in ready) and any(node_name in each.nodes for each in ready):
         return lambda each: node_name in each.nodes

@@ -182,9 +182,7 @@ def _skip(extender: Extender, error: ExtenderError) -> None:
 
 
 def _manages(extender: Extender, pod: Pod) -> bool:
-    """Whether the pod asks for a resource that the extender manages. Without such resources, it gets all
-    pods.
-    """
+    """Whether the pod asks for a resource that the extender manages. Without such resources, it gets all pods."""
     managed = {resource.name for resource in extender.managed_resources}
 
     def asks(container: Container) -> bool:

@@ -58,9 +58,7 @@ class Failed(Struct, frozen=True):
 
 
 class Consult(Struct, frozen=True):
-    """Await ``Scheduler.consult``, since extenders take part in the decision. Meanwhile no other pod is
-    scheduled.
-    """
+    """Await ``Scheduler.consult``, since extenders take part in the decision. Meanwhile no other pod is scheduled."""
 
     queued: QueuedPod
     pod: Pod

@@ -82,9 +82,7 @@ class Nominations:
         )
 
     def show_to(self, pod: Pod) -> None:
-        """Let those nominations count that this pod must respect, which are not its own and not less
-        important.
-        """
+        """Let those nominations count that this pod must respect, which are not its own and not less important."""
         uid, priority = pod.metadata.uid, pod.spec.priority or 0
         self._restore_own()
         self._count_from(priority)

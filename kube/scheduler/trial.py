@@ -22,9 +22,7 @@ class Trial:
         self._filters = framework.filters_without(state.skip_filter)
         self._reading_pods = (*self._filters.by_row, *self._filters.by_pods)
         self.signature = None if self._filters.extensions else framework.sign(info)
-        """Equal for pods that get the same answers about a node, whatever other nodes have. None if there are
-        none.
-        """
+        """Equal for pods that get the same answers about a node, whatever other nodes have. None if there are none."""
 
     def has_lower_priority(self) -> bool:
         """Whether any pod has a lower priority, on whichever node."""

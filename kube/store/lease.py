@@ -17,8 +17,7 @@ from kube.store.errors import LeaseExistsError, LeaseNotFoundError, LeaseTTLTooL
 MAX_TTL = 9_000_000_000
 """In seconds: etcd's MaxLeaseTTL."""
 REVOKE_RETRY = 3.0
-"""An expired lease that still exists after this many seconds is reported again
-(expiredLeaseRetryInterval)."""
+"""An expired lease that still exists after this many seconds is reported again (expiredLeaseRetryInterval)."""
 _SPARE = 1024
 """The number of outdated entries that the heap may contain in any case."""
 

@@ -161,7 +161,6 @@ class ClusterApi:
 
     @property
     def client(self) -> "Client":
-        """See ``Cluster.client``."""
         if self._client is None:
             if self._make_client is None:
                 raise RuntimeError("the cluster is not running")

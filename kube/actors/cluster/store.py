@@ -28,9 +28,7 @@ else:
 
 
 class ClusterStore:
-    """``close_front`` ends the store's gRPC server before the actors stop, and ``aclose`` the
-    store after them.
-    """
+    """``close_front`` ends the store's gRPC server before the actors stop, and ``aclose`` the store after them."""
 
     def __init__(self, config: ClusterConfig) -> None:
         self.etcd_address: tuple[str, int] | None = None

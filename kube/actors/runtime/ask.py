@@ -16,9 +16,7 @@ class Address(Protocol):
 
 
 class Request(Generic[R]):
-    """Base of messages that are answered with an R: `ref.ask(Get("a"), timeout=1)` has the type that Get
-    names.
-    """
+    """Base of messages that are answered with an R: `ref.ask(Get("a"), timeout=1)` has the type that Get names."""
 
     __slots__ = ()
 

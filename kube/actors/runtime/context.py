@@ -23,9 +23,7 @@ R = TypeVar("R")
 
 
 class Context(Generic[M]):
-    """Belongs to one actor object. Its tasks and timers end with that object, and a restart makes a new
-    context.
-    """
+    """Belongs to one actor object. Its tasks and timers end with that object, and a restart makes a new context."""
 
     tasks: TaskOwner
     """Starts tasks that are cancelled with this object, and whose exceptions fail it."""
@@ -86,9 +84,7 @@ class Context(Generic[M]):
         restart: Restart = Restart.ON_FAILURE,
         mailbox: MailboxSpec | None = None,
     ) -> Ref[C]:
-        """Like `spawn`, but waits until `on_start` is done. If that fails, raises its error and keeps no
-        child.
-        """
+        """Like `spawn`, but waits until `on_start` is done. If that fails, raises its error and keeps no child."""
         return await self._cell.children.start(factory, name=name, restart=restart, mailbox=mailbox)
 
     def stop(self) -> None:

@@ -11,9 +11,7 @@ from kube.base.metrics import Metrics
 
 @dataclass(slots=True)
 class ActorInfo:
-    """One actor at one moment. `slowest` is the seconds that one message or batch took, of type
-    `slowest_message`.
-    """
+    """One actor at one moment. `slowest` is the seconds that one message or batch took, of type `slowest_message`."""
 
     path: str
     kind: str

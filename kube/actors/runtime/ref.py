@@ -16,9 +16,7 @@ STALL: Final = 1.0
 
 
 class Ref(Generic[M_contra]):
-    """Sends messages to one actor, across restarts. It belongs to one loop and must not be used by other
-    threads.
-    """
+    """Sends messages to one actor, across restarts. It belongs to one loop and must not be used by other threads."""
 
     __slots__ = ("_mailbox", "_stopped", "path", "tell")
 

@@ -1,6 +1,4 @@
-"""Binds pods to the nodes that the scheduler has chosen: Permit, PreBind and Bind. Many bindings run at a
-time.
-"""
+"""Binds pods to the nodes that the scheduler has chosen: Permit, PreBind and Bind. Many bindings run at a time."""
 
 import asyncio
 from collections import deque

@@ -86,7 +86,6 @@ def _text(key: Node) -> str:
 
 
 def to_json(value: Any) -> JsonTree:
-    """A value of an expression as JSON."""
     if isinstance(value, Mapping):
         return {str(key): to_json(below) for key, below in value.items()}
     if isinstance(value, bytes):

@@ -17,9 +17,7 @@ _ESCAPED: Final = dict(zip("abfnrtv'\\", "\a\b\f\n\r\t\v'\\", strict=True))
 def resolve(
     text: str, schema: JSONSchemaProps, *, brackets: bool = True
 ) -> tuple[Path, JSONSchemaProps | None]:
-    """The path, and the schema of its field. Raises ValueError. ``brackets``: whether ``['name']`` is
-    allowed.
-    """
+    """The path, and the schema of its field. Raises ValueError. ``brackets``: whether ``['name']`` is allowed."""
     tokens = _TOKEN.findall(text)
     path, part, at = Path(""), schema, 0
     while at < len(tokens):

@@ -44,7 +44,6 @@ class Schema:
 
     @cached_property
     def fields(self) -> Mapping[str, "Schema"]:
-        """The declared fields."""
         typed = TYPED if self.is_embedded else ()
         return {
             name: type(self)(declared, is_in_metadata=self.is_in_metadata or name in typed)
@@ -84,7 +83,6 @@ class Schema:
 
     @cached_property
     def defaulted(self) -> tuple[str, ...]:
-        """The fields that have defaults."""
         return tuple(name for name, field in self.source.properties.items() if field.default is not NO_RAW)
 
     # -- validation

@@ -74,7 +74,6 @@ def _shown(versions: Versions, shared: set[str]) -> Versions:
 
 
 def _shared(versions: Versions) -> set[str]:
-    """The attributes that are equal in all versions."""
     first = versions[0] if versions else None
     return {
         attribute

@@ -90,7 +90,6 @@ def _cpu(percentage: int) -> v2.MetricSpec:
 
 
 def _is_cpu(metric: v2.MetricSpec) -> bool:
-    """Whether v1 has a field for the metric."""
     resource = metric.resource
     return (
         metric.type == "Resource"

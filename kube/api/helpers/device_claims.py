@@ -97,7 +97,6 @@ def consumer(pod: Pod, group: PodGroup | None, claim: ResourceClaim) -> Resource
 
 
 def is_selected(rule: DeviceTaintRule, driver: str, pool: str, device: str) -> bool:
-    """Whether the rule taints the device."""
     selector = rule.spec.device_selector
     return selector is not None and (
         selector.driver in (None, driver)

@@ -51,7 +51,6 @@ def matches_node(spec: PodSpec, node: Node) -> bool:
 
 
 def matches_selector(selector: NodeSelector, node: Node) -> bool:
-    """Whether the node meets one of the terms."""
     return any(_matches_term(term, node) for term in selector.node_selector_terms)
 
 

@@ -67,7 +67,6 @@ def is_phase_terminal(phase: str) -> bool:
 
 
 def is_pod_terminal(pod: v1.Pod) -> bool:
-    """Whether the pod is in a terminal phase."""
     return pod.status.phase in (SUCCEEDED, FAILED)
 
 

@@ -146,7 +146,6 @@ class SchemaBuilder:
         return self._siblings({**self.reference(("meta/v1", kind)), "description": described})
 
     def type_meta(self) -> dict[str, Schema]:
-        """The properties ``apiVersion`` and ``kind``."""
         texts = self._texts.of(f"{META}.Status")
         return {name: _described({"type": "string"}, texts.of(name)) for name in ("apiVersion", "kind")}
 

@@ -18,12 +18,10 @@ from kube.api.resources import Resource, ResourceTable
 V2_PROTOBUF_ACCEPTED: Final = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 """Media type by which clients ask for the v2 document in protobuf."""
 V2_PROTOBUF: Final = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
-"""The content type of the response. Clients cannot parse the type that they ask for, because it has an ``@``.
-"""
+"""The content type of the response. Clients cannot parse the type that they ask for, because it has an ``@``."""
 
 _FORMAT: Final = b"4"
-"""Must grow when the same table and texts give different documents, so that clients do not use cached ones.
-"""
+"""Must grow when the same table and texts give different documents, so that clients do not use cached ones."""
 
 
 class Document(Struct, frozen=True):
@@ -60,7 +58,6 @@ class OpenAPI:
             self._v3 = {path: kept for path, kept in tuple(self._v3.items()) if kept.etag == self._hash(path)}
 
     def v2_json(self) -> Document:
-        """``/openapi/v2`` as JSON."""
         self._refresh()
         if "json" not in self._v2:
             self._v2["json"] = _document(msgspec.json.encode(self._v2_document()))
@@ -176,7 +173,6 @@ class OpenAPI:
         )
 
     def _rows(self, path: str) -> tuple[Resource, ...]:
-        """The rows of a group version's path."""
         first, *rest = path.split("/")
         if first == "apis" and len(rest) == 2:
             return self._table.in_group_version(rest[0], rest[1])

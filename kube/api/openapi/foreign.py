@@ -127,7 +127,6 @@ def add(document: dict[str, Any], part: Mapping[str, Any]) -> None:
 
 
 def _renamed(tree: Any, names: Mapping[str, str]) -> Any:
-    """The tree with references to the new names."""
     if not names:
         return tree
     if isinstance(tree, Mapping):

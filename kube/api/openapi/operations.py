@@ -125,7 +125,6 @@ _PARAMETER_TYPES: Final = {"string": "string", "bool": "boolean", "int32": "inte
 
 
 def resource_keys(row: Resource) -> tuple[SchemaKey, SchemaKey]:
-    """The schemas of an object and of a list."""
     package = package_of(row.type_reference)
     if package and schema.GROUPS[package.partition("/")[0]] == row.group:
         return (package, row.kind), (package, row.list_kind)
@@ -330,7 +329,6 @@ class _Writer:
 
 
 def resource_paths(row: Resource) -> tuple[PathItem, ...]:
-    """The paths of a resource and its subresources."""
     return tuple(_Writer(row).paths())
 
 

@@ -55,7 +55,6 @@ def _source(obj: v1.Event) -> str:
 
 
 def _health(attribute: str, unknown: str = "") -> Any:
-    """An attribute of a component's condition."""
 
     def value(obj: v1.ComponentStatus) -> Cell:
         found = next((each for each in obj.conditions if each.type == "Healthy"), None)

@@ -109,7 +109,6 @@ def between(*columns: Column) -> Printer:
 
 
 def since(moment: Time | MicroTime | None, now: float) -> str:
-    """The time since a moment."""
     return human(now - to_seconds(moment)) if moment else UNKNOWN
 
 

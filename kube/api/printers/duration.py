@@ -20,8 +20,7 @@ _SCALE: Final = (
     (2 * YEAR, DAY, "d", 0, ""),
     (8 * YEAR, YEAR, "y", DAY, "d"),
 )
-"""For durations below this number of seconds: the unit, and the smaller unit that follows unless it is zero.
-"""
+"""For durations below this number of seconds: the unit, and the smaller unit that follows unless it is zero."""
 
 
 def human(seconds: float) -> str:

@@ -131,7 +131,6 @@ class Objects:
         return with_fields_of(obj, source, names)
 
     def tree(self, obj: Any) -> JsonTree:
-        """The JSON tree of an object."""
         return parse(encode(obj))
 
     def converted(self, tree: JsonTree, source: "Objects") -> JsonTree:

@@ -60,7 +60,6 @@ class Subresource(Struct, frozen=True, kw_only=True):
 
     @property
     def type(self) -> StructType:
-        """The Struct of ``kind``."""
         return objects_of(f"{self.module}:{self.kind}").type
 
 
@@ -164,7 +163,6 @@ class Resource(Struct, frozen=True, kw_only=True):
 
     @property
     def type(self) -> StructType:
-        """The Struct of the kind."""
         return objects_of(self.type_reference).type
 
     @property

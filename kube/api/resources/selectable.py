@@ -53,7 +53,6 @@ def field_text(value: Any) -> str:
 
 
 def field_value(field: SelectableField, obj: Any) -> str:
-    """The value of one label."""
     text = ""
     for path in field.sources:
         text = field_text(value_at(obj, path))

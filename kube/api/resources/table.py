@@ -90,7 +90,6 @@ class ResourceTable:
         return self._words.get(word.lower(), ())
 
     def in_group_version(self, group: str, version: str) -> tuple[Resource, ...]:
-        """The rows of one group version, by plural."""
         rows = [row for row in self._rows.values() if row.group_version == (group, version)]
         return tuple(sorted(rows, key=lambda row: row.plural))
 

@@ -43,7 +43,6 @@ def validate_config_map(config_map: ConfigMap, field: Field) -> None:
 
 
 def _validate_bytes(data: Mapping[str, bytes], field: Field) -> int:
-    """The size of all values together."""
     spend(_WORK_OF_KEY * len(data))
     size = 0
     for key, value in data.items():

@@ -104,7 +104,6 @@ def validate_claim_statuses(
 def validate_extended_claim(
     status: v1.PodExtendedResourceClaimStatus, spec: v1.PodSpec, field: Field
 ) -> None:
-    """The claim for the devices that containers request as extended resources."""
     mappings = field.child("requestMappings")
     if not status.request_mappings:
         mappings.required("at least one request mapping is required")

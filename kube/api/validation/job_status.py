@@ -29,7 +29,6 @@ _FAILED, _COMPLETE, _FAILURE_TARGET, _CRITERIA_MET = (
 
 
 def is_true(status: JobStatus, kind: str) -> bool:
-    """Whether the status has a condition of this type that is True."""
     return has_condition(status.conditions, kind)
 
 

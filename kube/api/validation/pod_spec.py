@@ -48,7 +48,6 @@ _HOSTNAME_MAX: Final = 64
 
 
 def validate_pod_template_spec(template: v1.PodTemplateSpec, field: Field) -> None:
-    """The pod template of a controller."""
     metadata, spec = template.metadata, template.spec
     validate_labels(metadata.labels, field.child("labels"))
     if metadata.annotations:

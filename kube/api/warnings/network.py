@@ -60,7 +60,6 @@ def _warn_of_ips(addresses: Iterable[str], field: Field) -> None:
 
 
 def _load_balancer(new: Any, _: Any, field: Field) -> None:
-    """The status of a Service or an Ingress."""
     for at, point in field.child("status", "loadBalancer", "ingress").each(new.status.load_balancer.ingress):
         if point.ip:
             warn_of_ip(point.ip, at)

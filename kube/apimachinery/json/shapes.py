@@ -148,7 +148,6 @@ _SCALARS: Final[dict[Any, Shape]] = {
 
 @cache
 def shape_of(annotation: Any) -> Shape:
-    """The shape of a Struct or of the annotation of one of its fields."""
     if (scalar := _SCALARS.get(annotation)) is not None:
         return scalar
     if isinstance(annotation, type) and issubclass(annotation, msgspec.Struct):

@@ -47,7 +47,6 @@ def _decoded(data: bytes) -> list[FieldSet]:  # noqa: ARG001  # the key
 
 @memoize(_CACHE_SIZE, 8 << 20, lambda text: _SET_BYTES * len(text))
 def to_fields(fields: FieldSet) -> msgspec.Raw:
-    """The set as ``fieldsV1``."""
     data = _ENCODE(_in_order(_nested(fields)))
     if not (known := _decoded(data)):
         known.append(fields)

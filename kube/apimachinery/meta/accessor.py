@@ -104,7 +104,6 @@ def find_condition(conditions: Iterable[C], type_: str) -> C | None:
 
 
 def has_condition(conditions: Iterable[ConditionLike], type_: str) -> bool:
-    """Whether the condition is there and "True"."""
     condition = find_condition(conditions, type_)
     return condition is not None and condition.status == "True"
 

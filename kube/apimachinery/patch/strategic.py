@@ -56,9 +56,7 @@ UNTYPED: Final[PatchSchema] = _Untyped()
 
 
 def merge(original: Object, patch: JsonTree, schema: PatchSchema) -> Object:
-    """The object with the patch merged in. Both stay unchanged, but may share parts with it. Raises
-    PatchError.
-    """
+    """The object with the patch merged in. Both stay unchanged, but may share parts with it. Raises PatchError."""
     if not isinstance(patch, dict):
         raise PatchFormatError("invalid JSON document")
     try:

@@ -95,7 +95,6 @@ class ExtensionDocuments:
         self._known: dict[GroupVersion, _Documents] = {}
 
     def _documents(self) -> "Mapping[GroupVersion, _Documents]":
-        """The documents of the present servers."""
         before = self._known
         self._known = {
             group_version: before[group_version]

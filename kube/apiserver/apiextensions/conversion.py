@@ -93,9 +93,7 @@ class VersionStorage:
         return self._inner.peek_all(namespace)
 
     async def _to_own(self, entries: Sequence[Entry]) -> list[Entry]:
-        """The entries in this version. Each is converted once, for all readers, and all missing ones
-        together.
-        """
+        """The entries in this version. Each is converted once, for all readers, and all missing ones together."""
         own = self._own.api_version
         cells = [
             [entry] if entry.object.api_version == own else entry.view(own, _new_cell) for entry in entries

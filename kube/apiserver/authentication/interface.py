@@ -101,7 +101,6 @@ def loopback() -> UserInfo:
 
 
 def with_authenticated_group(user: UserInfo) -> UserInfo:
-    """The user with the group that all authenticated users have."""
     if ALL_AUTHENTICATED in user.groups or ALL_UNAUTHENTICATED in user.groups:
         return user
     return replace(user, groups=(*user.groups, ALL_AUTHENTICATED))

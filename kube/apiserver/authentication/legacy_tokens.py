@@ -42,7 +42,6 @@ class LegacyClaims(Struct, frozen=True, kw_only=True):
 
 
 def legacy_token(key: SigningKey, account: ServiceAccount, secret: str) -> str:
-    """The token for the Secret of this name."""
     meta = account.metadata
     subject = service_account_username(meta.namespace, meta.name)
     return key.sign(

@@ -160,7 +160,6 @@ class OpenIDTokens:
         self._check(claims)
 
     def _check(self, claims: Claims) -> None:
-        """Check the audience and the time."""
         audience, now = claims.get("aud") or [], self._clock.now()
         audiences = audience if isinstance(audience, list) else [audience]
         if not any(each in audiences for each in self._issuer.audiences):

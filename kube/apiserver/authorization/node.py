@@ -214,7 +214,6 @@ class NodeAuthorizer:
         )
 
     def _uses(self, node: str, volume: Any) -> bool:
-        """Whether a pod of the node has the claim that is bound to the volume."""
         claim = volume.spec.claim_ref
         return claim is not None and any(
             claim.name in references.volume_claims_of(pod) for pod in self._pods(node, claim.namespace)

@@ -112,7 +112,6 @@ class Target:
         return await self._with_converted_managers(ctx, fields, old, new)
 
     def _to_storage(self, obj: Any, default: Callable[[Any], Any]) -> Any:
-        """The object with its defaults, in the stored version."""
         obj = default(obj)
         return obj if self.is_stored_version else self._stored.objects.convert(obj)
 

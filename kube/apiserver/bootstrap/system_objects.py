@@ -33,9 +33,7 @@ class SystemObjects:
         leases: MasterLeases | None,
         authorities: tuple[str, str],
     ) -> None:
-        """``leases``: None if there is only one API server. ``authorities``: PEM, for users and the front
-        proxy.
-        """
+        """``leases``: None if there is only one API server. ``authorities``: PEM, for users and the front proxy."""
         self._bootstrap = bootstrap
         self._clock = clock
         self._service_ip = service_ip

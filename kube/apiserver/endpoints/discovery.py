@@ -95,7 +95,6 @@ class DiscoveryHandler:
         return HttpResponse(200, found.body, content_type, headers, document=Raw(found.body))
 
     def paths(self) -> list[str]:
-        """The paths of discovery that `/` lists."""
         core = self._discovery.api_versions(self._address()).versions
         found = ["/api", "/apis", *(f"/api/{version}" for version in core)]
         for group in self._discovery.group_list().groups:

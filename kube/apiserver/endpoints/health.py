@@ -111,7 +111,6 @@ class HealthChecks:
 
 
 def version_document() -> bytes:
-    """The JSON of `/version`."""
     document = {
         "major": KUBERNETES_MAJOR,
         "minor": KUBERNETES_MINOR,

@@ -22,9 +22,7 @@ class DocumentHandler(Protocol):
         """The answer, or None for other paths. Raises ApiError."""
         ...
 
-    def paths(self) -> list[str]:
-        """The paths for the index."""
-        ...
+    def paths(self) -> list[str]: ...
 
 
 class DocumentsOnDemand:

@@ -95,7 +95,6 @@ class FlowController:
         self._log = get_logger(__name__)
 
     async def flow(self, request: Digest) -> Flow:
-        """The flow that the request belongs to."""
         levels, schemas = await self._levels.list(), await self._schemas.list()
         if self._read[0] is not levels or self._read[1] is not schemas:
             self._read = (levels, schemas)

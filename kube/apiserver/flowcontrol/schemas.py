@@ -9,7 +9,6 @@ from kube.apimachinery.time import Time
 
 
 def level_of(schema: FlowSchema) -> str:
-    """The name of the schema's priority level."""
     return schema.spec.priority_level_configuration.name
 
 

@@ -1,3 +1,1 @@
-"""The HTTP server: connections, requests, answers and streams. `kube.apiserver.endpoints` interprets the
-requests.
-"""
+"""The HTTP server: connections, requests, answers and streams. `kube.apiserver.endpoints` interprets the requests."""

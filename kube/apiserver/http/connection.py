@@ -90,8 +90,7 @@ class Connection(asyncio.Protocol):
         Upgrade, as an ordinary request.
         """
         self._old: bool | None = None
-        """Whether the client uses HTTP/1.0, which has no chunks; its connection is closed after one request.
-        """
+        """Whether the client uses HTTP/1.0, which has no chunks; its connection is closed after one request."""
         self._arriving: HttpRequest | None = None
         """The request whose body is being received."""
         self._requests: deque[HttpRequest] = deque()

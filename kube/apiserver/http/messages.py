@@ -142,7 +142,6 @@ class HttpRequest:
         return self.headers.get(name, "")
 
     def add(self, piece: bytes) -> None:
-        """Add a piece of the body."""
         self._size += len(piece)
         if self._size <= MAX_BYTES:
             self._pieces.append(piece)
@@ -211,16 +210,12 @@ class StreamWriter(Protocol):
     """The sending side of a stream. All methods are called on the event loop and do not block."""
 
     def write(self, frame: bytes) -> None:
-        """Send one frame, or several pieces of a chunked body at once. Ignored after the client has
-        disconnected.
-        """
+        """Send one frame, or several pieces of a chunked body at once. Ignored after the client has disconnected."""
         ...
 
     @property
     def congested(self) -> bool:
-        """Whether earlier frames are still waiting to be sent. `Stream.resumed` is called when they have
-        been.
-        """
+        """Whether earlier frames are still waiting to be sent. `Stream.resumed` is called when they have been."""
         ...
 
     def abort(self) -> None:

@@ -14,7 +14,6 @@ from kube.apiserver.storage import errors as storage_errors
 
 
 def split_api_version(api_version: str) -> tuple[str, str]:
-    """Group and version."""
     group, slash, version = api_version.partition("/")
     return (group, version) if slash else ("", group)
 

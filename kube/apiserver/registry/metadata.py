@@ -112,7 +112,6 @@ def with_kept_times(obj: Any, old: Any) -> Any:
 
 
 def with_entries(obj: Any, entries: Entries) -> Any:
-    """``obj`` with these managed fields."""
     if obj.metadata.managed_fields == entries:
         return obj
     return with_metadata(obj, "managed_fields", entries)

@@ -128,7 +128,6 @@ class Cacher:
         return self._cache.revision
 
     def __len__(self) -> int:
-        """Objects in the cache."""
         return len(self._cache)
 
     def peek_all(self, namespace: str = "") -> Sequence[Entry]:

@@ -84,7 +84,6 @@ class StorageFactory:
             cacher.close()
 
     def start(self) -> None:
-        """Start to send bookmarks."""
         self._tasks.start(self._run_bookmarks(), name="bookmarks")
 
     async def _run_bookmarks(self) -> None:

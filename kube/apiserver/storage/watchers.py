@@ -189,7 +189,6 @@ class Watchers:
         return None
 
     def bookmark(self) -> None:
-        """Deliver a bookmark to all watchers that want bookmarks."""
         event = (self.make_bookmark(),)
         for watcher in tuple(self._all):
             if watcher.bookmarks and watcher.live:

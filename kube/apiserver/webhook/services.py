@@ -78,7 +78,6 @@ class ServiceResolver:
 
 
 async def slices_of(slices: Objects, namespace: str, service: str) -> list[EndpointSlice]:
-    """The EndpointSlices of a Service."""
     return [
         each
         for each in await slices.list(namespace)

@@ -40,7 +40,6 @@ _SMALL: Final = tuple(map(varint, range(1024)))
 
 @cache
 def field_tag(field: int, wire_type: int) -> bytes:
-    """The beginning of a field."""
     return varint(field << 3 | wire_type)
 
 

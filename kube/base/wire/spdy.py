@@ -235,7 +235,6 @@ class Writer:
         return _control(_Type.SYN_STREAM, stream.to_bytes(4, "big") + bytes(6) + self._pack(headers))
 
     def reply(self, stream: int, headers: Mapping[str, str] = MappingProxyType({})) -> bytes:
-        """Accept a stream."""
         return _control(_Type.SYN_REPLY, stream.to_bytes(4, "big") + self._pack(headers))
 
     def _pack(self, headers: Mapping[str, str]) -> bytes:

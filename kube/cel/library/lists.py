@@ -130,7 +130,6 @@ def _sort(elements: Sequence[Any]) -> list[Any]:
 
 
 def _sort_by(elements: Sequence[Any], keys: Sequence[Any]) -> list[Any]:
-    """Returns the elements in the order of their keys."""
     if len({type_of(key) for key in keys}) > 1:
         raise EvaluationError("list elements must have the same type")
     try:

@@ -59,7 +59,6 @@ def nullable(convert: Convert) -> Convert:
 
 
 def object_with(fields: Mapping[str, Convert]) -> Convert:
-    """Converts some fields."""
 
     def convert_object(value: dict[str, Any]) -> dict[str, Any]:
         return value | {key: convert(value[key]) for key, convert in fields.items() if key in value}

@@ -32,9 +32,7 @@ _DURATIONS: Final = {
 
 
 def election_options(function: C) -> C:
-    """Adds ``leader_elect``, ``lease_duration``, ``renew_deadline`` and ``retry_period``, which ``election``
-    takes.
-    """
+    """Adds ``leader_elect``, ``lease_duration``, ``renew_deadline`` and ``retry_period``, which ``election`` takes."""
     for name, (default, text) in reversed(_DURATIONS.items()):
         flags = f"--leader-elect-{name}", name.replace("-", "_")
         function = click.option(*flags, default=default, show_default=True, type=DURATION, help=text)(

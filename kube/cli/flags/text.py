@@ -6,9 +6,7 @@ import click
 
 
 class _Text(click.types.StringParamType):
-    """Refuses text that is not UTF-8, which could not be written to messages, logs and files. (Paths are
-    bytes.)
-    """
+    """Refuses text that is not UTF-8, which could not be written to messages, logs and files. (Paths are bytes.)"""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
         text: str = super().convert(value, param, ctx)

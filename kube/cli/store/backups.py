@@ -30,9 +30,7 @@ from kube.store.wal.disk import DataDirectoryError
 
 
 async def write(file: Path, pieces: AsyncGenerator[bytes, None]) -> None:
-    """Writes to another file first, so that a file with the final name is always complete. Raises
-    CommandError.
-    """
+    """Writes to another file first, so that a file with the final name is always complete. Raises CommandError."""
     part = file.with_name(f"{file.name}.part")
     try:
         with open(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as out:  # noqa: ASYNC230, PTH123  # no other task needs the loop

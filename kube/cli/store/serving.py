@@ -123,9 +123,7 @@ def _tls_files(flags: dict[str, Any], *, secure: bool) -> TLSFiles | None:
 
 
 def _retention(flags: dict[str, Any]) -> float:
-    """The history to keep: seconds, or in mode revision a number of revisions; 0 means all. Raises
-    CommandError.
-    """
+    """The history to keep: seconds, or in mode revision a number of revisions; 0 means all. Raises CommandError."""
     wanted = flags["auto_compaction_retention"]
     if flags["auto_compaction_mode"] == "periodic":
         return seconds(wanted)

@@ -44,9 +44,7 @@ async def line(cluster: Cluster) -> Text:
 
 
 def _member(number: int) -> str:
-    """Members in this process have small numbers. etcd's tools write the 64-bit ids of its members in
-    hexadecimal.
-    """
+    """Members in this process have small numbers. etcd's tools write the 64-bit ids of its members in hexadecimal."""
     if not number:
         return "none"
     return f"store-{number}" if number < 1000 else f"{number:x}"

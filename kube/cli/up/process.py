@@ -44,9 +44,7 @@ async def serve(
     as_json: bool,
     dashboard: bool = False,
 ) -> None:
-    """``settings`` are the arguments of ``Cluster``; ``path`` is where the kubeconfig goes. Raises
-    CommandError.
-    """
+    """``settings`` are the arguments of ``Cluster``; ``path`` is where the kubeconfig goes. Raises CommandError."""
     stopped = asyncio.Event()
     at_signals(stopped.set)
     running, page = await _start(settings, stopped), None

@@ -29,9 +29,7 @@ from kube.client.kinds import Kind, T
 from kube.client.typed import TypedClient, options_of
 
 INBOX: Final = 256
-"""The number of messages that can wait for the listeners. If there are more, the watch is closed and resumed
-later.
-"""
+"""The number of messages that can wait for the listeners. If there are more, the watch is closed and resumed later."""
 
 Listener = Callable[[T | None, T | None], Awaitable[None] | None]
 """Called for each change with the old and the new object (``kube.client.cache.store.Change``), and with ``(None,
@@ -99,17 +97,13 @@ class SharedInformer(Generic[T]):
             await asyncio.shield(self._synced)
 
     async def wait_reached(self, resource_version: str) -> None:
-        """Wait until the cache has this resource version, for example that of an object that a write has
-        returned.
-        """
+        """Wait until the cache has this resource version, for example that of an object that a write has returned."""
         reached = asyncio.Event()
         self._indexer.when_reached(resource_version, reached.set)
         await reached.wait()
 
     def listen(self, listener: Listener[T], *, replay: bool = True) -> None:
-        """Call ``listener`` for each change from now on, and first, with ``replay``, for each object in the
-        cache.
-        """
+        """Call ``listener`` for each change from now on, and first, with ``replay``, for each object in the cache."""
         if replay:
             self._new_listeners.append(listener)
             self._wake()

@@ -108,7 +108,6 @@ class ListWatch(Generic[T]):
     # Called by the owner for each message
 
     def receive(self, message: StreamMessage) -> Iterator[Change[T]]:
-        """The changes of a message, one by one."""
         for changes in self.steps(message):
             yield from changes
 

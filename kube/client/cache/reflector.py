@@ -75,9 +75,7 @@ class Reflector(Generic[T]):
 
     @property
     def complete(self) -> bool:
-        """Whether the cache has exactly the state of ``resource_version``, so that a watch can continue from
-        there.
-        """
+        """Whether the cache has exactly the state of ``resource_version``, so that a watch can continue from there."""
         return self._whole and self.resource_version != ""
 
     def start(self) -> ListObjects:
@@ -102,9 +100,7 @@ class Reflector(Generic[T]):
         return self._watch(now)
 
     def list_refused(self, error: errors.ApiError) -> Iterator[Change[T]]:
-        """The changes after a failed list: if the resource is not served, the cache counts as complete and
-        empty.
-        """
+        """The changes after a failed list: if the resource is not served, the cache counts as complete and empty."""
         if errors.is_not_found(error):
             yield from self.listed((), "")
 
@@ -115,7 +111,6 @@ class Reflector(Generic[T]):
         return ListObjects(self._list_version(), self._delay(error, now))
 
     def event(self, event: WatchEvent[T]) -> Sequence[Change[T]]:
-        """One event of the watch, in its order."""
         obj = event.object
         self._seen = True
         self.resource_version = version = obj.metadata.resource_version

@@ -21,9 +21,7 @@ IndexFunction = Callable[[T], Iterable[str]]
 """The values under which the index has an object; without a value, the object is not in the index."""
 
 Change = tuple[T | None, T | None]
-"""Old and new: ``(None, new)`` is an addition, ``(old, new)`` an update of the same uid, ``(old, None)`` a
-deletion.
-"""
+"""Old and new: ``(None, new)`` is an addition, ``(old, new)`` an update of the same uid, ``(old, None)`` a deletion."""
 
 
 _LOG: Final = get_logger(__name__)

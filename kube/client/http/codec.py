@@ -112,7 +112,6 @@ def _body(request: Request) -> tuple[bytes, str]:
 
 
 def query_of(request: Request) -> Iterator[tuple[str, str]]:
-    """The query parameters."""
     if request.verb == "watch":
         yield "watch", "true"
     if request.options.dry_run:

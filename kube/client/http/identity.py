@@ -28,9 +28,7 @@ class Identity:
         self._impersonation = _impersonation(connection)
 
     def headers(self, plugins_token: str = "") -> Headers:
-        """``plugins_token`` is the token of an exec plugin. Raises KubeconfigError for a file without a
-        token.
-        """
+        """``plugins_token`` is the token of an exec plugin. Raises KubeconfigError for a file without a token."""
         token = plugins_token or self._current_token()
         authorization = f"Bearer {token}" if token else self._login
         if not authorization:

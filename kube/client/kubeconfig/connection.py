@@ -89,9 +89,7 @@ class Connection(Struct, frozen=True):
     client_key: bytes = b""
     token: str = ""
     token_file: str = ""
-    """Read again every minute. It takes precedence over ``token``, which is used while the file cannot be
-    read.
-    """
+    """Read again every minute. It takes precedence over ``token``, which is used while the file cannot be read."""
     username: str = ""
     password: str = ""
     impersonate_user: str = ""

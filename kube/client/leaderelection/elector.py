@@ -98,7 +98,6 @@ class LeaderElector:
         return self._elapsed() < self._candidate.leads_until
 
     async def until_leading(self) -> None:
-        """Wait until this candidate may act."""
         while not self.may_act:  # usually the waiting component is cancelled
             await self._clock.sleep(self._config.retry_period)
 

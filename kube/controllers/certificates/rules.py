@@ -26,7 +26,6 @@ _NO_URIS: Final = "URI subjectAltNames are not allowed"
 
 
 def is_approved(status: CertificateSigningRequestStatus) -> bool:
-    """Whether the request is approved and not denied."""
     types = {condition.type for condition in status.conditions}
     return APPROVED in types and DENIED not in types
 

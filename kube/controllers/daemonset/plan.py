@@ -50,7 +50,6 @@ class View(Struct, frozen=True):
         return is_pod_available(pod, self.daemon_set.spec.min_ready_seconds, self.now)
 
     def wanted(self) -> list[str]:
-        """The nodes that should have a pod."""
         return [name for name, node in self.nodes.items() if should_run(self.daemon_set, node)[0]]
 
 

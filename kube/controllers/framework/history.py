@@ -71,7 +71,6 @@ def new_revision(owner: Any, patch: bytes, number: int, hash_label: str = HASH_L
 
 
 def renumbered(revision: ControllerRevision, number: int) -> ControllerRevision:
-    """The revision with at least this number."""
     return revision if revision.revision >= number else replace(revision, revision=number)
 
 

@@ -43,8 +43,7 @@ that lists again does not see what was created and deleted meanwhile.
 """
 
 Keys = Callable[[T | None, T | None], Iterable[str]]
-"""Maps a change (old, new) to the keys to reconcile. It must be quick, because it runs once for every change.
-"""
+"""Maps a change (old, new) to the keys to reconcile. It must be quick, because it runs once for every change."""
 
 Now = Callable[[], float]
 """Seconds since the epoch for ``Environment.now``, and of a monotonic clock for ``Environment.monotonic``."""

@@ -40,7 +40,6 @@ class Queries:
         _compile(self.program)
 
     def results(self, found: Sequence[Any]) -> dict[str, Sequence[Any] | None]:
-        """``found`` is the result of ``program``."""
         return {
             expression: None if result is None else [value for value in result if value is not None]
             for expression, result in zip(self._expressions, found, strict=True)

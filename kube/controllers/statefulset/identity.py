@@ -97,6 +97,5 @@ def has_identity(pod: Pod) -> bool:
 
 
 def identified(pod: Pod, ordinal: int) -> Pod:
-    """The pod with the labels for its name and number."""
     labels = {**pod.metadata.labels, POD_NAME: pod.metadata.name, POD_INDEX: str(ordinal)}
     return replace(pod, metadata=replace(pod.metadata, labels=labels))

@@ -55,7 +55,6 @@ EMPTY: Final = Table({name: Set(type_) for name, type_ in _SETS.items()}, _CHAIN
 
 
 def add(table: Table, ips: Iterable[str], ports: Iterable[PortMapping]) -> Table:
-    """The table with the ports of a pod."""
     added: dict[str, dict[str, str]] = {name: {} for name in _SETS}
     for ip in ips:
         family = "ip6" if ":" in ip else "ip"

@@ -62,7 +62,6 @@ class PolicyTable:
         return any(self._policies.values())
 
     def selects(self, pod: Pod) -> bool:
-        """Whether any policy applies to the pod."""
         policies = self._policies.get(pod.metadata.namespace, {}).values()
         return any(policy.pods.matches(pod.metadata.labels) for policy in policies)
 

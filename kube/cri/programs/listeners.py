@@ -30,7 +30,6 @@ def _inodes(port: int) -> Iterator[str]:
 
 
 def _members(session: int) -> Iterator[Path]:
-    """The processes of a session."""
     for process in _PROC.glob("[0-9]*"):
         with suppress(OSError):
             # The program's name, in parentheses, may have spaces. After it come the state, parent, group and session.

@@ -34,7 +34,6 @@ class SimulatedProcesses:
             container.timer = self._after(delay, lambda: self._begin_late(container))
 
     def began(self, container: SimulatedContainer) -> None:
-        """Set the status of a container to running."""
         container.status = replace(
             container.status, state=ContainerState.RUNNING, started_at=self._clock.now()
         )

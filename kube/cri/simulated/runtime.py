@@ -218,7 +218,6 @@ class SimulatedRuntime:
         return status.id
 
     def _default(self, config: ContainerConfig) -> Behaviour:
-        """The behaviour without annotations."""
         words = config.annotations
         command = (*config.command, *config.args)
         if command in ((), ("pause",)) and config.image.rpartition("/")[2].partition(":")[0] in _IDLE:
@@ -340,7 +339,6 @@ class SimulatedRuntime:
         return view
 
     def is_running(self, pod_uid: str) -> bool:
-        """Whether a container of the pod runs."""
         pod = self._pods.get(pod_uid)
         return pod is not None and any(
             container.status.state is ContainerState.RUNNING for container in pod.containers

@@ -209,9 +209,7 @@ class EtcdClient:
         self._connected = True
 
     def share(self) -> float:
-        """Seconds that one member has for a read before the next is asked; a single member has the whole
-        timeout.
-        """
+        """Seconds that one member has for a read before the next is asked; a single member has the whole timeout."""
         return self.config.request_timeout / (1 if len(self.endpoints) == 1 else 2)
 
     def _note(self, header: Any, floor: int, endpoint: Endpoint) -> None:

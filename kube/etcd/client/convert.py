@@ -69,7 +69,6 @@ class Converter:
         return self._all_end if range_end == ALL_KEYS_END else self.prefix + range_end
 
     def keys(self, keys: Any) -> tuple[bytes, ...]:
-        """The keys with this prefix, without it."""
         return tuple(key[self._cut :] for key in keys if key.startswith(self.prefix))
 
     # ---- requests

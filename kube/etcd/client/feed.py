@@ -99,9 +99,7 @@ class Feed:
     # ---- watches come and go
 
     def add(self, subscription: FeedSubscription) -> bool:
-        """True when the watch has joined. Otherwise the caller reads its history and passes it to
-        ``history``.
-        """
+        """True when the watch has joined. Otherwise the caller reads its history and passes it to ``history``."""
         self._all[subscription] = None
         subscription.feed = self
         if subscription.next_revision <= min(self._recent_after, self.position):

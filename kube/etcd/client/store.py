@@ -50,9 +50,7 @@ class Etcd3Store(RangeReader):
     """
 
     def __init__(self, config: Etcd3Config, clock: Clock) -> None:
-        """On a running loop; connects with the first request. Raises EtcdURLError for unreadable
-        certificates.
-        """
+        """On a running loop; connects with the first request. Raises EtcdURLError for unreadable certificates."""
         self._client = EtcdClient(config, clock, lambda error: self._watches.replaced(error))  # noqa: PLW0108  # made below
         self.config = config
         self._convert = Converter(config.prefix)
@@ -275,7 +273,6 @@ def _optimistic(result: TxnResult) -> OptimisticResult:
 
 
 def _ops(txn: Txn) -> Iterator[Op]:
-    """The ops of a txn and of its nested txns."""
     for op in (*txn.success, *txn.failure):
         if isinstance(op, Txn):
             yield from _ops(op)

@@ -31,9 +31,7 @@ TIMEOUT = 0.02
 without a change the client makes one.
 """
 LONG_TIMEOUT = 1.0
-"""The same without a prefix. Every revision has a change in scope there, so a missing one is most likely
-late.
-"""
+"""The same without a prefix. Every revision has a change in scope there, so a missing one is most likely late."""
 
 log = get_logger(__name__)
 

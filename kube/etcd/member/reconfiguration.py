@@ -19,9 +19,7 @@ from kube.store.membership import MemberTable, member_id
 from kube.store.raft.messages import ConfChange, ConfChangeSingle, ConfChangeType
 
 HEALTH_INTERVAL = 5.0
-"""Seconds that all members must have been connected before a member may be added or removed (etcd's
-HealthInterval).
-"""
+"""Seconds that all members must have been connected before a member may be added or removed (etcd's HealthInterval)."""
 
 
 class StandaloneStore(LocalStore):
@@ -93,9 +91,7 @@ class StandaloneStore(LocalStore):
         await self.front.promote(member)
 
     async def _checked(self, change: ConfChange) -> MemberTable:
-        """The newest table, after a check that it accepts the change. Raises the errors of
-        ``MemberTable.check``.
-        """
+        """The newest table, after a check that it accepts the change. Raises the errors of ``MemberTable.check``."""
         table = (await self.front.reader()).machine.members
         table.check(change)
         return table

@@ -463,9 +463,7 @@ class Standalone(Front):
         return corrupt
 
     async def _hash_at(self, revision: int, pause: float) -> HashKV:
-        """The hash of the member here. Raises CompactedError, and FutureRevisionError if the member is
-        behind.
-        """
+        """The hash of the member here. Raises CompactedError, and FutureRevisionError if the member is behind."""
         making = KeySpaceHash(self._member.machine.kv, revision)
         while (made := making.step()) is None:
             await self._clock.sleep(pause)

@@ -68,9 +68,7 @@ def package_of(name: str) -> str:
 
 
 def describe(text: str) -> dict[str, descriptor_pb2.FileDescriptorProto]:
-    """A file for each package in a table, as protoc would describe it. Raises ValueError for a row of no
-    kind.
-    """
+    """A file for each package in a table, as protoc would describe it. Raises ValueError for a row of no kind."""
     rows = [line.split("\t") for line in text.splitlines() if line and not line.startswith("#")]
     enums = {cells[1] for cells in rows if cells[0] == "value"}
     files: dict[str, descriptor_pb2.FileDescriptorProto] = {}

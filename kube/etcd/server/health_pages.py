@@ -55,7 +55,6 @@ _CHECKS: Final[Mapping[str, Mapping[str, Check]]] = {
 
 
 def health_pages(store: LocalStore) -> dict[str, MakePage]:
-    """All pages by path."""
     found: dict[str, MakePage] = {"/health": partial(_health, store)}
     for path, checks in _CHECKS.items():
         found[path] = partial(_run, store, checks)

@@ -1,6 +1,4 @@
-"""gRPC's health service (``grpc.health.v1``). As in etcd, the whole server is healthy while there is a
-leader.
-"""
+"""gRPC's health service (``grpc.health.v1``). As in etcd, the whole server is healthy while there is a leader."""
 
 import asyncio
 from collections.abc import Callable
@@ -14,9 +12,7 @@ from kube.store.local import LocalStore
 
 
 class HealthService(Service):
-    """``healthy`` returns the present state; ``changed`` returns a future that is done when it may have
-    changed.
-    """
+    """``healthy`` returns the present state; ``changed`` returns a future that is done when it may have changed."""
 
     name = "grpc.health.v1.Health"
 

@@ -81,9 +81,7 @@ class MaintenanceService(Service):
         )
 
     async def snapshot(self, call: StreamingCall) -> None:
-        """A backup in pieces, each with the number of bytes that follow it. Other tasks run between the
-        pieces.
-        """
+        """A backup in pieces, each with the number of bytes that follow it. Other tasks run between the pieces."""
         async for _ in call:
             break
         header = await self.current_header()
@@ -99,9 +97,7 @@ class MaintenanceService(Service):
         return messages.MoveLeaderResponse(header=await self.current_header())
 
     async def downgrade(self, request: messages.DowngradeRequest) -> messages.DowngradeResponse:
-        """There is no older version of this store, so it answers as etcd does for an impossible
-        version.
-        """
+        """There is no older version of this store, so it answers as etcd does for an impossible version."""
         if request.action == messages.DowngradeRequest.CANCEL:
             raise RpcError(Code.FAILED_PRECONDITION, "etcdserver: no inflight downgrade job")
         if not _VERSION.fullmatch(request.version):

@@ -52,7 +52,6 @@ _METRICS: Final[tuple[tuple[str, str, str, Callable[[StoreStatus], int]], ...]] 
 
 
 def pages(store: LocalStore) -> dict[str, MakePage]:
-    """All pages by path."""
     return {**health_pages(store), "/version": _version, "/metrics": partial(_metrics, store)}
 
 
@@ -77,9 +76,7 @@ async def _metrics(store: LocalStore, _: Query) -> Page:
 
 
 def _process() -> list[str]:
-    """The memory of the process, which ``etcdctl check datascale`` reads; empty on systems without Linux'
-    files.
-    """
+    """The memory of the process, which ``etcdctl check datascale`` reads; empty on systems without Linux' files."""
     try:
         pages = int(_STATM.read_text().split()[1])
     except OSError:

@@ -18,9 +18,7 @@ _HTTP1_METHODS: Final = (b"GET ", b"HEAD", b"POST", b"PUT ", b"DELE", b"OPTI")
 
 
 class ServerProtocol(asyncio.Protocol):
-    """``came`` is called when the connection is made (after the handshake, with TLS), and ``gone`` when it is
-    over.
-    """
+    """``came`` is called when the connection is made (after the handshake, with TLS), and ``gone`` when it is over."""
 
     def __init__(
         self,

@@ -1,6 +1,4 @@
-"""The common part of all services of etcd's API: the table of their methods, and the header of every
-response.
-"""
+"""The common part of all services of etcd's API: the table of their methods, and the header of every response."""
 
 import re
 from collections.abc import Awaitable, Callable, Iterable
@@ -29,7 +27,6 @@ class Service:
         return handler
 
     def endpoints(self) -> dict[str, Endpoint]:
-        """The methods by path."""
         return {
             row.path: Endpoint(
                 row.path,
@@ -42,7 +39,6 @@ class Service:
         }
 
     def header(self, revision: int) -> messages.ResponseHeader:
-        """The header of a result that has a revision."""
         store = self.store
         return messages.ResponseHeader(
             cluster_id=store.cluster_id,
@@ -57,5 +53,4 @@ class Service:
 
 
 def endpoints_of(services: Iterable[Service]) -> dict[str, Endpoint]:
-    """The methods of all services by path."""
     return {path: each for service in services for path, each in service.endpoints().items()}

@@ -15,9 +15,7 @@ class UnixAcceptor(Acceptor):
     _path: Path | None = None
 
     async def listen_at(self, path: Path) -> None:
-        """Replaces the socket file of a process that has ended. Raises OSError, also if the file is not a
-        socket.
-        """
+        """Replaces the socket file of a process that has ended. Raises OSError, also if the file is not a socket."""
         _make_way(path)
         self.serve(_listening(path))
         self._path = path

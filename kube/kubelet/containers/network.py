@@ -137,7 +137,6 @@ def parse_resolv_conf(text: str) -> DNSConfig:
 
 
 def port_mappings(pod: Pod) -> tuple[PortMapping, ...]:
-    """The host ports that are mapped to the pod."""
     if pod.spec.host_network:
         return ()
     return tuple(

@@ -100,11 +100,9 @@ class NodeState:
         self.usage = Usage()
 
     def note(self, about: ObjectReference, reason: str, message: str) -> None:
-        """Record a normal event."""
         self.recorder.event(about, NORMAL, reason, message)
 
     def warn(self, about: ObjectReference, reason: str, message: str) -> None:
-        """Record a warning as an event."""
         self.recorder.event(about, WARNING, reason, message)
 
     def see(self, node: Node) -> bool:

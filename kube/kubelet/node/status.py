@@ -314,9 +314,7 @@ def _images(images: tuple[Image, ...], most: int) -> tuple[ContainerImage, ...]:
 
 
 def new_lease(config: KubeletConfig, node: Node | None, now: float) -> Lease:
-    """The Node owns the Lease, so that both are deleted together. Before the Node exists the Lease has no
-    owner.
-    """
+    """The Node owns the Lease, so that both are deleted together. Before the Node exists the Lease has no owner."""
     owners: tuple[OwnerReference, ...] = ()
     if node is not None and node.metadata.uid:
         owners = (

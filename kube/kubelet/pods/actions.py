@@ -102,7 +102,6 @@ def compute_pod_actions(
 
 
 def _resets(container: Container, known: ContainerStatus | None) -> bool:
-    """Whether the container's exit restarts all containers."""
     return (
         known is not None
         and known.state is ContainerState.EXITED

@@ -42,8 +42,7 @@ class ContainerStarter:
         self.hooked: dict[str, None] = {}
         """By id: containers whose postStart hook has not ended."""
         self.removed: dict[str, int] = {}
-        """By container name: the last attempt of containers that were removed because all containers restart.
-        """
+        """By container name: the last attempt of containers that were removed because all containers restart."""
         self._due: float | None = None
         self._node = node
         self._held: dict[str, float] = {}
@@ -220,9 +219,7 @@ class ContainerStarter:
             self.hooked.pop(container_id, None)
 
     def _attempt(self, pod: Pod, container: Container, status: PodStatus) -> int:
-        """The number of the next run, from 0. After a power failure only the pod's status has the previous
-        one.
-        """
+        """The number of the next run, from 0. After a power failure only the pod's status has the previous one."""
         known = status.find(container.name)
         if known is not None:
             return known.attempt + 1
@@ -261,7 +258,6 @@ class ContainerStarter:
 
 
 def _image_volumes(pod: Pod, container: Container) -> list[ImageVolumeSource]:
-    """The images that the container mounts."""
     volumes = [each for each in pod.spec.volumes if each.image is not None]
     if not volumes:
         return []

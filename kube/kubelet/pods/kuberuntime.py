@@ -33,8 +33,7 @@ from kube.kubelet.pods.probe_manager import ProbeManager
 MAX_STEPS: Final = 64
 """The limit for the steps of one sync; a pod has fewer containers that start one after the other."""
 RESET_SECONDS: Final = 1.0
-"""The least time between two restarts of all containers. Upstream checks for exited containers once a second.
-"""
+"""The least time between two restarts of all containers. Upstream checks for exited containers once a second."""
 DEADLINE_EXCEEDED: Final = "DeadlineExceeded"
 DEADLINE_MESSAGE: Final = "Pod was active on the node longer than the specified deadline"
 

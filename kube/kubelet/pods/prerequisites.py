@@ -55,9 +55,7 @@ class VolumeCheck:
 
 
 def _unsettled_volumes(pod: Pod, objects: ObjectManager) -> list[Volume]:
-    """The volumes whose sources have to be read. Most pods only have the service account's, which needs no
-    request.
-    """
+    """The volumes whose sources have to be read. Most pods only have the service account's, which needs no request."""
     return [
         volume
         for volume in pod.spec.volumes

@@ -161,7 +161,6 @@ def _resizable(pod: Pod) -> tuple[Container, ...]:
 
 
 def _changes(old: ResourceRequirements, new: ResourceRequirements) -> frozenset[str]:
-    """The names of the resources that differ."""
     pairs = ((old.limits, new.limits), (old.requests, new.requests))
     return frozenset(
         name for before, after in pairs for name in {*before, *after} if before.get(name) != after.get(name)

@@ -37,9 +37,7 @@ _NO_RESOURCES: Final = ResourceRequirements()
 
 
 def generate_pod_status(pod: Pod, old: PodStatus, facts: Facts, now: float) -> PodStatus:
-    """``old`` is the last status that the kubelet wrote, or the API's. Fields of other components come from
-    the pod.
-    """
+    """``old`` is the last status that the kubelet wrote, or the API's. Fields of other components come from the pod."""
     moment = from_seconds(now)
     spec = pod.spec
     initial = INITIALIZING if spec.init_containers else CREATING

@@ -27,6 +27,5 @@ def log_file(root: Path, path: str) -> tuple[str, bytes] | None:
 
 
 def folder(names: Iterable[str]) -> tuple[str, bytes]:
-    """The page of a folder."""
     links = [f'<a href="{quote(name)}">{escape(name)}</a>\n' for name in names]
     return _HTML, f"<!doctype html>\n<pre>\n{''.join(links)}</pre>\n".encode()

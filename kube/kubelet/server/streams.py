@@ -110,9 +110,7 @@ class KubeletServer:
         return await self._streaming.connect(self._uid(namespace, name), port)
 
     async def port_address(self, namespace: str, name: str, port: int) -> tuple[str, int]:
-        """Where a port of a pod can be reached from this host. Raises RuntimeServiceError if nothing answers
-        there.
-        """
+        """Where a port of a pod can be reached from this host. Raises RuntimeServiceError if nothing answers there."""
         return await self._streaming.port_address(self._uid(namespace, name), port)
 
     def _uid(self, namespace: str, name: str) -> str:
@@ -134,9 +132,7 @@ class KubeletServer:
 
 
 def log_container(pod: Pod, name: str, *, previous: bool) -> str:
-    """The id of the run whose log is meant, with its scheme (``validateContainerLogStatus``). Raises ApiError
-    400.
-    """
+    """The id of the run whose log is meant, with its scheme (``validateContainerLogStatus``). Raises ApiError 400."""
     who = f"container {quote(name)} in pod {quote(pod.metadata.name)}"
     status = _status(pod, name)
     if status is None:

@@ -44,7 +44,6 @@ class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
         return scripted(pod, self.pods, self.seed)
 
     def images_of(self, node: str) -> tuple[ImageScript, ...]:
-        """The rules for the images of a node."""
         return tuple(each for each in self.images if fits(each.node, node))
 
     def node_configs(self, make: Callable[[int], KubeletConfig]) -> tuple[KubeletConfig, ...]:

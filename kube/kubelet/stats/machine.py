@@ -48,7 +48,6 @@ def pressure() -> Mapping[str, PsiStats]:
 
 
 def process_usage(now: float) -> tuple[CpuUsage, MemoryUsage]:
-    """The use of this process."""
     resident = int((_PROC / "self/statm").read_text().split()[1]) * PAGESIZE
     return CpuUsage(now, time.process_time_ns()), MemoryUsage(now, resident, rss_bytes=resident)
 

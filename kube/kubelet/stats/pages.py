@@ -64,7 +64,6 @@ class StatsPages:
             return None
 
     async def _pods_with_claims(self) -> tuple[PodStats, ...]:
-        """The statistics of all pods, if any has a claim."""
         volumes = [volume for pod in self._pods() for volume in pod.spec.volumes]
         if not any(each.persistent_volume_claim or each.ephemeral for each in volumes):
             return ()

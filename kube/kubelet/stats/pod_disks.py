@@ -102,7 +102,6 @@ def _is_in_memory(volume: Volume) -> bool:
 
 
 def _total(disk: FsStats, parts: list[FsStats]) -> FsStats:
-    """The use of the disk by one pod."""
     return replace(
         disk,
         used_bytes=sum(part.used_bytes or 0 for part in parts),

@@ -185,7 +185,6 @@ class VolumeManager(ABC):
         return due if due < inf else None
 
     def has(self, uid: str) -> bool:
-        """Whether a pod has files."""
         return uid in self._pods
 
     def place(self, uid: str, volume: str) -> Path | None:

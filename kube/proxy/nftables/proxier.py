@@ -41,9 +41,7 @@ delete table ip kube-proxy-probe
 
 
 class NftablesProxier:
-    """The rules outlast the proxier, so that connections work while kube-proxy restarts. ``clean_up`` removes
-    them.
-    """
+    """The rules outlast the proxier, so that connections work while kube-proxy restarts. ``clean_up`` removes them."""
 
     def __init__(self, network: Network, settings: Settings) -> None:
         self._network = network

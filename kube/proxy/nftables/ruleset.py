@@ -91,7 +91,6 @@ class Ruleset:
 
 
 def _base(settings: Settings) -> Table:
-    """The table without Services."""
     ip, address = settings.ip, f"{settings.family.lower()}_addr"
     loopback = "::1" if settings.family == IPV6 else "127.0.0.0/8"
     ranges = settings.node_port_cidrs

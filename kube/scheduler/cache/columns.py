@@ -38,8 +38,7 @@ _FIRST_CAPACITY: Final = 64
 _LOG_LIMIT: Final = 256
 """Readers that are further behind compute everything again, which costs less than so many single rows."""
 EXACT_LIMIT: Final = 1 << 45
-"""The product of a smaller amount and 100 is exact as a float, and so is the rounded quotient of two of them.
-"""
+"""The product of a smaller amount and 100 is exact as a float, and so is the rounded quotient of two of them."""
 
 
 def lowest_of(numbers: Ints) -> int:

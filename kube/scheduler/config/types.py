@@ -76,9 +76,7 @@ class ClientConnection(Struct, frozen=True, rename="camel"):
 
 
 class KubeSchedulerConfiguration(Struct, frozen=True, rename="camel"):
-    """``parallelism``, the settings for debugging and ``delayCacheUntilActive`` are accepted and have no
-    effect.
-    """
+    """``parallelism``, the settings for debugging and ``delayCacheUntilActive`` are accepted and have no effect."""
 
     api_version: str = VERSION
     kind: str = KIND

@@ -64,7 +64,6 @@ class Inventory:
         self._alike: dict[str, Mapping[Any, Sequence[int]]] = {}
 
     def having(self, attribute: str, value: tuple[str, Any]) -> Sequence[int]:
-        """The positions of the devices whose attribute has this value."""
         found = self._alike.get(attribute)
         if found is None:
             positions = defaultdict[Any, list[int]](list)

@@ -107,7 +107,6 @@ class Readiness:
 
 
 def _conditions(claim: ResourceClaim, result: DeviceRequestAllocationResult) -> dict[str, Condition]:
-    """The device's conditions that are true."""
     for each in claim.status.devices:
         if (each.driver, each.pool, each.device) == (result.driver, result.pool, result.device):
             return {condition.type: condition for condition in each.conditions if condition.status == "True"}

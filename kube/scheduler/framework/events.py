@@ -42,9 +42,7 @@ class Resource(StrEnum):
     NODE = "Node"
     ASSIGNED_POD = "AssignedPod"
     UNSCHEDULED_POD = "UnscheduledPod"
-    """A pod without a node. Hints get only the updates of the waiting pod itself, but the additions of all
-    pods.
-    """
+    """A pod without a node. Hints get only the updates of the waiting pod itself, but the additions of all pods."""
     PERSISTENT_VOLUME = "PersistentVolume"
     PERSISTENT_VOLUME_CLAIM = "PersistentVolumeClaim"
     STORAGE_CLASS = "StorageClass"

@@ -46,8 +46,6 @@ class Profile(Struct, frozen=True):
     args: Mapping[str, Any] = field(default_factory=dict)
     points: Mapping[str, PointPlugins] = field(default_factory=dict)
     percentage_of_nodes_to_score: int = 0
-    """Limits only the number of nodes that extenders are asked about. 0 means a number that depends on the
-    cluster.
-    """
+    """Limits only the number of nodes that extenders are asked about. 0 means a number that depends on the cluster."""
     timeouts: Mapping[str, float] = field(default_factory=dict)
     """The seconds for which a pod waits for a plugin in PreBind, by its name; by default 600."""

@@ -114,7 +114,6 @@ class Framework:
         return tuple(plugin for plugin in self.plugins if hasattr(plugin, method))
 
     def _at(self, point: str) -> tuple[Plugin, ...]:
-        """The plugins of an extension point."""
         profile = self._profile
         chosen = profile.points.get(point, NOTHING_SAID)
         return tuple(plugins_at(point, self._made, profile.plugins, chosen))

@@ -1,6 +1,4 @@
-"""The plugins that select a node: those that filter, sorted by what their answers depend on, and those that
-score.
-"""
+"""The plugins that select a node: those that filter, sorted by what their answers depend on, and those that score."""
 
 from collections.abc import Iterable
 from typing import Any

@@ -23,13 +23,11 @@ class Code(IntEnum):
     WAIT = 4
     """Permit and PreBind: the pod waits until the plugin allows or rejects it."""
     SKIP = 5
-    """PreFilter and PreScore: Filter or Score of the plugin is not asked. Bind: another plugin binds the pod.
-    """
+    """PreFilter and PreScore: Filter or Score of the plugin is not asked. Bind: another plugin binds the pod."""
     PENDING = 6
     """The pod does not fit now, but the plugin expects an event that will help."""
     UNKNOWN = 7
-    """Bind: it is unknown whether the pod was bound. It keeps its room, and the same binding is tried again.
-    """
+    """Bind: it is unknown whether the pod was bound. It keeps its room, and the same binding is tried again."""
 
 
 REJECTIONS: Final = frozenset({Code.UNSCHEDULABLE, Code.UNSCHEDULABLE_AND_UNRESOLVABLE, Code.PENDING})

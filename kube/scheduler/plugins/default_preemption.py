@@ -56,9 +56,7 @@ def _is_room_coming(rejected: Diagnosis, node: str) -> bool:
 
 
 class DefaultPreemptionArgs(Struct, frozen=True):
-    """How many candidates are enough: this part of the nodes where removing pods could help, but at least so
-    many.
-    """
+    """How many candidates are enough: this part of the nodes where removing pods could help, but at least so many."""
 
     min_candidate_nodes_percentage: int = 10
     min_candidate_nodes_absolute: int = 100

@@ -33,7 +33,6 @@ class QueueingHints:
         self.resources |= {each.event.resource for events in hints.values() for each in events}
 
     def is_registered(self, event: ClusterEvent) -> bool:
-        """Whether any plugin has registered the event."""
         return any(
             each.event.covers(event)
             for hints in self._by_scheduler.values()

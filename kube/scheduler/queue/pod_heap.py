@@ -8,9 +8,7 @@ from kube.scheduler.queue.queued_pod import QueuedPod
 
 
 class PodHeap:
-    """A pod that moves gets a new ticket, which makes its old entries void. They are dropped when they come
-    up.
-    """
+    """A pod that moves gets a new ticket, which makes its old entries void. They are dropped when they come up."""
 
     def __init__(self, pods: Mapping[str, QueuedPod]) -> None:
         """``pods``: those of the whole queue, by uid."""

@@ -201,7 +201,6 @@ class KVStore:
             raise CompactedError(revision, self.compact_revision)
 
     def count(self, key: bytes, range_end: bytes, revision: int = 0) -> int:
-        """The number of keys in the range at ``revision``."""
         if 0 < revision < self.revision:
             return self._count_at(key, range_end, revision)
         if not range_end:
@@ -271,7 +270,6 @@ class KVStore:
             key = last + b"\0"
 
     def get_at(self, key: bytes, revision: int) -> KeyValue | None:
-        """The version of ``key`` at ``revision``."""
         kv = self.live.get(key) or self.dead.get(key)
         if kv is not None and kv.mod_revision > revision:
             older = self.older.get(key, ())

@@ -75,7 +75,6 @@ class WatchIndex(Generic[T]):
     # ---- prefixes
 
     def _longest(self, key: bytes) -> _Prefix[T] | None:
-        """The node of the longest prefix of ``key``."""
         at = bisect_right(self._prefixes, key)
         node = self._nodes[at - 1] if at else None
         while node is not None and not key.startswith(node.prefix):

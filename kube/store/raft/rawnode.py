@@ -67,7 +67,6 @@ class RawNode:
         self.raft.step(message)
 
     def propose(self, items: Sequence[tuple[object, int]]) -> int:
-        """See ``Raft.propose``."""
         return self.raft.propose(items)
 
     def propose_conf_change(self, change: ConfChange, size: int = 0) -> int:
@@ -88,11 +87,9 @@ class RawNode:
         return reconfiguration.apply_conf_change(self.raft, change)
 
     def transfer_leadership(self, target: int) -> bool:
-        """See ``transfer.transfer_leadership``."""
         return transfer.transfer_leadership(self.raft, target)
 
     def read_index(self, context: int) -> bool:
-        """See ``Raft.read_index``."""
         return self.raft.read_index(context)
 
     def campaign(self) -> None:

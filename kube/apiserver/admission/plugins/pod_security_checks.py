@@ -95,7 +95,6 @@ class Judged(Struct, frozen=True):
         return None if self.spec.security_context is None else getattr(self.spec.security_context, field)
 
     def bad(self, is_bad: Callable[[SecurityContext], bool]) -> list[str]:
-        """The names of the containers whose security context is bad."""
         return [each.name for each in self.containers() if is_bad(each.security_context or _NO_CONTEXT)]
 
     def setters(self, field: str, is_bad: Callable[[Any], bool]) -> str:

@@ -126,7 +126,6 @@ def _growth(used: Amounts, before: Amounts) -> Amounts:
 
 
 def _restricted(quota: ResourceQuota, ctx: AdmissionContext, extended: Extended) -> list[str]:
-    """The names that the quota counts for this object."""
     names = concerned(ctx.resource, quota.status.hard, extended)
     return names if names and quota_scopes.in_scope(quota, ctx.object) else []
 

@@ -76,7 +76,6 @@ class RemoteCommand:
         self._protocol = protocol
 
     def wanted(self) -> tuple[str, ...]:
-        """The channels that the client uses."""
         options = self._options
         stderr = options.stderr and not options.tty
         flags = (options.stdin, options.stdout, stderr, True, options.tty)

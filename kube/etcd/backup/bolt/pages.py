@@ -36,9 +36,7 @@ BUCKET_ELEMENT: Final = 0x01
 PAGE: Final = Struct("<QHHI")
 """Id, kind, number of elements, number of further pages."""
 META_BODY: Final = Struct("<IIIIQQQQQ")
-"""Magic, version, page size, flags, root page, root's sequence, freelist's page, number of pages,
-transaction.
-"""
+"""Magic, version, page size, flags, root page, root's sequence, freelist's page, number of pages, transaction."""
 META_SUM: Final = Struct("<Q")
 BUCKET: Final = Struct("<QQ")
 """Root page, sequence."""

@@ -71,9 +71,7 @@ class Database:
                 "bytes",
             )
         self._parents = array("Q", bytes(8 * self.meta.pages))
-        """The parent of each page that was read. A page has one parent only; otherwise a walk might never
-        end.
-        """
+        """The parent of each page that was read. A page has one parent only; otherwise a walk might never end."""
 
     def buckets(self) -> Iterator[tuple[bytes, "Bucket"]]:
         """The buckets of the root, by name. Raises DamagedError."""

@@ -54,9 +54,7 @@ def encode_integer(value: int, prefix_bits: int, first: int) -> bytes:
 
 
 def encode(headers: Iterable[Header]) -> bytes:
-    """A header block of indexed fields and literals without indexing, which means the same on every
-    connection.
-    """
+    """A header block of indexed fields and literals without indexing, which means the same on every connection."""
     out = bytearray()
     for header in headers:
         if header in STATIC_TABLE:

@@ -10,9 +10,7 @@ class Receiver(Protocol):
     """The receiver of a stream's frames. The connection calls it directly, so it must not block."""
 
     def data(self, payload: bytes, *, ended: bool) -> None:
-        """A part of the body. It counts against the stream's window until ``Connection.consumed`` is called
-        for it.
-        """
+        """A part of the body. It counts against the stream's window until ``Connection.consumed`` is called for it."""
         ...
 
     def reset(self, code: ErrorCode) -> None:
