@@ -6,19 +6,7 @@ from typing import Final
 from kube.cel.errors import Issue
 from kube.cel.functions import Overload
 from kube.cel.syntax import tree as syntax
-from kube.cel.types import (
-    BOOL,
-    DYN,
-    ERROR,
-    INT,
-    Kind,
-    Type,
-    list_of,
-    map_of,
-    optional_of,
-    parameter,
-    type_of,
-)
+from kube.cel.types import BOOL, DYN, ERROR, INT, Kind, Type, list_of, map_of, optional_of, parameter, type_of
 from kube.cel.unification import Bindings, general, substitute
 from kube.cel.values import type_of as type_of_value
 

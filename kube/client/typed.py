@@ -12,16 +12,7 @@ from kube.api.types.core_v1 import Binding, Pod
 from kube.apimachinery import serializer
 from kube.apimachinery.meta.v1 import DeleteOptions, Preconditions, Status
 from kube.base.callbacks import require_sync
-from kube.client.interface import (
-    NO_OPTIONS,
-    ObjectList,
-    Options,
-    Patch,
-    PatchType,
-    Request,
-    Transport,
-    Verb,
-)
+from kube.client.interface import NO_OPTIONS, ObjectList, Options, Patch, PatchType, Request, Transport, Verb
 from kube.client.kinds import Kind, T, resource_of, row_of_object
 
 _BUILT_IN: Final = "kube.api.types."

@@ -5,11 +5,12 @@ and over HTTP, and with any container runtime (``kube.cri.interface``).
 """
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterable
 from typing import TYPE_CHECKING, Any, Final
 
 from kube.actors.informer import Selection, StreamMessage, WatchStream
 from kube.actors.runtime.actor import Actor
+from kube.actors.runtime.ask import Reply, Request
 from kube.actors.runtime.mailbox import MailboxSpec, Overflow
 from kube.api.helpers.pods import is_mirror_pod
 from kube.api.types.core_v1 import Node, Pod
@@ -29,6 +30,7 @@ from kube.kubelet.node.admission import is_counted
 from kube.kubelet.node.heartbeat import Heartbeat
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.objects.manager import ObjectManager, ObjectReader
+from kube.kubelet.pods import comparer
 from kube.kubelet.pods.status_manager import StatusManager
 from kube.kubelet.pods.table import PodTable
 from kube.kubelet.pods.worker import PodWorker
@@ -42,7 +44,19 @@ else:
 RETRY: Final = Backoff(1.0, 10.0)
 
 
-class Kubelet(Actor[StreamMessage]):
+class Compare(Request[list[str]]):
+    """Asks for differences between the kubelet's data and the same data computed from these pods. The answer
+    has a line for each difference.
+
+    By default the pods are those that the kubelet knows. Pods that are changing now are skipped, so this can
+    be asked at any time.
+    """
+
+    def __init__(self, pods: Iterable[Pod] | None = None) -> None:
+        self.pods = pods
+
+
+class Kubelet(Actor[StreamMessage | Compare]):
     """It has started once the Node is registered. Stopping it leaves the Node, its pods and their containers as
     they are.
 
@@ -110,9 +124,11 @@ class Kubelet(Actor[StreamMessage]):
 
     # Pods
 
-    def receive(self, message: StreamMessage) -> None:
+    def receive(self, message: StreamMessage | Compare) -> Reply[list[str]] | None:
         stream = self._stream
         assert stream is not None
+        if isinstance(message, Compare):
+            return self.context.answer_later(self._differences(message.pods), name="compare")
         for old, new in stream.receive(message):
             pod = new if new is not None else old
             assert pod is not None
@@ -120,6 +136,7 @@ class Kubelet(Actor[StreamMessage]):
         if not self._cleaned and stream.reflector.synced:
             self._cleaned = True
             self.start(self._clean_up(), "clean up")
+        return None
 
     def _dispatch(self, pod: Pod, *, gone: bool) -> None:
         """Pass a change to the pod's worker. A failure affects no other pod."""
@@ -189,6 +206,14 @@ class Kubelet(Actor[StreamMessage]):
 
     def _container_changed(self, event: ContainerEvent) -> None:
         self.wake(event.pod_uid)
+
+    async def _differences(self, pods: Iterable[Pod] | None) -> list[str]:
+        """The answer to ``Compare``."""
+        assert self._stream is not None
+        sandboxes = await self._state.runtime.list_pod_sandboxes()
+        known = self._stream.lister.list() if pods is None else pods
+        static = () if self._static is None else self._static.uids
+        return list(comparer.differences(self._state, self._workers, sandboxes.keys(), known, static))
 
     # Static pods
 

@@ -2,18 +2,7 @@
 
 from typing import Final
 
-from kube.cel.types import (
-    BOOL,
-    DYN,
-    INT,
-    STRING,
-    TIMESTAMP,
-    Field,
-    Kind,
-    Type,
-    list_of,
-    map_of,
-)
+from kube.cel.types import BOOL, DYN, INT, STRING, TIMESTAMP, Field, Kind, Type, list_of, map_of
 
 VARIABLES: Final = "kubernetes.variables"
 _TEXTS: Final = list_of(STRING)

@@ -13,11 +13,7 @@ from msgspec import Struct
 
 from kube.api.types import core_v1 as v1
 from kube.api.validation.env import validate_env, validate_env_from
-from kube.api.validation.probes import (
-    validate_lifecycle,
-    validate_liveness_probe,
-    validate_readiness_probe,
-)
+from kube.api.validation.probes import validate_lifecycle, validate_liveness_probe, validate_readiness_probe
 from kube.api.validation.resources import validate_container_resources
 from kube.api.validation.security_context import validate_security_context
 from kube.api.validation.volume_mounts import validate_volume_devices, validate_volume_mounts

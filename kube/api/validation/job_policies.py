@@ -12,9 +12,7 @@ from kube.api.types import batch_v1
 from kube.api.validation.job_indexes import IndexesError, count_indexes
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
-from kube.apimachinery.field import (
-    OMITTED,
-)
+from kube.apimachinery.field import OMITTED
 from kube.apimachinery.gofmt import quote_all
 
 INDEXED: Final = "Indexed"

@@ -15,10 +15,7 @@ from kube.api.types import core_v1 as v1
 from kube.api.validation.checks import MAX_INT32
 from kube.api.validation.containers import validate_image_whitespace
 from kube.api.validation.diff import diff
-from kube.api.validation.pod_annotations import (
-    validate_pod_annotations,
-    validate_pod_annotations_update,
-)
+from kube.api.validation.pod_annotations import validate_pod_annotations, validate_pod_annotations_update
 from kube.api.validation.pod_spec import validate_pod_spec, validate_pod_template_spec
 from kube.api.validation.scheduling import (
     validate_node_affinity_mutation,

@@ -9,10 +9,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from kube.api.types import core_v1 as v1
-from kube.api.validation.checks import (
-    MAX_INT32,
-    ip_complaints,
-)
+from kube.api.validation.checks import MAX_INT32, ip_complaints
 from kube.api.validation.containers import (
     PodContext,
     validate_containers,

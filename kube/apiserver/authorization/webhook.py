@@ -10,13 +10,7 @@ import msgspec
 
 from kube.api.types.authorization_v1 import SubjectAccessReviewStatus
 from kube.apimachinery.serializer import prepared
-from kube.apiserver.authorization.interface import (
-    NO_OPINION,
-    Attributes,
-    Decision,
-    UndecidedError,
-    Verdict,
-)
+from kube.apiserver.authorization.interface import NO_OPINION, Attributes, Decision, UndecidedError, Verdict
 from kube.apiserver.authorization.options import WebhookAuthorization
 from kube.apiserver.authorization.review_spec import full_spec, sent_spec
 from kube.apiserver.webhook.errors import OutgoingError

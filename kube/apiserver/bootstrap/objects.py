@@ -23,12 +23,7 @@ from kube.api.types.core_v1 import ConfigMap, Endpoints, Namespace, Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.types.networking_v1 import ServiceCIDR, ServiceCIDRSpec, ServiceCIDRStatus
 from kube.api.types.scheduling_v1 import PriorityClass
-from kube.apimachinery.errors import (
-    ApiError,
-    is_already_exists,
-    is_conflict,
-    is_not_found,
-)
+from kube.apimachinery.errors import ApiError, is_already_exists, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import Condition, ObjectMeta
 from kube.apimachinery.time import from_seconds
 from kube.apiserver.authorization.default_roles import default_objects, reconcile

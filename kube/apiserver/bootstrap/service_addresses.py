@@ -31,13 +31,7 @@ from kube.apiserver.registry.services.ip_addresses import (
 from kube.apiserver.registry.services.ip_allocator import IPAllocator
 from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.errors import KeyNotFoundError, PreconditionError, StorageError
-from kube.apiserver.storage.interface import (
-    ListOptions,
-    Selection,
-    StorageWatch,
-    StoredEvent,
-    WatchOptions,
-)
+from kube.apiserver.storage.interface import ListOptions, Selection, StorageWatch, StoredEvent, WatchOptions
 from kube.base.chance import Chance
 from kube.base.checkpoints import checkpoint
 from kube.base.clock import Clock

@@ -32,11 +32,7 @@ from kube.apiserver.registry.devices.claims import (
     TaintedDevicesStrategy,
 )
 from kube.apiserver.registry.jobs import JobStrategy
-from kube.apiserver.registry.namespaces import (
-    FinalizedStore,
-    FinalizeStrategy,
-    NamespaceStrategy,
-)
+from kube.apiserver.registry.namespaces import FinalizedStore, FinalizeStrategy, NamespaceStrategy
 from kube.apiserver.registry.nodes import NodeStatusStrategy, NodeStrategy
 from kube.apiserver.registry.pods.binding import BindingRest
 from kube.apiserver.registry.pods.eviction import EvictionRest
@@ -58,10 +54,7 @@ from kube.apiserver.registry.strategy import StatusStrategy, Strategy
 from kube.apiserver.registry.subresources import ScaleRest
 from kube.apiserver.registry.unattended import UNATTENDED, Unattended
 from kube.apiserver.registry.volumes import ClaimStrategy, VolumeStatusStrategy, VolumeStrategy
-from kube.apiserver.registry.workloads import (
-    DaemonSetStrategy,
-    DeploymentStrategy,
-)
+from kube.apiserver.registry.workloads import DaemonSetStrategy, DeploymentStrategy
 from kube.apiserver.storage.interface import Storage
 
 Name = tuple[str, str]

@@ -10,11 +10,7 @@ from kube.api.defaults.apps_v1 import TEMPLATE_GENERATION
 from kube.api.types.apps_v1 import DaemonSet, Deployment
 from kube.api.validation_base.equality import semantic_equal
 from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.strategy import (
-    Strategy,
-    differs_outside_status,
-    with_generation,
-)
+from kube.apiserver.registry.strategy import Strategy, differs_outside_status, with_generation
 
 
 class DeploymentStrategy(Strategy):

@@ -8,21 +8,12 @@ from typing import Any, ClassVar, Final
 
 from msgspec.structs import replace
 
-from kube.api.types.authorization_v1 import (
-    ResourceAttributes,
-    SubjectAccessReview,
-    SubjectAccessReviewSpec,
-)
+from kube.api.types.authorization_v1 import ResourceAttributes, SubjectAccessReview, SubjectAccessReviewSpec
 from kube.api.types.certificates_v1 import CertificateSigningRequest, CertificateSigningRequestCondition
 from kube.base.wire import certificate_request
 from kube.base.wire.certificate_request import CertificateRequest
 from kube.client.workqueue import NotYetError
-from kube.controllers.certificates.rules import (
-    APPROVED,
-    DENIED,
-    KUBELET_CLIENT,
-    kubelet_client_fault,
-)
+from kube.controllers.certificates.rules import APPROVED, DENIED, KUBELET_CLIENT, kubelet_client_fault
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 
 _OWN: Final = "Auto approving self kubelet client certificate after SubjectAccessReview."

@@ -9,12 +9,7 @@ from kube.api.types.apps_v1 import Deployment, ReplicaSet, ReplicaSetSpec
 from kube.api.types.core_v1 import PodTemplateSpec
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
-from kube.controllers.deployment.arithmetic import (
-    DESIRED_REPLICAS,
-    MAX_REPLICAS,
-    max_total,
-    replicas_of,
-)
+from kube.controllers.deployment.arithmetic import DESIRED_REPLICAS, MAX_REPLICAS, max_total, replicas_of
 from kube.controllers.framework.template_hash import template_hash
 
 HASH_LABEL: Final = "pod-template-hash"

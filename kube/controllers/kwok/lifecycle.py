@@ -16,14 +16,7 @@ from kube.apimachinery.yaml import yaml_to_json
 from kube.cel.errors import EvaluationError
 from kube.controllers.kwok.expressions import Conditions, Queries
 from kube.controllers.kwok.go_template import render
-from kube.controllers.kwok.stage import (
-    CEL,
-    JQ,
-    ExpressionFrom,
-    Finalizers,
-    Stage,
-    StagePatch,
-)
+from kube.controllers.kwok.stage import CEL, JQ, ExpressionFrom, Finalizers, Stage, StagePatch
 from kube.controllers.kwok.template_expressions import Functions
 
 _UNSET: Final = -1

@@ -14,14 +14,7 @@ from yarl import URL
 from kube.base.clock import Clock
 from kube.base.outgoing.bodies import read_at_most
 from kube.base.outgoing.connections import FAILURES, failure_text
-from kube.cri.images.documents import (
-    DOCUMENT_MAX,
-    MANIFEST_TYPES,
-    Descriptor,
-    ImageError,
-    check,
-    digest_of,
-)
+from kube.cri.images.documents import DOCUMENT_MAX, MANIFEST_TYPES, Descriptor, ImageError, check, digest_of
 from kube.cri.images.endpoint import Endpoint
 from kube.cri.images.requests import NetworkError, Sender, origin
 from kube.cri.interface import AuthConfig

@@ -34,13 +34,7 @@ from kube.etcd.client.errors import (
 )
 from kube.etcd.client.login import Login
 from kube.etcd.protobuf import messages
-from kube.store.errors import (
-    LearnerError,
-    NoLeaderError,
-    StoppedError,
-    StoreError,
-    TooManyRequestsError,
-)
+from kube.store.errors import LearnerError, NoLeaderError, StoppedError, StoreError, TooManyRequestsError
 
 KV: Final = "/etcdserverpb.KV/"
 WATCH: Final = "/etcdserverpb.Watch/Watch"

@@ -10,12 +10,7 @@ from typing import Final
 
 import msgspec
 
-from kube.api.types.core_v1 import (
-    Container,
-    ObjectFieldSelector,
-    Pod,
-    ResourceFieldSelector,
-)
+from kube.api.types.core_v1 import Container, ObjectFieldSelector, Pod, ResourceFieldSelector
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.quantity import Quantity, parse_quantity
 from kube.kubelet.container import all_containers

@@ -5,6 +5,7 @@ affinity, ports and NoExecute taints with the pods that are really on the node. 
 reason.
 """
 
+from collections.abc import Container, Iterator
 from typing import Final
 
 import msgspec
@@ -12,7 +13,7 @@ import msgspec
 from kube.api.helpers.node_affinity import matches_node
 from kube.api.helpers.pods import host_ports, is_phase_terminal
 from kube.api.helpers.resource_names import is_device
-from kube.api.helpers.resources import Amounts, amounts, pod_requests
+from kube.api.helpers.resources import Amounts, add_amounts, amounts, pod_requests
 from kube.api.helpers.taints import find_untolerated_taint
 from kube.api.types.core_v1 import Node, Pod, PodSpec
 
@@ -59,6 +60,21 @@ class Usage:
             self.amounts[name] = self.amounts.get(name, 0) + amount
         for port in ports:
             self.ports[port] = pod.metadata.uid
+
+    def differences(self, wanted: "Usage", passed_over: Container[str]) -> Iterator[str]:
+        """The differences from ``wanted``, without the pods whose uids are ``passed_over``."""
+        for uid in sorted({*self.pods, *wanted.pods}):
+            if uid not in passed_over and self.pods.get(uid) != wanted.pods.get(uid):
+                yield f"pod {uid} is counted with {self.pods.get(uid)}, not with {wanted.pods.get(uid)}"
+        sums: Amounts = {}
+        for requests, _ in self.pods.values():
+            add_amounts(sums, requests)
+        for name in sorted({*sums, *self.amounts}):
+            if sums.get(name, 0) != self.amounts.get(name, 0):
+                yield f"{name} is summed up to {self.amounts.get(name, 0)}, not to {sums.get(name, 0)}"
+        ports = {port for _, taken in self.pods.values() for port in taken}
+        for port in sorted(ports ^ self.ports.keys()):
+            yield f"host port {port} is {'free' if port in ports else 'taken'}, and should not be"
 
     def remove(self, uid: str) -> None:
         """Forget a pod. Unknown uids are ignored."""

@@ -10,15 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.api.types.core_v1 import (
-    ConfigMap,
-    Container,
-    KeyToPath,
-    PersistentVolumeClaim,
-    Pod,
-    Secret,
-    Volume,
-)
+from kube.api.types.core_v1 import ConfigMap, Container, KeyToPath, PersistentVolumeClaim, Pod, Secret, Volume
 from kube.kubelet.container import all_containers
 
 ROOT_CA: Final = "kube-root-ca.crt"

@@ -11,13 +11,7 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.time import to_seconds
-from kube.cri.interface import (
-    NO_STATUS,
-    ContainerState,
-    PodStatus,
-    RuntimeServiceError,
-    SandboxState,
-)
+from kube.cri.interface import NO_STATUS, ContainerState, PodStatus, RuntimeServiceError, SandboxState
 from kube.kubelet import events
 from kube.kubelet.container import ClaimError, VolumeError
 from kube.kubelet.host import Background

@@ -25,7 +25,7 @@ from kube.kubelet.pods.kuberuntime import PodRuntime, start_time_of
 from kube.kubelet.pods.preemptor import Preemptor
 from kube.kubelet.pods.retries import Retries
 from kube.kubelet.pods.status import generate_pod_status, rejected_status, terminated_status
-from kube.kubelet.pods.status_manager import StatusManager
+from kube.kubelet.pods.status_manager import StatusManager, own_part
 
 EVICTION_GRACE: Final = 1.0
 """Seconds that an evicted pod has to stop."""
@@ -359,6 +359,16 @@ class PodWorker:
     def as_granted(self, pod: Pod) -> Pod:
         """A version of the pod with the resources that the node has granted."""
         return self._runtime.allocation.as_granted(pod)
+
+    def differences(self, pod: Pod) -> list[str]:
+        """How the worker's data differs from the pod in the API."""
+        uid = pod.metadata.uid
+        if _revision(self.pod) < _revision(pod):
+            mine, newest = self.pod.metadata.resource_version, pod.metadata.resource_version
+            return [f"pod {uid} is known at version {mine}, and is at {newest}"]
+        if self._written is not None and own_part(self._written) != own_part(self.pod.status):
+            return [f"pod {uid} has another status than the one that was written"]
+        return []
 
     # Background work, retries and timers
 

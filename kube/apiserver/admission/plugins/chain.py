@@ -27,10 +27,7 @@ from kube.apiserver.admission.plugins.priority import Priority
 from kube.apiserver.admission.plugins.resource_quota import ResourceQuotaAdmission
 from kube.apiserver.admission.plugins.runtime_class import RuntimeClassAdmission
 from kube.apiserver.admission.plugins.service_account import ServiceAccountAdmission
-from kube.apiserver.admission.plugins.storage import (
-    PersistentVolumeClaimResize,
-    StorageObjectInUseProtection,
-)
+from kube.apiserver.admission.plugins.storage import PersistentVolumeClaimResize, StorageObjectInUseProtection
 from kube.apiserver.authorization.interface import Authorizer
 from kube.base.chance import Chance
 from kube.base.clock import Clock, stopwatch_of

@@ -15,15 +15,7 @@ from msgspec.structs import replace
 from kube.api.helpers.resources import Amounts, add_amounts, amounts
 from kube.api.quota import scopes as quota_scopes
 from kube.api.quota.devices import UNKNOWN, Extended, extended_resources, is_made_for, maker_of
-from kube.api.quota.usage import (
-    concerned,
-    is_claim_for_devices,
-    missing,
-    pod_usage,
-    printable,
-    stated,
-    usage,
-)
+from kube.api.quota.usage import concerned, is_claim_for_devices, missing, pod_usage, printable, stated, usage
 from kube.api.types.core_v1 import Pod, ResourceQuota
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.quantity import Quantity, add

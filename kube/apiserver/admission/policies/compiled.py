@@ -4,10 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from kube.api.admission.expressions import CONDITION, Compiler
-from kube.api.types.admissionregistration_v1 import (
-    MutatingAdmissionPolicySpec,
-    ValidatingAdmissionPolicySpec,
-)
+from kube.api.types.admissionregistration_v1 import MutatingAdmissionPolicySpec, ValidatingAdmissionPolicySpec
 from kube.apiserver.admission.evaluation import CONDITIONS_BUDGET, Activation, meets
 
 

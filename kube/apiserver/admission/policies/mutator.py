@@ -12,12 +12,7 @@ from kube.apimachinery.managedfields.schema import Node
 from kube.apimachinery.managedfields.validation import complaint, problems
 from kube.apimachinery.patch import json_patch
 from kube.apimachinery.patch.errors import PatchError, PatchTestError
-from kube.apiserver.admission.evaluation import (
-    BUDGET,
-    Activation,
-    BudgetError,
-    ExpressionError,
-)
+from kube.apiserver.admission.evaluation import BUDGET, Activation, BudgetError, ExpressionError
 from kube.apiserver.admission.policies.compiled import CompiledPolicy
 
 _APPLY: Final = "ApplyConfiguration"

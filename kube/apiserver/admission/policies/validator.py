@@ -7,12 +7,7 @@ from msgspec import Struct
 
 from kube.api.admission.expressions import ANNOTATION, CONDITION, MESSAGE, Expression
 from kube.api.types.admissionregistration_v1 import ValidatingAdmissionPolicy, Validation
-from kube.apiserver.admission.evaluation import (
-    BUDGET,
-    Activation,
-    BudgetError,
-    ExpressionError,
-)
+from kube.apiserver.admission.evaluation import BUDGET, Activation, BudgetError, ExpressionError
 from kube.apiserver.admission.policies.compiled import CompiledPolicy
 
 _LONGEST_MESSAGE: Final = 5 * 1024

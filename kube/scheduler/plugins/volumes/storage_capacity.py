@@ -3,12 +3,7 @@
 import numpy as np
 
 from kube.api.helpers.volumes import request
-from kube.api.types.core_v1 import (
-    NodeSelectorRequirement,
-    NodeSelectorTerm,
-    PersistentVolumeClaim,
-    Pod,
-)
+from kube.api.types.core_v1 import NodeSelectorRequirement, NodeSelectorTerm, PersistentVolumeClaim, Pod
 from kube.api.types.storage_v1 import CSIDriver, CSIStorageCapacity, StorageClass
 from kube.apimachinery.meta.v1 import LabelSelector
 from kube.apimachinery.quantity import parse_quantity, value

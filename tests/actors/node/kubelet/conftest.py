@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from kube.actors.node.kubelet import Kubelet
+from kube.actors.node.kubelet import Compare, Kubelet
 from kube.actors.node.machine import SimulatedNode, SimulatedNodes
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_members
@@ -34,13 +34,12 @@ from kube.apiserver.registry.table import serve
 from kube.apiserver.storage.factory import StorageFactory
 from kube.base.chance import Chance
 from kube.base.clock import Clock, SystemClock
+from tests.clock import FakeClock
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.kubelet.config import KubeletConfig
 from kube.sdk.client import Client
 from kube.store.local import LocalStore, StoreConfig
 from tests.apiserver.strategies import strategy_of
-from tests.clock import FakeClock
-from tests.kubelet.comparer import differences
 from tests.simulation.cluster.connection import Connection
 from tests.simulation.trace import Trace
 
@@ -139,9 +138,8 @@ class World:
 
     async def differences(self, node: SimulatedNode, *pods: Pod) -> list[str]:
         """The differences between the kubelet's records and these pods, by default the API server's."""
-        pods = pods or (await self.client.list(Pod)).items
-        await self.settle()
-        return await differences(self.kubelet(node), pods)
+        assert node.ref is not None
+        return await node.ref.ask(Compare(pods or (await self.client.list(Pod)).items), timeout=5)
 
     async def get_node(self, name: str = "node-0") -> Node:
         return await self.client.get(Node, name)

@@ -4,6 +4,7 @@ from random import Random
 
 import pytest
 
+from kube.actors.node.kubelet import Compare
 from kube.api.types.core_v1 import (
     Container,
     ContainerPort,
@@ -20,7 +21,6 @@ from kube.cri.simulated.images import SimulatedImages
 from kube.cri.simulated.runtime import SimulatedRuntime
 from kube.kubelet.node.admission import Usage
 from kube.kubelet.pods.status_manager import StatusManager
-from tests.kubelet.comparer import differences
 
 
 def kubelet(world):
@@ -132,13 +132,13 @@ async def test_wrong_records_are_found(world):
     pod = await world.create("web", Container(name="a", image="a:1", resources=one_cpu))
     await world.running("web")
     uid = pod.metadata.uid
-    assert await world.differences(node) == []
+    assert await node.ref.ask(Compare(), timeout=5) == []
     usage = world.kubelet(node)._state.usage
     usage.amounts["cpu"] = 0
-    assert await world.differences(node) == ["cpu is summed up to 0, not to 1000000000"]
+    assert await node.ref.ask(Compare(), timeout=5) == ["cpu is summed up to 0, not to 1000000000"]
     usage.remove(uid)
     assert (await world.differences(node))[0].startswith(f"pod {uid} is counted with None, not with ")
-    assert await differences(world.kubelet(node), ()) == [
+    assert await node.ref.ask(Compare(()), timeout=5) == [
         f"pod {uid} is gone and has a worker",
         f"pod {uid} is gone and has a sandbox",
         "cpu is summed up to -1000000000, not to 0",

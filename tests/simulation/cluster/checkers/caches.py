@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from kube.actors import controller_manager
 from kube.actors.cluster.components import CONTROLLER_MANAGER_NAME, SCHEDULER_NAME
+from kube.actors.node import kubelet
 from kube.api.resources import builtin_table
 from kube.api.types.apps_v1 import DaemonSet, Deployment, ReplicaSet
 from kube.api.types.batch_v1 import Job
@@ -12,7 +13,6 @@ from kube.api.types.core_v1 import Namespace, Node, Pod, Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.client.cache.lister import Lister
 from kube.client.keys import meta_namespace_key
-from tests.kubelet import comparer as kubelet
 from tests.scheduler.comparer import actor_differences
 from tests.simulation.cluster.cluster import SimulatedCluster
 
@@ -47,7 +47,7 @@ async def differences(cluster: SimulatedCluster) -> list[str]:
     for name, node in cluster.nodes.items():
         assert node.ref is not None
         own = [pod for pod in pods if pod.spec.node_name == name]
-        found += [f"{name}: {line}" for line in await kubelet.differences(cluster.actor(node.ref.path), own)]
+        found += [f"{name}: {line}" for line in await node.ref.ask(kubelet.Compare(own), timeout=SECONDS)]
     return found
 
 
