@@ -1,6 +1,4 @@
-"""One member of the store as an actor: its mailbox is where proposals, raft messages and ticks become one
-batch.
-"""
+"""One member of the store as an actor: its mailbox is where proposals, raft messages and ticks become one batch."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -34,7 +32,6 @@ class StoreMember(Actor[Input]):
     """
 
     mailbox: ClassVar[MailboxSpec] = MailboxSpec(capacity=16_384)
-    prompt: ClassVar[bool] = True
 
     def __init__(self, store: LocalStore, member: int) -> None:
         self._store = store

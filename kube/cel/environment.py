@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from typing import Any, Final
 
-from kube.base.work_budget import LengthyError, allowance, spend
+from kube.base.cost import LengthyError, allowance, spend
 from kube.cel import optionals, standard
 from kube.cel.checker import Checker
 from kube.cel.errors import CompileError, CostExceeded, EvaluationError, Issue, report
@@ -20,11 +20,10 @@ from kube.cel.validators import findings
 PER_CALL_LIMIT: Final = 1_000_000
 """The cost limit of one evaluation, as in Kubernetes."""
 _COMPILATION: Final = 50
-"""The time that one character takes to compile, in the units of `kube.base.work_budget`."""
+"""The time that one character takes to compile, in the units of `kube.base.cost`."""
 
 
 def _by_name(functions: Iterable[Overload]) -> dict[str, tuple[Overload, ...]]:
-    """Returns all overloads of each function."""
     named: dict[str, list[Overload]] = {}
     for overload in functions:
         named.setdefault(overload.name, []).append(overload)
@@ -115,7 +114,6 @@ class Environment:
         self._constants = _TYPE_NAMES | _named(types or {})
 
     def extend(self, variables: Mapping[str, Type]) -> "Environment":
-        """An environment that has more variables."""
         extended = Environment(self.variables | dict(variables), self.types, binds=self._binds)
         extended._functions = self._functions
         return extended

@@ -14,12 +14,12 @@ from kube.api.types.core_v1 import ConfigMap, Secret
 from kube.api.validation_base import metadata
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
-from kube.base.work_budget import spend
+from kube.base.cost import spend
 
 MAX_SIZE: Final = 1024 * 1024
 """Bytes of all values together."""
 _WORK_OF_KEY: Final = 20
-"""The units of `kube.base.work_budget` that the check of a key takes."""
+"""The units of `kube.base.cost` that the check of a key takes."""
 
 _IMMUTABLE: Final = "field is immutable when `immutable` is set"
 _JSON_KEYS: Final = {
@@ -43,7 +43,6 @@ def validate_config_map(config_map: ConfigMap, field: Field) -> None:
 
 
 def _validate_bytes(data: Mapping[str, bytes], field: Field) -> int:
-    """The size of all values together."""
     spend(_WORK_OF_KEY * len(data))
     size = 0
     for key, value in data.items():

@@ -31,9 +31,9 @@ from kube.apiserver.storage.interface import (
     WatchOptions,
 )
 from kube.base.byte_limit import ByteLimit
+from kube.base.cost import IS_LENGTHY
 from kube.base.offload import offload
 from kube.base.tasks import TaskOwner, ended
-from kube.base.work_budget import IS_LENGTHY
 
 MAX_WAITING: Final = 10_000
 """The most events of one watch that wait for their conversion."""
@@ -93,9 +93,7 @@ class VersionStorage:
         return self._inner.peek_all(namespace)
 
     async def _to_own(self, entries: Sequence[Entry]) -> list[Entry]:
-        """The entries in this version. Each is converted once, for all readers, and all missing ones
-        together.
-        """
+        """The entries in this version. Each is converted once, for all readers, and all missing ones together."""
         own = self._own.api_version
         cells = [
             [entry] if entry.object.api_version == own else entry.view(own, _new_cell) for entry in entries

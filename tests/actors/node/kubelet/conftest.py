@@ -33,7 +33,8 @@ from kube.apiserver.registry.rest import Registry
 from kube.apiserver.registry.table import serve
 from kube.apiserver.storage.factory import StorageFactory
 from kube.base.chance import Chance
-from kube.base.clock import Clock, FakeClock, SystemClock
+from kube.base.clock import Clock, SystemClock
+from tests.clock import FakeClock
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.kubelet.config import KubeletConfig
 from kube.sdk.client import Client
