@@ -9,10 +9,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from kube.api.types import core_v1 as v1
-from kube.api.validation.checks import (
-    MAX_INT32,
-    ip_complaints,
-)
+from kube.api.validation.checks import MAX_INT32, ip_complaints
 from kube.api.validation.containers import (
     PodContext,
     validate_containers,
@@ -48,7 +45,6 @@ _HOSTNAME_MAX: Final = 64
 
 
 def validate_pod_template_spec(template: v1.PodTemplateSpec, field: Field) -> None:
-    """The pod template of a controller."""
     metadata, spec = template.metadata, template.spec
     validate_labels(metadata.labels, field.child("labels"))
     if metadata.annotations:

@@ -34,13 +34,7 @@ from kube.etcd.client.errors import (
 )
 from kube.etcd.client.login import Login
 from kube.etcd.protobuf import messages
-from kube.store.errors import (
-    LearnerError,
-    NoLeaderError,
-    StoppedError,
-    StoreError,
-    TooManyRequestsError,
-)
+from kube.store.errors import LearnerError, NoLeaderError, StoppedError, StoreError, TooManyRequestsError
 
 KV: Final = "/etcdserverpb.KV/"
 WATCH: Final = "/etcdserverpb.Watch/Watch"
@@ -209,9 +203,7 @@ class EtcdClient:
         self._connected = True
 
     def share(self) -> float:
-        """Seconds that one member has for a read before the next is asked; a single member has the whole
-        timeout.
-        """
+        """Seconds that one member has for a read before the next is asked; a single member has the whole timeout."""
         return self.config.request_timeout / (1 if len(self.endpoints) == 1 else 2)
 
     def _note(self, header: Any, floor: int, endpoint: Endpoint) -> None:

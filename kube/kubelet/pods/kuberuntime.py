@@ -11,13 +11,7 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.time import to_seconds
-from kube.cri.interface import (
-    NO_STATUS,
-    ContainerState,
-    PodStatus,
-    RuntimeServiceError,
-    SandboxState,
-)
+from kube.cri.interface import NO_STATUS, ContainerState, PodStatus, RuntimeServiceError, SandboxState
 from kube.kubelet import events
 from kube.kubelet.container import ClaimError, VolumeError
 from kube.kubelet.host import Background
@@ -33,8 +27,7 @@ from kube.kubelet.pods.probe_manager import ProbeManager
 MAX_STEPS: Final = 64
 """The limit for the steps of one sync; a pod has fewer containers that start one after the other."""
 RESET_SECONDS: Final = 1.0
-"""The least time between two restarts of all containers. Upstream checks for exited containers once a second.
-"""
+"""The least time between two restarts of all containers. Upstream checks for exited containers once a second."""
 DEADLINE_EXCEEDED: Final = "DeadlineExceeded"
 DEADLINE_MESSAGE: Final = "Pod was active on the node longer than the specified deadline"
 
