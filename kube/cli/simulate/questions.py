@@ -118,7 +118,7 @@ class Asker:
             except LookupError as error:
                 raise CommandError(f"--fit: {error}") from None
         elif question.survive:
-            answer = survival(nodes, play, self._needed)
+            answer = survival(nodes, origin.all(Pod), play, self._needed)
         else:
             answer = fewest_nodes(nodes, origin.all(Pod), play)
         return replace(

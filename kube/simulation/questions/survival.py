@@ -5,9 +5,11 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from kube.api.helpers.nodes import ZONE_LABEL
-from kube.api.types.core_v1 import Node
+from kube.api.types.core_v1 import Node, Pod
+from kube.apimachinery.meta.accessor import controller_of
 from kube.simulation.questions.answer import Answer, Run
-from kube.simulation.scenario.names import listed
+from kube.simulation.scenario.availability import has_replicas
+from kube.simulation.scenario.names import listed, reference
 from kube.simulation.scenario.result import Availability, Result
 from kube.simulation.scenario.values import Ready
 from kube.simulation.scenario.words import several
@@ -30,7 +32,7 @@ class _Harm(NamedTuple):
     cause: str
 
 
-def survival(nodes: Sequence[Node], run: Run, needed: Ready) -> Answer:
+def survival(nodes: Sequence[Node], pods: Sequence[Pod], run: Run, needed: Ready) -> Answer:
     """A workload survives if it has the ``needed`` replicas ready all the time. DaemonSets share the fate of their nodes."""
     zones = Counter(node.metadata.labels.get(ZONE_LABEL, "") for node in nodes)
     unchecked = (
@@ -39,7 +41,13 @@ def survival(nodes: Sequence[Node], run: Run, needed: Ready) -> Answer:
         else []
     )
     drains = run("drain-each-node", {"steps": [{"at": 0, "drain": "*", "each": "uncordon"}]})
-    workloads = [each for each in drains.availability if each.kind != "DaemonSet" and each.desired]
+    operated = [reference(pod) for pod in pods if has_replicas(pod) and controller_of(pod.metadata)]
+    unchecked += [f"No operator runs that would replace {listed(operated)}."] if operated else []
+    workloads = [
+        each
+        for each in drains.availability
+        if each.kind != "DaemonSet" and each.desired and each.name not in operated
+    ]
     judged = {
         each.name for each in workloads if needed.is_met(each.initial, min(1, each.initial / each.desired))
     }

@@ -111,7 +111,7 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         for name in ("each", "timeout"):
             if getattr(self, name) is not None and self.action != "drain":
                 raise FieldError(name, "only a drain has this field")
-        if self.timeout == 0:
+        if self.timeout is not None and self.timeout <= 0:
             raise FieldError("timeout", "it is longer than 0 s")
 
     @property
@@ -197,9 +197,10 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
         for index, workload in enumerate(self.workloads):
             if workload.arrivals is not None and workload.arrivals.begin >= self.duration:
                 yield ("workloads", index, "arrivals", "from"), _OVER
-        for name, entries in (("failures", self.failures), ("steps", self.steps)):
-            for index, entry in enumerate(entries):
-                if isinstance(entry.at, float) and entry.at >= self.duration:
+        times = {"failures": [each.at for each in self.failures], "steps": [each.at for each in self.steps]}
+        for name, entries in times.items():
+            for index, at in enumerate(entries):
+                if isinstance(at, float) and at >= self.duration:
                     yield (name, index, "at"), _OVER
         for index, expectation in enumerate(self.expect):
             if expectation.max_cost is not None and all(group.price is None for group in self.nodes):

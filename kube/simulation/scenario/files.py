@@ -234,11 +234,11 @@ def _find(
 ) -> Any:
     """The object that a field names, by its reference or by a workload of the scenario that has only one that fits."""
     workloads = {
-        each.name: [obj for obj in loaded.objects[each.name] if fits(obj)]
+        each.name: list(filter(fits, loaded.objects[each.name]))
         for each in loaded.scenario.workloads
         if each.arrivals is None
     }
-    if len(own := workloads.get(text, ())) == 1:
+    if len(own := workloads.get(text, [])) == 1:
         return own[0]
     applied = [obj for pairs in loaded.applied.values() for _, obj in pairs]
     others = filter(fits, (*(loaded.origin.stored.values() if loaded.origin else ()), *applied))

@@ -70,7 +70,7 @@ class Dumped:
         return in_virtual_time(ScenarioRun(loaded, ends_with_steps="duration" not in fields))
 
     def survival(self, needed: str = "1") -> Answer:
-        return survival(self.origin.all(Node), self.run, Ready(needed))
+        return survival(self.origin.all(Node), self.origin.all(Pod), self.run, Ready(needed))
 
 
 def test_replicas_in_two_zones_survive_but_not_with_all_of_them(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Nodes that never fail skip their heartbeats, and no result may depend on that."""
+"""Nodes that never fail skip their heartbeats and the probes that can't fail, and no result may depend on that."""
 
 import asyncio
 from collections import Counter
@@ -31,7 +31,12 @@ workloads:
       selector: {matchLabels: {app: web}}
       template:
         metadata: {labels: {app: web}}
-        spec: {containers: [{name: web, image: web, resources: {requests: {cpu: 1}}}]}
+        spec:
+          containers:
+          - name: web
+            image: web
+            resources: {requests: {cpu: 1}}
+            readinessProbe: {tcpSocket: {port: 80}, initialDelaySeconds: 7, successThreshold: 2}
 - name: task
   arrivals: {poisson: 5/min}
   manifest:

@@ -52,7 +52,7 @@ def test_a_file_can_be_saved_in_any_way(data: bytes) -> None:
         ("duration: 1h\n", "", ":2: duration is missing"),
         ("count: 60", "cuont: 60", ":4: nodes[0].cuont: there is no such field: did you mean count?"),
         ("count: 60", "x: 1", ":4: nodes[0].x: there is no such field: the fields here are name, count, "),
-        ("count: 60", "count: 0", ":4: nodes[0].count: a whole number of 1 or more is expected"),
+        ("count: 60", "count: 0", ":4: nodes[0].count: a group without max has at least 1 node"),
         ("count: 60", "count: 6000000", ":4: nodes[0].count: a whole number of at most 100000 is expected"),
         ("count: 60", "count: many", ":4: nodes[0].count: a whole number is expected, not a text"),
         (
@@ -76,9 +76,13 @@ def test_a_file_can_be_saved_in_any_way(data: bytes) -> None:
         (
             "zone: b",
             "zone: d",
-            ":13: failures[0]: it concerns no node: the first node is node-0, and the zones are a, b, c",
+            ":13: failures[0]: it concerns no node: there is no zone d: the choices are a, b, c",
         ),
-        ("zone: b", "node: web-*", ":13: failures[0]: it concerns no node: the first node is node-0"),
+        (
+            "zone: b",
+            "node: web-*",
+            ":13: failures[0]: it concerns no node: none is named web-*: the choices are node-0",
+        ),
         ("40/min", "40/min, from: 1h", ":9: workloads[0].arrivals.from: the simulation has ended by then"),
         ("at: 20m", "at: 2h", ":13: failures[0].at: the simulation has ended by then"),
         (

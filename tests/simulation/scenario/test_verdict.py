@@ -167,11 +167,13 @@ def test_starting_scaling_and_deleting_are_no_gaps(tmp_path: Path) -> None:
         tmp_path,
         workload("web", 2, delay=15),
         workload("db", 2, "StatefulSet", cpu="100m", delay=10),
-        workload("agent", None, "DaemonSet", cpu="100m"),
+        workload(
+            "agent", None, "DaemonSet", cpu="100m", tolerations=[{"key": "spare", "operator": "Exists"}]
+        ),
         {"metadata": {"name": "bare"}, "spec": pod_spec("100m")},
         nodes=[
             {"capacity": {"cpu": 8}},
-            {"name": "spare", "taints": ["node.kubernetes.io/memory-pressure:NoSchedule"]},
+            {"name": "spare", "taints": ["spare:NoSchedule"]},
         ],
         steps=[
             {"at": "30s", "scale": "deployment/web", "replicas": 6},
