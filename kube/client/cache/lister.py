@@ -10,14 +10,12 @@ from itertools import chain
 from types import MappingProxyType
 from typing import Any, Final, Generic, Protocol, TypeVar
 
-from kube.apimachinery.labels import EQUALS, IN, Selector
 from kube.client.keys import HasMetadata, Key
 
 T = TypeVar("T", bound=HasMetadata)
 
 NO_ENTRIES: Final[Mapping[str, Any]] = MappingProxyType({})
 """Shared by the thousands of caches without an index."""
-_FEW: Final = 32
 
 
 class LabelMatcher(Protocol):
@@ -85,11 +83,6 @@ class Lister(Generic[T]):
             found = tuple(self.of_namespace(namespace).values())
         if selector is None:
             return found
-        if isinstance(selector, Selector) and len(found) > _FEW:
-            for term in selector.requirements:
-                if term.operator in (EQUALS, IN):  # four times faster than a call for each object
-                    key, values = term.key, term.values
-                    found = tuple([obj for obj in found if obj.metadata.labels.get(key) in values])
         matches = selector.matches
         return tuple(obj for obj in found if matches(obj.metadata.labels))
 

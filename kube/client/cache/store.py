@@ -8,11 +8,13 @@ never an update.
 import heapq
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Final, TypeVar
 
+from kube.apimachinery.labels import EQUALS, IN, Selector
 from kube.base.callbacks import require_sync
 from kube.base.logging import get_logger
-from kube.client.cache.lister import NO_ENTRIES, Lister
+from kube.client.cache.lister import NO_ENTRIES, LabelMatcher, Lister
 from kube.client.keys import HasMetadata, Key, key_of, meta_namespace_key
 
 T = TypeVar("T", bound=HasMetadata)
@@ -25,6 +27,14 @@ Change = tuple[T | None, T | None]
 
 
 _LOG: Final = get_logger(__name__)
+_LARGE: Final = 500
+_MOST_INDEXES: Final = 12
+"""With so many, no further label gets one, because each slows down every change."""
+
+
+def _label_of(key: str, obj: HasMetadata) -> tuple[str, ...]:
+    value = obj.metadata.labels.get(key)
+    return () if value is None else (f"{obj.metadata.namespace}/{value}",)
 
 
 class Indexer(Lister[T]):
@@ -61,6 +71,29 @@ class Indexer(Lister[T]):
                 buckets.setdefault(value, {})[key] = obj
         self._functions = {**self._functions, name: function}
         self._indexes = {**self._indexes, name: buckets}
+
+    def list(self, selector: LabelMatcher | None = None, *, namespace: str | None = None) -> tuple[T, ...]:
+        """A large namespace is searched by an index of a label, which is added when a selector first needs it.
+
+        A PodDisruptionBudget lists its pods whenever one of them changes, and must not pay for its neighbours.
+        """
+        if (
+            not isinstance(selector, Selector)
+            or namespace is None
+            or len(self.of_namespace(namespace)) < _LARGE
+        ):
+            return super().list(selector, namespace=namespace)
+        buckets = []
+        for term in selector.requirements:
+            name = f"label {term.key}"
+            has_index = name in self._functions or len(self._functions) < _MOST_INDEXES
+            if term.operator in (EQUALS, IN) and len(term.values) == 1 and has_index:
+                if name not in self._functions:
+                    self.add_index(name, partial(_label_of, term.key))
+                buckets.append(self._indexes[name].get(f"{namespace}/{term.values[0]}", {}))
+        if not buckets:
+            return super().list(selector, namespace=namespace)
+        return tuple(obj for obj in min(buckets, key=len).values() if selector.matches(obj.metadata.labels))
 
     def put(self, obj: T) -> Sequence[Change[T]]:
         """Add or update an object. Returns the changes: none if the cache already has this version."""

@@ -1,11 +1,14 @@
 """Compares the indexer and its lister with a plain dictionary."""
 
+from collections.abc import Mapping
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from kube.api.types.core_v1 import Pod, PodSpec
 from kube.apimachinery import labels
+from kube.apimachinery.labels import Selector, parse
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.store import Indexer
 from kube.client.keys import key_of, meta_namespace_key
@@ -242,3 +245,32 @@ def test_an_object_that_an_index_function_cannot_read_is_in_no_bucket_of_it(capl
     store.put(odd)
     store.add_index("late", by_app)
     assert [record.fields["index"] for record in caplog.records] == ["app", "late"]
+
+
+def test_a_selector_looks_only_at_its_part_of_a_large_namespace() -> None:
+    def labelled(namespace: str, number: int, app: int) -> Pod:
+        labels = {"app": f"app-{app}", "tier": "web"}
+        return Pod(metadata=ObjectMeta(name=f"pod-{number}", namespace=namespace, labels=labels))
+
+    class Counting(Selector):
+        calls = 0
+
+        def matches(self, labels: Mapping[str, str]) -> bool:
+            Counting.calls += 1
+            return super().matches(labels)
+
+    def names(text: str) -> list[str]:
+        return [
+            each.metadata.name for each in cache.list(Counting(parse(text).requirements), namespace="large")
+        ]
+
+    cache: Indexer[Pod] = Indexer()
+    for number in range(1000):
+        cache.put(labelled("large", number, number // 2))
+    cache.put(labelled("other", 7, 1))
+    assert names("tier=web,app=app-1") == ["pod-2", "pod-3"]
+    cache.put(labelled("large", 2, 0))
+    cache.remove(labelled("large", 3, 1))
+    cache.put(labelled("large", 9, 1))
+    assert (names("app=app-1"), names("app=app-1,tier!=web"), Counting.calls) == (["pod-9"], [], 4)
+    assert names("app in (app-1,app-2)") == ["pod-4", "pod-5", "pod-9"]
