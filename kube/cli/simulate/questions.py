@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from kube.actors.snapshots.snapshot import Snapshot, SnapshotError
 from kube.api.resources import builtin_table
 from kube.api.types.core_v1 import Node, Pod
+from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.apimachinery import config_files
 from kube.apimachinery.config_files import ConfigFileError
 from kube.apimachinery.errors import ApiError
@@ -48,6 +49,7 @@ _LONGEST_TURN: Final = 1500
 """The seconds that the drain of one node may take, with the waits for replacements."""
 _MOST_ROWS: Final = 20
 _MOST_REASONS: Final = 10
+_NO_BUDGETS: Final = "The dump has no PodDisruptionBudgets. If the cluster has some, add pdb to kubectl get."
 _MARK: Final = "# Written by kube simulate.\n"
 
 
@@ -121,6 +123,8 @@ class Asker:
             answer = survival(nodes, origin.all(Pod), play, self._needed)
         else:
             answer = fewest_nodes(nodes, origin.all(Pod), play)
+        if question.dump is not None and question.fit is None and not origin.all(PodDisruptionBudget):
+            answer = replace(answer, notes=(_NO_BUDGETS, *answer.notes))
         return replace(
             answer, notes=(*note("Left out, because you may not list them", denied), *answer.notes)
         )

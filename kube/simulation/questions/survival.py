@@ -10,10 +10,12 @@ from kube.apimachinery.meta.accessor import controller_of
 from kube.simulation.questions.answer import Answer, Run
 from kube.simulation.scenario.availability import has_replicas
 from kube.simulation.scenario.names import listed, reference
-from kube.simulation.scenario.result import Availability, Result
+from kube.simulation.scenario.omissions import note
+from kube.simulation.scenario.result import Result
 from kube.simulation.scenario.values import Ready
 from kube.simulation.scenario.words import several
 
+_BLOCKED: Final = "blocked drain of"
 _FAILURE_AT: Final = 30
 _RECOVERY: Final = 900
 """Seconds to notice a lost node, for the default toleration of five minutes, and for replacements to start."""
@@ -21,107 +23,107 @@ _EVICTION: Final = 10
 """The node controller evicts the pods of one node in so many seconds (--node-eviction-rate)."""
 
 
-class _Harm(NamedTuple):
-    """A workload that did not survive an event, or a drain that was blocked."""
+class _Effect(NamedTuple):
+    """What an event did to a workload."""
 
     workload: str
     action: str
     place: str
     fewest: str
+    survives: bool
     is_replaced: bool
     cause: str
 
 
 def survival(nodes: Sequence[Node], pods: Sequence[Pod], run: Run, needed: Ready) -> Answer:
-    """A workload survives if it has the ``needed`` replicas ready all the time. DaemonSets share the fate of their nodes."""
-    zones = Counter(node.metadata.labels.get(ZONE_LABEL, "") for node in nodes)
-    unchecked = (
-        [f"{several(zoneless, 'node')} without the label {ZONE_LABEL} belong to no zone."]
-        if (zoneless := zones.pop("", 0))
-        else []
-    )
+    """A workload survives if it has the ``needed`` replicas ready all the time."""
     drains = run("drain-each-node", {"steps": [{"at": 0, "drain": "*", "each": "uncordon"}]})
-    operated = [reference(pod) for pod in pods if has_replicas(pod) and controller_of(pod.metadata)]
-    unchecked += [f"No operator runs that would replace {listed(operated)}."] if operated else []
-    workloads = [
-        each
-        for each in drains.availability
-        if each.kind != "DaemonSet" and each.desired and each.name not in operated
-    ]
-    judged = {
-        each.name for each in workloads if needed.is_met(each.initial, min(1, each.initial / each.desired))
-    }
-    if broken := [each.name for each in workloads if each.name not in judged]:
-        unchecked.append(f"These workloads have too few ready replicas even now: {listed(broken)}.")
-    if not workloads:
-        unchecked.append("The cluster has no workloads.")
+    judged, unchecked = _judged(drains, pods, needed)
+    zones = Counter(node.metadata.labels.get(ZONE_LABEL, "") for node in nodes)
+    if zoneless := zones.pop("", 0):
+        unchecked.append(f"{zoneless:,} of the nodes belong to no zone: they lack the label {ZONE_LABEL}.")
     if drains.steps[0].end is None:
         unchecked.append(f"The time ran out after {several(len(drains.steps) - 2, 'node')} had been drained.")
-    harms: list[_Harm] = []
+    effects: list[_Effect] = []
     for zone, size in sorted(zones.items()):
-        failure = {"zone": zone, "at": _FAILURE_AT}
-        lost = run(f"lose-zone-{zone}", {"duration": _RECOVERY + _EVICTION * size, "failures": [failure]})
-        harms += (
-            _of_zone(zone, each)
-            for each in lost.availability
-            if each.name in judged and not needed.is_met(each.fewest, each.lowest)
-        )
-    harms += _of_drains(drains, judged, needed)
-    grouped: dict[tuple[str, str], list[_Harm]] = defaultdict(list)
+        fields = {"duration": _RECOVERY + _EVICTION * size, "failures": [{"zone": zone, "at": _FAILURE_AT}]}
+        effects += _of_zone(zone, run(f"lose-zone-{zone}", fields), needed)
+    effects = [each for each in (*effects, *_of_drains(drains, needed)) if each.workload in judged]
+    reduced = [
+        f"{each.workload} ({each.action} {each.place})"
+        for each in effects
+        if each.survives and not each.is_replaced
+    ]
+    harms = [each for each in effects if not each.survives]
+    harms += (
+        _Effect(step.blocker or "-", _BLOCKED, step.node, "-", False, False, step.obstacle)
+        for step in drains.steps[1:]
+        if not step.completed
+    )
+    grouped: dict[tuple[str, str], list[_Effect]] = defaultdict(list)
     for harm in sorted(harms, key=lambda each: (each.is_replaced, each.workload)):
         grouped[harm.workload, harm.action].append(harm)
     return Answer(
         outcome="fails" if harms else "unchecked" if unchecked else "holds",
         summary=_summary(harms, len(judged), len(zones), len(drains.steps) - 1, is_complete=not unchecked),
         headings=("workload", "fails at", "fewest ready", "replaced"),
-        rows=tuple(
-            (
-                worst.workload,
-                f"{worst.action} {listed([each.place for each in (worst, *rest)])}",
-                worst.fewest,
-                "yes" if worst.is_replaced else "no",
-            )
-            for worst, *rest in grouped.values()
-        ),
+        rows=tuple(map(_row, grouped.values())),
         reasons=(
             *(f"Not checked: {each}" for each in unchecked),
-            *(
-                f"{worst.workload}, {worst.action} {worst.place}: {worst.cause}"
-                for worst, *_ in grouped.values()
-            ),
+            *note("These survive, but their lost replicas are not replaced", reduced),
+            *(f"{each.workload}, {each.action} {each.place}: {each.cause}" for each, *_ in grouped.values()),
         ),
         notes=drains.notes,
     )
 
 
-def _of_zone(zone: str, each: Availability) -> _Harm:
-    cause = " ".join(cause.text for cause in min(each.gaps, key=lambda gap: gap.lowest).causes)
-    return _Harm(
-        each.name, "loss of zone", zone, f"{each.fewest}/{each.desired}", each.ready >= each.initial, cause
-    )
+def _judged(result: Result, pods: Sequence[Pod], needed: Ready) -> tuple[set[str], list[str]]:
+    """The workloads that can be judged, and why others can't. DaemonSets share the fate of their nodes."""
+    operated = [reference(pod) for pod in pods if has_replicas(pod) and controller_of(pod.metadata)]
+    workloads = [each for each in result.availability if each.kind != "DaemonSet" and each.desired]
+    broken = [
+        each.name
+        for each in workloads
+        if not needed.is_met(each.initial, min(1, each.initial / each.desired))
+    ]
+    unchecked = [
+        *note("No operator runs that would replace these pods", operated),
+        *note("These workloads have too few ready replicas even now", broken),
+        *([] if workloads else ["The cluster has no workloads."]),
+    ]
+    return {each.name for each in workloads} - {*operated, *broken}, unchecked
 
 
-def _of_drains(result: Result, judged: set[str], needed: Ready) -> Iterator[_Harm]:
-    for step in result.steps[1:]:
-        if not step.completed:
-            yield _Harm(step.blocker or "-", "blocked drain of", step.node, "-", False, step.obstacle)
+def _of_zone(zone: str, result: Result, needed: Ready) -> Iterator[_Effect]:
+    for each in result.availability:
+        if each.gaps:
+            cause = " ".join(cause.text for cause in min(each.gaps, key=lambda gap: gap.lowest).causes)
+            survives, fewest = needed.is_met(each.fewest, each.lowest), f"{each.fewest}/{each.desired}"
+            yield _Effect(
+                each.name, "loss of zone", zone, fewest, survives, each.ready >= each.initial, cause
+            )
+
+
+def _of_drains(result: Result, needed: Ready) -> Iterator[_Effect]:
+    for step in result.steps:
         for each in step.impacts:
-            if each.name in judged and not needed.is_met(each.fewest, each.fewest / each.desired):
-                yield _Harm(
-                    each.name,
-                    "drain of",
-                    step.node,
-                    f"{each.fewest}/{each.desired}",
-                    each.recovered,
-                    each.cause,
-                )
+            survives, fewest = (
+                needed.is_met(each.fewest, each.fewest / each.desired),
+                f"{each.fewest}/{each.desired}",
+            )
+            yield _Effect(each.name, "drain of", step.node, fewest, survives, each.recovered, each.cause)
 
 
-def _summary(harms: Sequence[_Harm], workloads: int, zones: int, nodes: int, *, is_complete: bool) -> str:
+def _row(harms: Sequence[_Effect]) -> tuple[str, ...]:
+    first, places = harms[0], listed([each.place for each in harms])
+    return first.workload, f"{first.action} {places}", first.fewest, "yes" if first.is_replaced else "no"
+
+
+def _summary(harms: Sequence[_Effect], workloads: int, zones: int, nodes: int, *, is_complete: bool) -> str:
     tried = f"the loss of {several(zones, 'zone')} and the drain of {several(nodes, 'node')}, one at a time"
     if not harms:
         return f"{'Yes' if is_complete else 'Not all could be checked'}: {several(workloads, 'workload')} survived {tried}."
-    blocked = sum(each.fewest == "-" for each in harms)
-    harmed = len({each.workload for each in harms if each.fewest != "-"})
+    blocked = sum(each.action == _BLOCKED for each in harms)
+    harmed = len({each.workload for each in harms if each.action != _BLOCKED})
     stuck = f" {several(blocked, 'drain')} did not complete." if blocked else ""
     return f"No: {harmed:,} of {several(workloads, 'workload')} did not survive {tried}.{stuck}"

@@ -6,6 +6,7 @@ Colours are classes, so the page's style sheet decides them, for light and dark.
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from html import escape
+from itertools import repeat
 from math import ceil, floor, log10
 from typing import Final
 
@@ -23,7 +24,7 @@ BOTTOM: Final = 22
 LEVELS: Final = 8
 """The number of colours between an empty and a full node."""
 _AREAS: Final = 6
-"""The number of colours for areas."""
+"""The number of colours of the palette ``l``."""
 
 Series = Mapping[str, Sequence[float]]
 """The values of each period, by what they are called."""
@@ -71,18 +72,18 @@ def round_numbers(end: float, most: int) -> list[float]:
     return [step * index for index in range(int(end / step + 1e-9) + 1)]
 
 
-def stacked(series: Series, scale: Scale) -> str:
-    """Areas on top of each other, the first one at the bottom."""
+def stacked(series: Series, scale: Scale, palette: str = "c") -> str:
+    """Areas on top of each other, the first one at the bottom. The palette ``l`` has no warning colours."""
     base = [0.0] * max(map(len, series.values()), default=0)
     shapes = []
     for index, values in enumerate(series.values()):
         upper = [low + value for low, value in zip(base, values, strict=True)]
         if any(values):
             edge = f"M{_steps(upper, scale)}L{_steps(base, scale, backwards=True)}Z"
-            shapes.append(f'<path class="area c{index % _AREAS}" d="{edge}"/>')
+            shapes.append(f'<path class="area {palette}{index % _AREAS}" d="{edge}"/>')
         base = upper
     return _legend(
-        [(f"c{index % _AREAS}", name) for index, name in enumerate(series) if any(series[name])]
+        [(f"{palette}{index % _AREAS}", name) for index, name in enumerate(series) if any(series[name])]
     ) + _chart("".join(shapes), series, scale)
 
 
@@ -207,13 +208,20 @@ def node_map(rows: Sequence[NodeRow], scale: Scale, width: int) -> str:
 
 
 def _runs(row: NodeRow) -> Iterator[tuple[int, int, str]]:
-    """The periods, from and up to, in which a row has the same colour."""
+    """The periods, from and up to, in which a row has the same colour. Nodes that don't exist have none."""
     colours = [
-        "down" if ready < 0.5 else f"f{min(LEVELS, ceil(full * LEVELS - 0.01))}"
-        for full, ready in zip(row.fullness, row.readiness, strict=True)
+        ""
+        if not present
+        else "down"
+        if ready < present / 2
+        else f"f{min(LEVELS, ceil(full / present * LEVELS - 0.01))}"
+        for full, ready, present in zip(
+            row.fullness, row.readiness, row.presence or repeat(1.0), strict=False
+        )
     ]
     begin = 0
     for index in range(1, len(colours) + 1):
         if index == len(colours) or colours[index] != colours[begin]:
-            yield begin, index, colours[begin]
+            if colours[begin]:
+                yield begin, index, colours[begin]
             begin = index

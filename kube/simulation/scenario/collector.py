@@ -80,6 +80,7 @@ class NodeRecord:
         self.requested: Amounts = {}
         self.fullness = Level(length)
         self.readiness = Level(length)
+        self.presence = Level(length)
 
     def update(self, now: float) -> None:
         share = 0.0
@@ -226,6 +227,8 @@ class Collector:
         known = new if new is not None else old
         assert known is not None
         node = self._node(known.metadata.name)
+        if old is None or new is None:
+            node.presence.set(now, float(new is not None))
         is_ready = new is not None and is_node_ready(new)
         is_same = old is not None and new is not None and old.status.allocatable == new.status.allocatable
         is_open = is_ready and not known.spec.unschedulable

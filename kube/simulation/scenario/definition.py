@@ -75,9 +75,14 @@ class Workload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 class Nodes(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The nodes for which everything fits that it names. In ``node``, ``*`` stands for any text."""
 
-    node: str = "*"
+    node: str = ""
     zone: str = ""
     labels: Mapping[str, str] = EMPTY_MAP
+
+    def __post_init__(self) -> None:
+        if not (self.node or self.zone or self.labels):  # as after a forgotten value
+            raise ValueError('it needs node, zone or labels; "*" stands for all nodes')
+        force_setattr(self, "node", self.node or "*")
 
     def matches(self, name: str, labels: Mapping[str, str]) -> bool:
         wanted = {**self.labels, ZONE_LABEL: self.zone} if self.zone else self.labels
@@ -121,7 +126,7 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     @property
     def nodes(self) -> Nodes | None:
         given = self.drain or self.remove
-        return Nodes(node=given.removeprefix("node/")) if isinstance(given, str) else given
+        return Nodes(node=given.removeprefix("node/") or given) if isinstance(given, str) else given
 
     @property
     def what(self) -> str:
@@ -221,7 +226,7 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
                 ]
         nodes = [*others, *((each.node_name, each.labels) for each in configs)]
         selectors: list[tuple[Path, Nodes | None]] = [
-            (("failures", index), Nodes(node=each.node, zone=each.zone, labels=each.labels))
+            (("failures", index), Nodes(node=each.node or "''", zone=each.zone, labels=each.labels))
             for index, each in enumerate(self.failures)
         ]
         selectors += [(("steps", index, step.action), step.nodes) for index, step in enumerate(self.steps)]

@@ -1,6 +1,7 @@
 """The report of one or several runs, as one HTML page that refers to nothing outside of it. Pure."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from html import escape
 from typing import Final
 
@@ -38,7 +39,13 @@ class _Kind(Struct, frozen=True):
 
 _CHARTS: Final = (
     _Kind("Pods", "by what they are doing", lambda result: result.pods, charts.stacked, count),
-    _Kind("Number of nodes", "by group", lambda result: result.node_counts, charts.stacked, rate),
+    _Kind(
+        "Number of nodes",
+        "by group",
+        lambda result: result.node_counts,
+        partial(charts.stacked, palette="l"),
+        rate,
+    ),
     _Kind(
         "Waiting time",
         "of 95% of the pods, by the time of their creation",
@@ -48,7 +55,7 @@ _CHARTS: Final = (
     ),
     _Kind(
         "Requested resources",
-        "share of what the ready, uncordoned nodes have",
+        "share of what the schedulable nodes have",
         lambda result: result.requested,
         charts.lines,
         share,
@@ -92,9 +99,9 @@ def _page(results: Sequence[Result]) -> Iterator[str]:
         yield f'<section class="columns"><figure><h2>Comparison</h2>{_table(*comparison(results))}</figure></section>'
     if any(result.availability for result in results):
         yield f'<section class="columns">{_each(results, lambda result: _replicas(result, results))}</section>'
-    yield from _charts(_CHARTS[:4], results)
+    yield from _charts(_CHARTS[:2], results)
     yield f'<section class="columns">{_each(results, lambda result: _nodes(result, results))}</section>'
-    yield from _charts(_CHARTS[4:], results)
+    yield from _charts(_CHARTS[2:], results)
     yield f'<section class="columns one">{_workloads(results)}</section>'
     yield f'<section class="columns">{_each(results, _source)}</section>'
 
@@ -102,7 +109,7 @@ def _page(results: Sequence[Result]) -> Iterator[str]:
 def _charts(kinds: Sequence[_Kind], results: Sequence[Result]) -> Iterator[str]:
     yield '<section class="columns charts">'
     for kind in kinds:
-        stacked = kind.draw is charts.stacked
+        stacked = kind.draw is not charts.lines
         top = 1.05 * max([_top(kind.series(result), stacked=stacked) for result in results])
         for result in results:
             drawn = kind.draw(kind.series(result), _scale(result, results, top or 1.0, kind))

@@ -1,4 +1,4 @@
-"""The style sheet of the report. Classes ``c0`` to ``c5`` are areas, ``l0`` to ``l5`` lines, and ``f0`` to ``f8``
+"""The style sheet of the report. Classes ``c0`` to ``c3`` are areas, ``l0`` to ``l5`` lines, and ``f0`` to ``f8``
 say how full a node is.
 """
 
@@ -35,7 +35,7 @@ h2 { font-size: 15px; display: inline; }
 h2 + p { display: inline; margin-left: 8px; color: var(--dim); }
 header p { color: var(--dim); }
 figure, dl > div, details { background: var(--card); border: 1px solid var(--rule); border-radius: 10px; padding: 14px 16px; }
-dl { display: grid; gap: 12px; grid-template-columns: repeat(auto-fit, minmax(125px, 1fr)); }
+dl { display: grid; gap: 12px; grid-template-columns: repeat(auto-fit, minmax(165px, 1fr)); }
 dl > div { display: flex; flex-direction: column; }
 dd { font-size: 24px; font-weight: 600; line-height: 1.2; }
 dt { color: var(--dim); font-size: 13px; }
@@ -55,7 +55,6 @@ svg text { font: 11px system-ui, -apple-system, "Segoe UI", Roboto, "Liberation 
 .note { fill: transparent; }
 .note:hover { fill: var(--text); fill-opacity: 0.08; }
 .c0 { --own: var(--c0); } .c1 { --own: var(--c1); } .c2 { --own: var(--c2); } .c3 { --own: var(--c3); }
-.c4 { --own: var(--l0); } .c5 { --own: var(--l2); }
 .l0 { --own: var(--l0); } .l1 { --own: var(--l1); } .l2 { --own: var(--l2); }
 .l3 { --own: var(--l3); } .l4 { --own: var(--l4); } .l5 { --own: var(--l5); }
 .down { --own: var(--down); }

@@ -88,6 +88,8 @@ class NodeRow(_Data, frozen=True, kw_only=True):
     fullness: tuple[float, ...]
     """For each period, the share of the node's scarcest resource that its pods request."""
     readiness: tuple[float, ...]
+    presence: tuple[float, ...] = ()
+    """The share of the nodes that exist."""
 
 
 class Outage(_Data, frozen=True, kw_only=True):
@@ -421,6 +423,7 @@ def _rows(nodes: Mapping[str, NodeRecord], now: float) -> tuple[NodeRow, ...]:
                 zone=zone,
                 fullness=_mean([nodes[name].fullness.means(now) for name in group]),
                 readiness=_mean([nodes[name].readiness.means(now) for name in group]),
+                presence=_mean([nodes[name].presence.means(now) for name in group]),
             )
         )
     return tuple(rows)

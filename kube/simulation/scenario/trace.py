@@ -29,7 +29,7 @@ COLUMNS: Final = {
     ),
     "duration": Column(("duration", "run time", "runtime"), _UNITS_OF_TIME),
     "end": Column(("end", "end time", "deletion time"), _UNITS_OF_TIME),
-    "cpu": Column(("cpu", "cpus", "cores"), {"milli": "m", "m": "m"}),
+    "cpu": Column(("cpu", "cpus", "cores"), {"milli": "m", "m": "m", "millicores": "m", "cores": " "}),
     "memory": Column(
         ("memory", "mem", "ram"),
         {"kib": "Ki", "mib": "Mi", "gib": "Gi", "kb": "k", "mb": "M", "gb": "G", "bytes": " "},

@@ -129,8 +129,11 @@ def row(name: str, each: Availability) -> tuple[str, ...]:
 def gap_remarks(named: Sequence[tuple[str, Availability]]) -> Iterator[str]:
     for name, each in named:
         worst = sorted(each.gaps, key=lambda gap: (gap.end is not None, gap.lowest, -gap.downtime))[:_GAPS]
-        for gap in sorted(worst, key=lambda gap: gap.begin):
-            yield f"{name}: {_describe(gap, each)} {' '.join(cause.text for cause in gap.causes)}".strip()
+        texts = [
+            f"{name}: {_describe(gap, each)} {' '.join(cause.text for cause in gap.causes)}".strip()
+            for gap in sorted(worst, key=lambda gap: gap.begin)
+        ]
+        yield from dict.fromkeys(texts)
 
 
 def _describe(gap: Gap, each: Availability) -> str:

@@ -87,6 +87,12 @@ def test_replicas_in_two_zones_survive_but_not_with_all_of_them(tmp_path: Path) 
     assert dump.survival("75%").rows == (("deployment/web", "loss of zone a, b", "2/4", "yes"),)
 
 
+def test_replicas_that_find_no_room_are_mentioned(tmp_path: Path) -> None:
+    answer = Dumped(tmp_path, workload("web", 4, cpu="3")).survival()
+    assert answer.outcome == "holds"
+    assert "not replaced: deployment/web (loss of zone a)" in answer.reasons[0]
+
+
 def test_single_replicas_bare_pods_and_strict_budgets_do_not_survive(tmp_path: Path) -> None:
     answer = Dumped(
         tmp_path, BARE, workload("strict", 2), budget("none", "strict", maxUnavailable=0)

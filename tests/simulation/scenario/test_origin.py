@@ -239,6 +239,7 @@ def test_each_copy_has_its_own_budget(tmp_path: Path) -> None:
             {"steps": [{"at": 1, "drain": {"labels": {"kubernetes.io/os": "linx"}}}]},
             "did you mean kubernetes.io/os=linux?",
         ),
+        ({"steps": [{"at": 1, "drain": {"zone": None}}]}, "it needs node, zone or labels"),
         ({"steps": [{"at": 1, "drain": ""}]}, "a step has exactly one of"),
         ({"steps": [{"at": 1, "scale": "deployment/shop"}]}, "scale and replicas are given together"),
         ({"steps": [{"at": "1h", "drain": "*"}]}, "3: steps[0].at: the simulation has ended"),

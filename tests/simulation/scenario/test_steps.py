@@ -124,6 +124,7 @@ def test_nodes_are_paid_for_while_they_exist(tmp_path: Path) -> None:
         result.node_counts["paid"][-1],
         result.node_counts["free"][-1],
     ) == (1, 3, 0)
+    assert {(row.presence[0], row.presence[-1]) for row in result.nodes} == {(1, 0), (1, 1), (0, 1)}
     assert result.cost == pytest.approx(16, abs=0.4)
     assert result.node_hours == pytest.approx(19 / 60, abs=0.01)
     assert [each.outcome for each in result.expectations] == ["holds", "fails"]
