@@ -6,18 +6,12 @@ objects that no decoder would accept. Its client therefore uses this transport.
 
 import asyncio
 from collections.abc import Sequence
-from operator import is_not
 from typing import Any, Final, TypeVar
 
-from msgspec.structs import force_setattr
-
-from kube.api.patch_schema import type_key
-from kube.api.schema import GoType, fields_of
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.version import GroupVersion
 from kube.apimachinery.watch import AnyWatchEvent, WatchEvent
-from kube.base.cache import memoize
 from kube.client.errors import ClientClosedError
 from kube.client.interface import ObjectList, Patch, Request, Transport, WatchHandle, WatchSink
 
@@ -48,72 +42,6 @@ def _checked_copy(obj: T, field_validation: str) -> T:
     return decoded.object
 
 
-@memoize(1024)
-def _map_fields(cls: Any) -> tuple[str, ...]:
-    """The fields in which there can be maps, at any depth. None are known for custom resources."""
-    if not cls.__module__.startswith(("kube.api.types.", "kube.apimachinery.meta.v1")):
-        return ()
-    own = type_key(cls)
-    wanted = {field.json for field in fields_of(*own) if _has_maps(field.type, (own,))}
-    names = zip(cls.__struct_fields__, cls.__struct_encode_fields__, strict=True)
-    return tuple(name for name, in_json in names if in_json in wanted)
-
-
-def _has_maps(kind: GoType, outer: tuple[tuple[str, str], ...]) -> bool:
-    if "map" in kind.wrappers or kind.name.startswith("JSONSchemaProps"):  # the table lacks its unions
-        return True
-    key = kind.package, kind.name
-    if not kind.is_struct or key in outer:
-        return False
-    return any(_has_maps(field.type, (*outer, key)) for field in fields_of(*key))
-
-
-class Copier:
-    """Copies what the cluster gives to the program. Those objects are canonical, and only their maps are mutable.
-
-    So the rest is shared, which takes a third of the time of a deep copy.
-    """
-
-    def __init__(self) -> None:
-        self._plain: dict[str, tuple[Any, ...]] = {}
-        """By field: the last list without maps. The pods of one template share theirs."""
-
-    def copy(self, obj: Any) -> Any:
-        return self.with_own_maps(obj) if _map_fields(obj.__class__) else copy_of(obj)
-
-    def with_own_maps(self, struct: Any) -> Any:
-        """The copy of a struct, or ``struct`` itself if no maps are in it."""
-        copy = struct
-        for name in _map_fields(struct.__class__):
-            field = getattr(struct, name)
-            if not field:
-                continue
-            kind = type(field)
-            if kind is dict:
-                own = field.copy() if type(next(iter(field.values()))) is str else self._deep_map(field)
-            elif kind is not tuple:
-                own = self.with_own_maps(field)
-            elif self._plain.get(name) is field:
-                continue
-            else:
-                own = self._own_items(name, field)
-            if own is not field:
-                if copy is struct:
-                    copy = struct.__copy__()
-                force_setattr(copy, name, own)
-        return copy
-
-    def _own_items(self, name: str, items: tuple[Any, ...]) -> tuple[Any, ...]:
-        own = tuple(map(self.with_own_maps, items))
-        if any(map(is_not, own, items)):
-            return own
-        self._plain[name] = items
-        return items
-
-    def _deep_map(self, value: dict[str, Any]) -> dict[str, Any]:
-        return {key: self.with_own_maps(item) for key, item in value.items()}
-
-
 class IsolatedTransport:
     """A transport that copies requests, responses and events, and yields to the event loop as a connection would.
 
@@ -123,7 +51,6 @@ class IsolatedTransport:
     def __init__(self, inner: Transport) -> None:
         self._inner = inner
         self._is_closed = False
-        self._copier = Copier()
         self._calls = 0
 
     async def call(self, request: Request) -> Any:
@@ -142,18 +69,18 @@ class IsolatedTransport:
             await asyncio.sleep(0)
         if isinstance(answer, ObjectList):
             return ObjectList(
-                tuple(map(self._copier.copy, answer.items)),
+                tuple(map(copy_of, answer.items)),
                 answer.resource_version,
                 answer.continue_,
                 answer.remaining_item_count,
             )
-        return self._copier.copy(answer)
+        return copy_of(answer)
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
         await asyncio.sleep(0)
         if self._is_closed:
             raise ClientClosedError
-        return await self._inner.watch(request, _IsolatedSink(sink, self._copier))
+        return await self._inner.watch(request, _IsolatedSink(sink))
 
     async def aclose(self) -> None:
         self._is_closed = True
@@ -161,14 +88,13 @@ class IsolatedTransport:
 
 
 class _IsolatedSink:
-    __slots__ = ("_copy", "_inner")
+    __slots__ = ("_inner",)
 
-    def __init__(self, inner: WatchSink, copier: Copier) -> None:
+    def __init__(self, inner: WatchSink) -> None:
         self._inner = inner
-        self._copy = copier.copy
 
     def deliver(self, events: Sequence[AnyWatchEvent]) -> bool:
-        return self._inner.deliver([WatchEvent(event.type, self._copy(event.object)) for event in events])
+        return self._inner.deliver([WatchEvent(event.type, copy_of(event.object)) for event in events])
 
     def closed(self, error: ApiError | None) -> None:
         self._inner.closed(error)

@@ -34,12 +34,12 @@ from kube.apiserver.registry.table import serve
 from kube.apiserver.storage.factory import StorageFactory
 from kube.base.chance import Chance
 from kube.base.clock import Clock, SystemClock
-from tests.clock import FakeClock
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.kubelet.config import KubeletConfig
 from kube.sdk.client import Client
 from kube.store.local import LocalStore, StoreConfig
 from tests.apiserver.strategies import strategy_of
+from tests.clock import FakeClock
 from tests.simulation.cluster.connection import Connection
 from tests.simulation.trace import Trace
 
