@@ -102,7 +102,6 @@ class ApiError(PicklableError):
         return any(cause.reason == reason for cause in self.causes)
 
     def with_causes(self, *causes: StatusCause) -> ApiError:
-        """The same error with more causes."""
         details = replace(self.details or StatusDetails(), causes=(*self.causes, *causes))
         return ApiError(self.code, self.reason, self.message, details)
 

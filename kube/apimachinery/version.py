@@ -72,7 +72,6 @@ class GroupVersionKind(msgspec.Struct, frozen=True, order=True):
 
     @classmethod
     def of(cls, api_version: str, kind: str) -> Self:
-        """From an object's `apiVersion` and `kind`."""
         group_version = GroupVersion.parse(api_version)
         return cls(group_version.group, group_version.version, kind)
 

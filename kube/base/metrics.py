@@ -258,7 +258,6 @@ class Metrics:
         self._forgetters[name] = drop
 
     def settle(self) -> None:
-        """Count the recent values of all histograms."""
         for add in self._collectors.values():
             add()
         for family in self._families.values():

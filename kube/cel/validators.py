@@ -14,7 +14,6 @@ from kube.cel.types import Kind, Type
 
 
 def findings(tree: Node) -> list[Issue]:
-    """Returns the invalid literals of a checked tree."""
     return [*_literals(tree), *_mixtures(tree)]
 
 

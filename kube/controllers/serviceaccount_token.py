@@ -68,7 +68,6 @@ class ServiceAccountTokenController:
         return _own_key(old, new)
 
     def _secrets_of_gone(self, old: ServiceAccount | None, new: ServiceAccount | None) -> Iterable[str]:
-        """The Secrets of an account that has been deleted."""
         if old is None or (new is not None and new.metadata.uid == old.metadata.uid):
             return ()
         return map(meta_namespace_key, self._secrets.by_index(_BY_ACCOUNT, meta_namespace_key(old)))

@@ -97,7 +97,6 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def lease_renew_interval(self) -> float:
-        """A quarter of the lease's duration."""
         return self.node_lease_duration_seconds * 0.25
 
     def __post_init__(self) -> None:

@@ -43,7 +43,6 @@ def full_name(pod: Pod) -> str:
 
 
 def field_path(spec: PodSpec, container: str) -> str:
-    """The field path of an event about a container."""
     field = "containers"
     if spec.init_containers and any(each.name == container for each in spec.init_containers):
         field = "initContainers"

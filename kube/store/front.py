@@ -297,7 +297,6 @@ class Front(Observer, ABC):
         return result
 
     def _begin(self, proposal: Proposal) -> None:
-        """Submit a proposal for the first time."""
         self._submit(proposal)
 
     @abstractmethod

@@ -62,7 +62,6 @@ class ClusterComponents:
         self._running: dict[str, Ref[Any]] = {}
 
     async def start(self, system: ActorSystem, name: str) -> None:
-        """See ``Cluster.start_component``."""
         if name not in (SCHEDULER_NAME, CONTROLLER_MANAGER_NAME):
             raise KeyError(f"a component is {SCHEDULER_NAME} or {CONTROLLER_MANAGER_NAME}, not {name!r}")
         components: dict[str, tuple[Callable[[Transport], Actor[Any]], UserInfo]] = {

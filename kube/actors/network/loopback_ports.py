@@ -136,7 +136,6 @@ class LoopbackPorts:
                 await self.open(port, target)
 
     async def aclose(self) -> None:
-        """Close the ports and their connections."""
         await self.update({})
         await self._tasks.aclose()
         await asyncio.sleep(0)  # transports close their sockets in the next turn

@@ -81,7 +81,6 @@ class NodeFailures:
                 self._wait(_Course(node, plan, now, plan.times(own), own))
 
     def _wait(self, course: "_Course") -> None:
-        """Set a timer for the next failure."""
         found = next(course.times, None)
         if found is not None:
             begin, end = (course.start + each for each in found)

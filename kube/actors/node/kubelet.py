@@ -158,7 +158,6 @@ class Kubelet(Actor[StreamMessage | Compare]):
             worker.wake()
 
     def _add(self, pod: Pod, attempts: int = 0) -> None:
-        """Create and start the worker of a new pod."""
         uid = pod.metadata.uid
         try:
             worker = self._new_worker(pod, self._manager)

@@ -90,7 +90,6 @@ class KubeletNode(ABC):
 
     @property
     def reachable(self) -> KubeletServer | UnreachableKubelet:
-        """The kubelet as the API server finds it."""
         if self.server is None or (self._connection is not None and self._connection.is_cut):
             return UnreachableKubelet(self.config)
         return self.server

@@ -149,7 +149,6 @@ class Cell:
     def run_task(
         self, waiting: Awaitable[Any], name: str, done: "Callable[[asyncio.Task[Any]], None]"
     ) -> "asyncio.Task[Any]":
-        """Await the result of a hook or handler in a task."""
         work = waiting if asyncio.iscoroutine(waiting) else _result(waiting)
         task = self.system.hooks.start(work, name=f"{self.path[1:]}/{name}")
         task.add_done_callback(done, context=self._variables)

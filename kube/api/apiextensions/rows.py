@@ -89,7 +89,6 @@ class CustomResource(Resource, frozen=True, kw_only=True):
 
     @property
     def scale(self) -> CustomResourceSubresourceScale | None:
-        """Where the numbers of the subresource ``scale`` are."""
         parts = self.definition.subresources
         return None if parts is None else parts.scale
 

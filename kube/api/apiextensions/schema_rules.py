@@ -119,7 +119,6 @@ class _Place(NamedTuple):
     """Why it may have no default; empty if it may have one."""
 
     def entries(self) -> _Place:
-        """The place of the schema for the entries of a map."""
         if not self.is_in_metadata:
             return _INSIDE
         return self._replace(why_no_default="inside additionalProperties applying to object metadata")

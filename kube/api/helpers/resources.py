@@ -90,7 +90,6 @@ def _spec_limits(container: v1.Container) -> Quantities:
 
 
 def container_requests(spec: v1.PodSpec) -> Amounts:
-    """What the containers of a spec request together."""
     return aggregate(spec, _spec_requests)
 
 

@@ -157,5 +157,4 @@ def bound_volume(volume: PersistentVolume, claim: PersistentVolumeClaim) -> Pers
 
 
 def claim_keys(pod: Pod) -> list[str]:
-    """The keys of the pod's PVCs."""
     return [f"{pod.metadata.namespace}/{name}" for name, _ in claims_of(pod)]

@@ -63,7 +63,6 @@ def definition(
 
 
 def timed(name: str, description: str, cell: Callable[[Any, float], Cell], *, wide: bool = False) -> Column:
-    """A column whose cells depend on the time."""
     return Column(definition(name, description, wide=wide), cell)
 
 
@@ -94,7 +93,6 @@ def optional(path: str, absent: str = UNSET) -> Callable[[Any], str]:
 
 
 def whole(*columns: Column, order: Callable[[Any], tuple[int, str]] | None = None) -> Printer:
-    """A printer of these columns only."""
     functions = tuple(column.cell for column in columns)
 
     def cells(obj: Any, now: float) -> Cells:

@@ -160,7 +160,6 @@ class _GroupVersion:
         prefix: str = "",
         **more: Any,
     ) -> Resource:
-        """``more`` are other fields of Resource."""
         module = _module(self.group, self.version)
         storage_group, storage_version = storage or (self.group, self.version)
         return Resource(

@@ -105,7 +105,6 @@ class Objects:
 
     @cached_property
     def has_defaults(self) -> bool:
-        """Whether ``default`` may change objects."""
         return type(self).default is not Objects.default or defaulter(self.type) is not None
 
     def default(self, obj: Any) -> Any:

@@ -203,7 +203,6 @@ class Resource(Struct, frozen=True, kw_only=True):
         return f"/registry/{self.storage_prefix}/"
 
     def accepts_field_label(self, label: str) -> bool:
-        """Whether a fieldSelector may name ``label``."""
         if label == "metadata.name" or any(field.label == label for field in self.selectable_fields):
             return True
         return label == "metadata.namespace" and (self.namespaced or not self.field_error)

@@ -194,7 +194,6 @@ def validate_reference(
     spec: admission.ValidatingAdmissionPolicyBindingSpec | admission.MutatingAdmissionPolicyBindingSpec,
     field: Field,
 ) -> None:
-    """A binding names a policy, and may name parameters."""
     at = field.child("policyName")
     at.check_required(spec.policy_name, names.name_is_dns_subdomain)
     if spec.param_ref is not None:

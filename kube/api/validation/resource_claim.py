@@ -67,7 +67,6 @@ def validate_claim(claim: v1.ResourceClaim, field: Field) -> None:
 
 
 def validate_update(new: Any, old: Any, field: Field) -> None:
-    """The spec of a claim or a template is immutable."""
     validate_object_meta(new.metadata, True, names.name_is_dns_subdomain, field)
     validate_object_meta_update(new.metadata, old.metadata, field)
     field.child("spec").immutable(new.spec, old.spec)

@@ -138,7 +138,6 @@ class Field(Path, frozen=True, gc=False):
             self.required(detail)
 
     def one_of(self, value: str, supported: Sequence[str], *, named: bool = True) -> None:
-        """The value must be set, and be one of ``supported``."""
         if value not in supported:
             if value:
                 self.not_supported(value, supported, named=named)

@@ -26,7 +26,6 @@ def has_container_annotations(annotations: Mapping[str, str]) -> bool:
 def warn_of_containers(
     spec: v1.PodSpec, annotations: Mapping[str, str], field: Field, *, is_pod: bool
 ) -> None:
-    """``field`` is the pod's, or the template's."""
     annotated = bool(annotations) and has_container_annotations(annotations)
     ports: list[tuple[Field, v1.ContainerPort]] = []
     for name, containers in (("initContainers", spec.init_containers), ("containers", spec.containers)):

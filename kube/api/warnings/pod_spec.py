@@ -39,7 +39,6 @@ def warn_of_template(template: v1.PodTemplateSpec, field: Field) -> None:
 
 
 def warn_of_pod(spec: v1.PodSpec, meta: ObjectMeta, field: Field, *, is_pod: bool = True) -> None:
-    """``field`` is the pod's, or the template's."""
     if spec.node_selector or spec.affinity is not None or spec.topology_spread_constraints:
         _warn_of_placement(spec, field.child("spec"))
     if meta.annotations and not _OLD_FIELDS.isdisjoint(meta.annotations):

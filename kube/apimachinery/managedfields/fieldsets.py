@@ -129,7 +129,6 @@ def from_fields(data: bytes) -> FieldSet:
 
 
 def _read(tree: JsonTree, path: Path, found: list[Path]) -> None:
-    """Collects the members below a path."""
     if not isinstance(tree, dict):
         raise ValueError(f"expected an object at {show(path)}")  # noqa: TRY004  # the value is wrong, not a caller
     for key, below in tree.items():

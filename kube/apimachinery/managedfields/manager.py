@@ -175,7 +175,6 @@ class FieldManager:
         return in_order([renewed if entry is found else entry for entry in entries])
 
     def update(self, state: State, trees: Trees, manager: str, now: Time) -> State:
-        """The owners after a create, an update or a patch."""
         owner = Manager(manager or "unknown", UPDATE, self._version, self._subresource)
         owners = self._updater.update(state.owners, trees, _CURRENT)
         current = owners.pop(_CURRENT, None)

@@ -151,7 +151,6 @@ class Matcher:
 
 
 def matches_objects(selector: Selector, *objects: Any) -> bool:
-    """Whether the new or the old object has the labels."""
     return selector.empty or any(selector.matches(_labels(obj)) for obj in objects if obj is not None)
 
 

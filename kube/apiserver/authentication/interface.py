@@ -112,7 +112,6 @@ def component_user(name: str) -> UserInfo:
 
 
 def node_user(name: str) -> UserInfo:
-    """The user of a node's kubelet."""
     return UserInfo(username=f"{NODE_PREFIX}{name}", groups=(NODES, ALL_AUTHENTICATED))
 
 
@@ -121,7 +120,6 @@ def service_account_username(namespace: str, name: str) -> str:
 
 
 def service_account(namespace: str, name: str, uid: str = "") -> UserInfo:
-    """The user of a service account's credentials."""
     return UserInfo(
         username=service_account_username(namespace, name),
         uid=uid,

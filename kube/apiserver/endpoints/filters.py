@@ -178,7 +178,6 @@ class FilterChain:
         return answer
 
     async def _measure(self, inner: Inner, exchange: Exchange) -> Answer:
-        """Record the request in the metrics and the log."""
         request, info, observation = exchange.request, exchange.info, exchange.observation
         started = self._clock.monotonic()
         in_flight = self._metrics.began(info)

@@ -149,7 +149,6 @@ class HttpRequest:
             self._wake()
 
     def end(self, *, broken: bool = False) -> None:
-        """The body is complete, or ended early (`broken`)."""
         self.complete = True
         self.broken = broken
         self._wake()

@@ -89,5 +89,4 @@ def _with(struct: Struct, path: ListPath, value: tuple[Any, ...]) -> Any:
 
 
 def _attribute(struct: Struct, name: str) -> str:
-    """The attribute for a field's name in JSON."""
     return struct.__struct_fields__[struct.__struct_encode_fields__.index(name)]

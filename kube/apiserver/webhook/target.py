@@ -75,7 +75,6 @@ def passed_on(headers: Headers) -> list[tuple[str, str]]:
 
 
 def target_of(config: "WebhookClientConfig | ConversionConfig") -> Target:
-    """The server that a `clientConfig` names."""
     trust = Trust(ca=config.ca_bundle)
     if config.service is None:
         return Target(url=clean_url(config.url or ""), trust=trust)

@@ -248,7 +248,6 @@ class Writer:
 
     @staticmethod
     def reset(stream: int, status: int = 5) -> bytes:
-        """``status`` 3 refuses a stream, 5 cancels it."""
         return _control(_Type.RST_STREAM, stream.to_bytes(4, "big") + status.to_bytes(4, "big"))
 
     @staticmethod

@@ -114,7 +114,6 @@ class Planner:
         return _literal(lambda frame: _build_map(frame, rows), steps, 30)
 
     def object_literal(self, node: syntax.ObjectLiteral) -> Step:
-        """Plan the JSON object that the literal stands for."""
         steps = [self.plan(entry.value) for entry in node.entries]
         keys = [
             field_key(node.type, entry.key.value)

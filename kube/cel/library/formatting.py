@@ -153,7 +153,6 @@ def _hexadecimal(value: Any, _: Any) -> str:
 
 
 def _plain(value: Any, _: Any = None) -> str:
-    """Returns the text that `%s` prints for a value."""
     kind = type(value)
     if kind in _TEXTS:
         return _TEXTS[kind](value)

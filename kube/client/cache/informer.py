@@ -165,7 +165,6 @@ class SharedInformer(Generic[T]):
                 await self._tell(listener, None, None)
 
     async def _notify(self, changes: Iterable[Change[T]], only: Listener[T] | None = None) -> None:
-        """Pass the changes of one event to the listeners."""
         for old, new in changes:
             for listener in self._listeners if only is None else (only,):
                 done = listener(old, new)

@@ -133,7 +133,6 @@ def _new_and_old(view: View, pods: Sequence[Pod]) -> tuple[Pod | None, Pod | Non
 
 
 def rolling_update(view: View) -> Plan:
-    """The next step of a rolling update."""
     wanted = view.wanted()
     surge, unavailable = budget(view.daemon_set, len(wanted))
     pods: dict[str, Sequence[Pod]] = {**dict.fromkeys(wanted, ()), **view.pods}

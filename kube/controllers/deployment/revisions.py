@@ -55,7 +55,6 @@ def by_age(sets: Iterable[ReplicaSet]) -> list[ReplicaSet]:
 
 
 def find_new(deployment: Deployment, sets: Iterable[ReplicaSet]) -> ReplicaSet | None:
-    """The oldest set that has the deployment's template."""
     template = without_hash(deployment.spec.template)
     for each in by_age(sets):
         if without_hash(each.spec.template) == template:

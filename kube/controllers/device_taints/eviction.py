@@ -33,7 +33,6 @@ def results_of(claim: ResourceClaim) -> tuple[DeviceRequestAllocationResult, ...
 
 
 def latest(slices: Iterable[ResourceSlice]) -> list[ResourceSlice]:
-    """The slices of the pool's last generation."""
     found = list(slices)
     generation = max((each.spec.pool.generation for each in found), default=0)
     return [each for each in found if each.spec.pool.generation == generation]

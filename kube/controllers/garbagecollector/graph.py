@@ -113,7 +113,6 @@ class Graph:
     # Watch events
 
     def observe(self, api_version: str, kind: str, metadata: ObjectMeta) -> Sequence[str]:
-        """An object was added or updated."""
         node = self.nodes.get(metadata.uid)
         if node is not None and node.is_described_by(metadata):
             return ()  # as after nearly every update

@@ -62,7 +62,6 @@ class BackoffRecord(Struct, frozen=True):
     last: float = 0.0
 
     def after(self, succeeded: Sequence[Pod], failed: Sequence[Pod]) -> "BackoffRecord":
-        """The record after these pods have ended, too."""
         ends = sorted(map(finished_at, failed))
         if not succeeded:
             return BackoffRecord(self.failures + len(ends), ends[-1]) if ends else self

@@ -31,7 +31,6 @@ def job_condition(type_: str, reason: str, message: str, now: float, *, status: 
 
 
 def true_condition(job: Job, *types: str) -> JobCondition | None:
-    """The first of these types that is True."""
     for type_ in types:
         found = find_condition(job.status.conditions, type_)
         if found is not None and found.status == "True":

@@ -45,7 +45,6 @@ class JobMetrics:
                 self._meter.inc("job_pods_creation_total", reason, status, by=number)
 
     def count_foreign(self, job: Job) -> None:
-        """Another controller manages the new job."""
         self._meter.inc("jobs_by_external_controller_total", job.spec.managed_by or "")
 
     def count_finalizer(self, event: str) -> None:

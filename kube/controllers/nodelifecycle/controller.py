@@ -234,7 +234,6 @@ class NodeLifecycleController:
         return known.health is not before
 
     async def _give_up(self, known: Known) -> None:
-        """Set the node's conditions to Unknown."""
         node, since = known.node, self._environment.monotonic()
         conditions = unknown_conditions(node, self._now)
         if conditions is node.status.conditions:

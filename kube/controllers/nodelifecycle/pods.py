@@ -56,7 +56,6 @@ async def evict(client: TypedClient, pod: Pod, reason: str, message: str, now: f
 
 
 def to_mark_not_ready(pods: Iterable[Pod]) -> Sequence[Pod]:
-    """The pods whose condition Ready is not False yet."""
     ready = ((pod, find_condition(pod.status.conditions, POD_READY)) for pod in pods)
     return [pod for pod, condition in ready if condition is not None and condition.status != "False"]
 

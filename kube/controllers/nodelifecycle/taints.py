@@ -51,7 +51,6 @@ def no_schedule_changes(node: Node) -> Changes:
 
 
 def no_execute_changes(node: Node, ready: str) -> Changes:
-    """The changes that this status of Ready requires."""
     wanted = NO_EXECUTE.get(ready)
     held = [t for t in node.spec.taints if t.effect == taints.NO_EXECUTE and t.key in NO_EXECUTE.values()]
     add: tuple[Taint, ...] = ()

@@ -44,7 +44,6 @@ def claim_name(template: PersistentVolumeClaim, pod: str) -> str:
 
 
 def claims_for(stateful_set: StatefulSet, ordinal: int) -> dict[str, PersistentVolumeClaim]:
-    """The claims of a number by the name of their volume."""
     metadata, selector = stateful_set.metadata, stateful_set.spec.selector
     matched = {} if selector is None else selector.match_labels
     return {

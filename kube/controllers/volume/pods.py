@@ -33,7 +33,6 @@ def is_terminated(pod: Pod) -> bool:
 
 
 def users_of(claim: PersistentVolumeClaim, pods: Lister[Pod]) -> list[Pod]:
-    """The pods that use the claim and have not ended."""
     found = pods.by_index(BY_CLAIM, meta_namespace_key(claim))
     return [pod for pod in found if not is_terminated(pod)]
 

@@ -93,5 +93,4 @@ class PodProgram:
         raise KeyError(path)
 
     def log(self, line: str) -> None:
-        """Write a line to the container's log."""
         self._log.write(f"{line}\n".encode())

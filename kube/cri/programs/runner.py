@@ -100,7 +100,6 @@ class HostPrograms:
         return find_rule(self._rules, image)
 
     def folder(self, pod_uid: str) -> Path:
-        """A private folder for the files of a pod."""
         if self._root is None:
             self._root = self._memory = Path(mkdtemp(prefix="kube-pods-"))
             with suppress(OSError):  # only Linux has a folder in memory
@@ -292,7 +291,6 @@ class HostPrograms:
 
 
 async def _run(answer: Callable[[PodProgram], Awaitable[object]], pod: PodProgram, program: Program) -> None:
-    """Run a coroutine of the embedding program."""
     try:
         result = await answer(pod)
         program.exit_code = result if isinstance(result, int) else 0

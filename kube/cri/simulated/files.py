@@ -12,7 +12,6 @@ class SimulatedFiles:
         self._paths: set[str] = set()
 
     def seen_by(self, mounts: Sequence[Mount]) -> frozenset[str]:
-        """The paths in a container with these volumes."""
         return frozenset(
             f"{mount.container_path}{path.removeprefix(mount.host_path)}"
             for mount in mounts

@@ -37,7 +37,6 @@ class Kind(Struct, frozen=True):
 
 
 def _one(steps: tuple[Any, ...], attempt: int, chance: random.Random) -> object:
-    """The value for one start, drawn if it is random."""
     return drawn(steps[min(attempt, len(steps) - 1)], chance)
 
 

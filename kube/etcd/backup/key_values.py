@@ -60,7 +60,6 @@ def encode_key_value(kv: KeyValue) -> bytes:
 
 
 def key_value_bytes(kv: KeyValue) -> int:
-    """The length of ``encode_key_value(kv)``."""
     key, value = len(kv.key), len(kv.value)
     size = 1 + varint_bytes(key) + key
     if value:

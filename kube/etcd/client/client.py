@@ -148,7 +148,6 @@ class EtcdClient:
         return token
 
     async def ended(self, call: Any, endpoint: Endpoint) -> StoreError:
-        """The reason why a stream of ``endpoint`` has ended."""
         code, details = await call.code(), await call.details()
         if code is grpc.StatusCode.OK:
             self.endpoints.failed(endpoint)

@@ -195,7 +195,6 @@ class Feed:
 
 
 def _of(subscription: FeedSubscription, events: Iterable[Event]) -> list[Event]:
-    """The events in the watch's range."""
     key, end = subscription.key, subscription.range_end
     if not end:
         return [event for event in events if event.kv.key == key]

@@ -282,7 +282,6 @@ class Standalone(Front):
             self._unsent.append(proposal)
 
     def _forward(self) -> None:
-        """Forward all proposals of this turn of the loop."""
         proposals, self._to_forward = self._to_forward, []
         waiting = [proposal for proposal in proposals if not proposal.future.done()]
         leader, member = self._raft_leader, self._here.member

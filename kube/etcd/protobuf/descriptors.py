@@ -172,7 +172,6 @@ def message_classes() -> dict[str, type[Message]]:
 
 @cache
 def methods() -> dict[str, Method]:
-    """Every method of every service, by path."""
     classes = _classes()
     found = [
         Method(

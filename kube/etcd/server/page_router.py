@@ -21,7 +21,6 @@ class Pages(NamedTuple):
         return target.partition("?")[0] in self.by_path
 
     async def make(self, target: str) -> Page:
-        """The page at ``target``, which must exist."""
         path, _, query = target.partition("?")
         return await self.by_path[path](parse_qs(query, keep_blank_values=True))
 

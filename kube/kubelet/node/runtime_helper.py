@@ -162,7 +162,6 @@ class RuntimeHelper:
     # Metrics
 
     def measure_pass(self, pod: Pod) -> AbstractContextManager[None]:
-        """The context of one pass of the pod's worker."""
         return _UNMEASURED
 
     def count_status(self, pod: Pod, old: ApiPodStatus, new: ApiPodStatus) -> None:

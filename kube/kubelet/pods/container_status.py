@@ -233,7 +233,6 @@ def _last_state(known: ContainerStatus, before: ApiStatus | None, facts: Facts) 
 
 
 def _previous(runtime: RuntimeStatus, known: ContainerStatus) -> ContainerStatus | None:
-    """The previous run, if the runtime still has it."""
     for status in runtime.containers:
         if status.name == known.name and status is not known and status.state is ContainerState.EXITED:
             return status

@@ -61,7 +61,6 @@ def read_static_pod(content: bytes, path: str, node: str) -> Pod:
 
 
 def mirror_of(pod: Pod, node_uid: str) -> Pod:
-    """The pod that shows a static pod in the API."""
     owner = OwnerReference(
         api_version="v1", kind="Node", name=pod.spec.node_name, uid=node_uid, controller=True
     )

@@ -89,7 +89,6 @@ class StatusManager:
         return current if current is not None and current.metadata.uid == pod.metadata.uid else None
 
     async def _get(self, pod: Pod) -> Pod | None:
-        """The pod that has this one's name, if there is any."""
         try:
             return await self._client.get(Pod, pod.metadata.name, namespace=pod.metadata.namespace)
         except ApiError as error:

@@ -50,7 +50,6 @@ class ProvisionedVolumes:
             await self._remove(self.of_earlier_version(name) or self.folder / name)
 
     def others(self, names: Collection[str]) -> list[str]:
-        """The names of all folders except these."""
         return sorted(each.name for each in self.folder.glob("*") if each.name not in names)
 
 

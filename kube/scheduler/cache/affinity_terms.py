@@ -147,7 +147,6 @@ class AffinityTerms:
         return "" if self._namespaces is None else self._namespaces.resource_version
 
     def reaches(self, term: Term, namespace: str) -> bool:
-        """Whether the term selects pods in the namespace."""
         if namespace in term.namespaces:
             return True
         selector = term.namespace_selector
@@ -195,7 +194,6 @@ class AffinityTerms:
                     del self.by_label[label]
 
     def that_select(self, pod: Pod) -> list[Placed]:
-        """The terms of pods on nodes that select this pod."""
         by_label = self.by_label
         if not by_label:
             return []

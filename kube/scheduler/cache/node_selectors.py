@@ -8,7 +8,6 @@ from kube.scheduler.cache.columns import Bools, Columns
 
 
 def match_selector(selector: NodeSelector, columns: Columns) -> Bools:
-    """The rows that any of the terms matches."""
     matched = np.zeros(columns.size, np.bool_)
     for term in selector.node_selector_terms:
         matched |= match_term(term, columns)

@@ -36,7 +36,6 @@ class PodVolumes:
             changed.add(row)
 
     def rows_of(self, claim: str) -> Iterable[int]:
-        """The rows of the pods that use the claim."""
         return self._users.get(claim, _NOWHERE)
 
     def follow(self) -> set[int]:

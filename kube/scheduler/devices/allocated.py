@@ -105,7 +105,6 @@ class AllocatedDevices:
         return key in self._owners or key in self._shares
 
     def taken(self, key: DeviceId) -> dict[str, int]:
-        """The capacity of a shared device that claims have."""
         found: dict[str, int] = {}
         for share in self._shares.get(key, ()):
             for name, amount in share.items():

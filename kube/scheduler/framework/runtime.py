@@ -82,7 +82,6 @@ class Framework:
         return bool(needed)
 
     def _arrange(self) -> None:
-        """Sort the plugins by their extension points."""
         self.plugins = tuple(self._made[name] for name in self.weights if name in self._made)
         self.pre_enqueue = self._at("preEnqueue")
         self.queue_sort = self._at("queueSort")

@@ -96,7 +96,6 @@ class Neighbours:
         return by_key[key], weight
 
     def _read_own(self, terms: PodTerms) -> None:
-        """Count the pods that the pod's own terms select."""
         selected = self._of_selected
         if terms.affinity:
             by_key = {each.topology_key: each for each in terms.affinity}

@@ -92,7 +92,6 @@ class SchedulingQueue:
     # From the API
 
     def add(self, pod: Pod, now: float) -> None:
-        """Add a new pod, or update a known one."""
         known = self._pods.get(pod.metadata.uid)
         if known is not None:
             self._replace(known, pod)

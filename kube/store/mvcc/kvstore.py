@@ -221,7 +221,6 @@ class KVStore:
         return count
 
     def keys(self, key: bytes, range_end: bytes) -> list[bytes]:
-        """The current keys in the range, sorted."""
         if not range_end:
             return [key] if key in self.live else []
         return self._index.between(key, range_end)

@@ -48,7 +48,6 @@ class ConfState(msgspec.Struct, frozen=True):
 
     @property
     def members(self) -> tuple[int, ...]:
-        """All members that receive the log, sorted."""
         return tuple(sorted({*self.voters, *self.learners}))
 
 

@@ -91,7 +91,6 @@ class Judged(Struct, frozen=True):
         yield from self.spec.ephemeral_containers
 
     def of_pod(self, field: str) -> Any:
-        """A field of the pod's own security context."""
         return None if self.spec.security_context is None else getattr(self.spec.security_context, field)
 
     def bad(self, is_bad: Callable[[SecurityContext], bool]) -> list[str]:

@@ -124,7 +124,6 @@ class RemoteCommand:
             await channels.go_away()
 
     async def _serve(self, channels: Mapping[str, Channel]) -> None:
-        """Run the command, and send its status."""
         try:
             code = await self._run(RemoteTerminal(channels, is_tty=self._options.tty))
         except ConnectionError:

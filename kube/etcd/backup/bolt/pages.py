@@ -95,7 +95,6 @@ def decode_meta(page: bytes) -> Meta | str:
 
 
 def inline_leaf(elements: list[tuple[bytes, bytes]]) -> bytes:
-    """The leaf page of an inline bucket."""
     return encode_leaf(0, 0, elements)
 
 
