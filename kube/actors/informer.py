@@ -24,15 +24,7 @@ from kube.client.interface import Transport
 from kube.client.keys import meta_namespace_key
 from kube.client.kinds import Kind, T, resource_of
 
-__all__ = [
-    "Handler",
-    "Informer",
-    "InformerFactory",
-    "Selection",
-    "StreamMessage",
-    "Tell",
-    "WatchStream",
-]
+__all__ = ["Handler", "Informer", "InformerFactory", "Selection", "StreamMessage", "Tell", "WatchStream"]
 
 _LOG: Final = get_logger(__name__)
 

@@ -1,6 +1,6 @@
 """Controllers that have nothing to do before some object exists. Until then they are neither imported nor started.
 
-That saves 5 % of the processor time of a cluster's start, imports included (``kube bench cluster/startup``). The table
+That saves a tenth of the processor time of a cluster's start (``kube bench cluster/startup``). The table
 is optional: a controller that is not in it starts with the cluster.
 """
 

@@ -221,7 +221,7 @@ class _Pathless(Field, frozen=True, gc=False):
     """Stands for every field of an object. It costs no allocation, and raises _FaultError at the first error."""
 
     work: Work = msgspec.field(default_factory=current_work)
-    """The work budget of the whole check. Reading it here is faster than calling ``spend``."""
+    """The cost of the whole check. Reading it here is faster than calling ``spend``."""
 
     def child(self, *_: str) -> Field:
         return self
