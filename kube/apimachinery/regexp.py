@@ -5,27 +5,39 @@ Upstream: Go's package regexp, whose errors are RE2's in other words.
 
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from itertools import accumulate, chain
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
-from kube.apimachinery.regexp_classes import Alphabet, TooLargeError, reduced, tokens
+from kube.apimachinery import regexp_interpreter as interpreter
+from kube.apimachinery.regexp_classes import (
+    REPETITION,
+    Alphabet,
+    TooLargeError,
+    reduced,
+    tokens,
+    with_names_of_re2,
+)
 from kube.base.cache import memoize
 from kube.base.cost import SHORT, spend
 
-_BUDGETS: Final = (256 << 10, 2 << 20, 16 << 20)
+_BUDGETS: Final = (256 << 10, 4 << 20)
 """RE2's budgets for one expression. It fills what the program leaves with a cache of states, as strings are matched."""
-_TOO_LARGE: Final = "expression too large"
+_MAX_LENGTH: Final = 250_000
+"""The most characters and repetitions for RE2, which writes all of them out before it looks at its budget."""
+_COUNT: Final = re.compile(r"([0-9]{1,4}),?\}")
+_UNCLOSED: Final = "missing closing )"
 _MAX_JOINED: Final = 2_000
 """The most optional repetitions that RE2 may join into one."""
 _OPTIONAL: Final = re.compile(r"\?|,([0-9]{1,4})\}")
-_REPETITION: Final = re.compile(r"[*+?]|\{[0-9]+(?:,[0-9]*)?\}")
 _NAMED_GROUP: Final = re.compile(r"\(\?P?<\w+>", re.ASCII)
 _IN_GOS_WORDS: Final[Mapping[str, str]] = {
     "bad repetition operator": "invalid nested repetition operator",
     "invalid named capture group": "invalid named capture",
     "invalid perl operator": "invalid or unsupported Perl syntax",
     "invalid repetition size": "invalid repeat count",
-    "missing )": "missing closing )",
+    "missing )": _UNCLOSED,
     "missing ]": "missing closing ]",
     "no argument for repetition operator": "missing argument to repetition operator",
     "trailing \\": "trailing backslash at end of expression",
@@ -60,8 +72,7 @@ class Regexp:
         """All matches from left to right. An empty match directly after another match doesn't count."""
         octets, end = self._subject(text), -1
         offset = index = 0
-        for match in self._program.finditer(octets):
-            start, stop = match.span()
+        for start, stop in self._spans(octets):
             is_within_character = octets[start : start + 1] and octets[start] & 0xC0 == 0x80
             if start < stop or not (start == end or is_within_character):
                 first = index + len(octets[offset:start].decode())
@@ -69,12 +80,58 @@ class Regexp:
                 offset = end = stop
                 yield text[first:index]
 
+    def _spans(self, octets: bytes) -> Iterator[tuple[int, int]]:
+        return (match.span() for match in self._program.finditer(octets))
+
     def _subject(self, text: str) -> bytes:
         """With bytes, RE2's wrapper need not convert offsets to characters."""
         if self._alphabet is not None and not text.isascii():
             spend(5 * len(text))
             text = self._alphabet.reduce(text)
         return text.encode()
+
+
+class _Interpreted(Regexp):
+    def __init__(self, pattern: str) -> None:
+        """Raises RegexpError and TooLargeError."""
+        parts = list(tokens(pattern))
+        _check_syntax(parts)
+        self._program, self._alphabet = interpreter.parse(parts), None
+        self.size = len(self._program)
+        self.max_bytes = 100 * self.size
+
+    def matches(self, text: str) -> bool:
+        return next(self.find_all(text), None) is not None
+
+    def _spans(self, octets: bytes) -> Iterator[tuple[int, int]]:
+        spend(SHORT)
+        return interpreter.spans(self._program, octets, _part)
+
+
+@memoize(512, 512 * _BUDGETS[0], lambda program: program.options.max_mem)
+def _part(step: str) -> Any:
+    flags, _, token = step.partition(":")
+    return _program(with_names_of_re2(token, flags, _class))
+
+
+@memoize(64)
+def _class(pattern: str) -> Any:
+    return _program(pattern)
+
+
+def _check_syntax(parts: list[tuple[str, str]]) -> None:
+    """RE2 parses a pattern with an unclosed group to its end, and does not compile it. Raises RegexpError."""
+    classes = {key: "a" for key in parts if key[0][0] in "[\\" and "\\p" in key[0].lower()}
+    rest = "".join(classes.get(key, key[0]) for key in parts)
+    for pattern in chain([rest], (with_names_of_re2(*key, _class) for key in classes)):
+        try:
+            _program(f"(?:{pattern}")
+        except RegexpError as error:
+            if error.problem != _UNCLOSED:
+                raise
+    depths = [0, *accumulate((part[0] == "(") - (part[-1] == ")" and part[0] in "()") for part, _ in parts)]
+    if min(depths) or depths[-1]:
+        raise RegexpError("unexpected )" if min(depths) else _UNCLOSED, "".join(part for part, _ in parts))
 
 
 _IN_USE: Final[WeakValueDictionary[str, Regexp]] = WeakValueDictionary()
@@ -91,22 +148,31 @@ def compile_regexp(text: str) -> Regexp:
 
 def _compile(text: str) -> Regexp:
     spend(10 * len(text))
-    pattern, alphabet = text, None
+    pattern = text
     if "\\C" in text or "<" in text:
         spend(30 * len(text))
         pattern = "".join(_as_in_go(part) for part, _ in tokens(text))
     try:
-        if "\\p" in text or "\\P" in text:
-            spend(SHORT)
-            pattern, alphabet = reduced(pattern, _program)
-        if sum(int(count or 1) for count in _OPTIONAL.findall(text)) > _MAX_JOINED:
-            spend(SHORT)
-            pattern = _with_repetitions_apart(pattern)
-        return Regexp(_program(pattern), alphabet)
+        if len(text) + sum(map(int, _COUNT.findall(text))) <= _MAX_LENGTH:
+            with suppress(TooLargeError):
+                return _for_re2(pattern)
+        spend(SHORT)
+        return _Interpreted(pattern)
     except TooLargeError:
-        raise RegexpError(_TOO_LARGE, text) from None
+        raise RegexpError("expression too large", text) from None
     except RegexpError as error:  # it may quote the rewritten pattern
         raise RegexpError(error.problem, error.where if error.where in text else text) from None
+
+
+def _for_re2(text: str) -> Regexp:
+    pattern, alphabet = text, None
+    if "\\p" in text or "\\P" in text:
+        spend(SHORT)
+        pattern, alphabet = reduced(pattern, _program)
+    if sum(int(count or 1) for count in _OPTIONAL.findall(text)) > _MAX_JOINED:
+        spend(SHORT)
+        pattern = _with_repetitions_apart(pattern)
+    return Regexp(_program(pattern), alphabet)
 
 
 def _as_in_go(part: str) -> str:
@@ -122,7 +188,7 @@ def _with_repetitions_apart(pattern: str) -> str:
     """RE2 joins ``a{0,9}a{0,9}`` to ``a{0,18}``, and compiles that in quadratic time. An empty group prevents it."""
     parts, is_repeated = [], False
     for part, _ in tokens(pattern):
-        is_operator = _REPETITION.fullmatch(part) is not None
+        is_operator = REPETITION.fullmatch(part) is not None
         parts.append("()" + part if is_repeated and not is_operator else part)
         is_repeated = is_operator
     return "".join(parts)

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from kube.base.cache import memoize
 
-MAX_CLASSES: Final = 500
+MAX_CLASSES: Final = 100
 """The most different classes and characters beyond ASCII beside a Unicode class. Each takes a pass over all of Unicode."""
 _MAX_WRITTEN: Final = 2 << 20
 
@@ -27,9 +27,10 @@ _END: Final = 0x110000
 _SURROGATES: Final = range(0xD800, 0xE000)
 _NAMED: Final = r"\\[pP](?:\{[^}]*+\}?|.)"
 _ESCAPE: Final = r"\\(?:x\{[^}]*+\}?|x..|[0-7]{1,3}|.|\Z)"
+REPETITION: Final = re.compile(r"[*+?]|\{(0|[1-9][0-9]{0,7})(,(0|[1-9][0-9]{0,7})?)?\}")
 _TOKEN: Final = re.compile(
     rf"\\Q(?P<quoted>.*?)(?:\\E|\Z)|\(\?(?P<flags>[imsU-]*+)[:)]|\(\?P?<[^>]*+>?|{_NAMED}|{_ESCAPE}"
-    rf"|\[\^?+\]?+(?:\[:\^?[a-z]++:\]|{_ESCAPE}|[^\]])*+\]?|\{{[0-9]++(?:,[0-9]*+)?\}}|.",
+    rf"|\[\^?+\]?+(?:\[:\^?[a-z]++:\]|{_ESCAPE}|[^\]])*+\]?|{REPETITION.pattern}|.",
     re.DOTALL,
 )
 _PART: Final = re.compile(rf"(?P<named>{_NAMED})|{_ESCAPE}", re.DOTALL)
@@ -59,7 +60,7 @@ _NOT_IN_RE2: Final = {
 
 
 class TooLargeError(Exception):
-    """The pattern would take too much time or memory."""
+    """The pattern would take too much time or memory in this way."""
 
 
 class Alphabet:
@@ -94,22 +95,23 @@ class Alphabet:
         return f"(?-i:[{ranges}])" if ranges else r"[^\x00-\x{10ffff}]"
 
 
-def tokens(pattern: str) -> Iterator[tuple[str, bool]]:
-    """The escapes, classes and other characters of a pattern, each with whether case is ignored there."""
-    folds = [False]
+def tokens(pattern: str) -> Iterator[tuple[str, str]]:
+    """The escapes, classes and other characters of a pattern, each with the flags that are set there."""
+    active = [""]
     for match in _TOKEN.finditer(pattern):
         token, flags = match[0], match["flags"]
         if match["quoted"] is not None:
             quoted = [each if each > "\x7f" else rf"\Q{each}\E" for each in match["quoted"]]
-            yield from ((each, folds[-1]) for each in quoted or [r"\Q\E"])
+            yield from ((each, active[-1]) for each in quoted or [r"\Q\E"])
             continue
         if token[0] == "(" and token[-1] != ")":
-            folds.append(folds[-1])
-        elif token == ")" and len(folds) > 1:  # noqa: S105  # no password
-            folds.pop()
-        if flags and "i" in flags:
-            folds[-1] = "i" not in flags.partition("-")[2]
-        yield token, folds[-1]
+            active.append(active[-1])
+        elif token == ")" and len(active) > 1:  # noqa: S105  # no password
+            active.pop()
+        if flags:
+            on, _, off = flags.partition("-")
+            active[-1] = "".join(each for each in "imsU" if each in active[-1] + on and each not in off)
+        yield token, active[-1]
 
 
 def reduced(pattern: str, compile_class: _Compile) -> tuple[str, Alphabet]:
@@ -117,7 +119,7 @@ def reduced(pattern: str, compile_class: _Compile) -> tuple[str, Alphabet]:
     counts = Counter(key for key in tokens(pattern) if _MAY_NAME_ONE.search(key[0]) and key[0][0] != "(")
     if len(counts) > MAX_CLASSES:
         raise TooLargeError
-    classes = {key: _members(_with_names_of_re2(*key, compile_class), compile_class) for key in counts}
+    classes = {key: _members(with_names_of_re2(*key, compile_class), compile_class) for key in counts}
     alphabet = Alphabet(tuple(classes.values()))
     written = {key: alphabet.write(bounds) for key, bounds in classes.items()}
     if sum(len(written[key]) * count for key, count in counts.items()) > _MAX_WRITTEN:
@@ -125,8 +127,9 @@ def reduced(pattern: str, compile_class: _Compile) -> tuple[str, Alphabet]:
     return "".join(written.get(key, key[0]) for key in tokens(pattern)), alphabet
 
 
-def _with_names_of_re2(token: str, folds: bool, compile_class: _Compile) -> str:  # part of a key
-    flags = "(?i)" if folds else ""
+def with_names_of_re2(token: str, flags: str, compile_class: _Compile) -> str:
+    """A pattern of its own for one token."""
+    flags = f"(?{flags})" if flags else ""
     seen: set[tuple[str, bool]] = set()
 
     def replace(part: re.Match[str]) -> str:

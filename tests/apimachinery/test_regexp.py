@@ -5,10 +5,21 @@ import re2
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kube.apimachinery import regexp
 from kube.apimachinery.regexp import RegexpError, compile_regexp
 from kube.base.cache import forget_all
 
 
+@pytest.fixture(params=["compiled", "interpreted"])
+def both_ways(request, monkeypatch):
+    if request.param == "interpreted":
+        monkeypatch.setattr(regexp, "_MAX_LENGTH", 0)
+    forget_all()
+    yield
+    forget_all()
+
+
+@pytest.mark.usefixtures("both_ways")
 @pytest.mark.parametrize(
     ("text", "message"),
     [
@@ -17,6 +28,8 @@ from kube.base.cache import forget_all
         (r"(\pL", r"missing closing ): `(\pL`"),
         (r"a\C", r"invalid escape sequence: `\C`"),
         ("(?P<é>a)", "invalid named capture: `(?P<é>`"),
+        ("a)(", "unexpected ): `a)(`"),
+        ("(a{50}){50}", "invalid repeat count: `{50}`"),
         ("a**", "invalid nested repetition operator: `**`"),
         ("(?=a)", "invalid or unsupported Perl syntax: `(?=`"),
         ("a\\", "trailing backslash at end of expression: ``"),
@@ -49,6 +62,27 @@ def test_an_expression_that_is_too_large_for_the_cache_is_shared_while_it_is_hel
     assert compile_regexp(text) is held
 
 
+@pytest.mark.parametrize(("part", "most"), [(".{1000}", 3355), ("a{0,1000}", 1677)])
+def test_the_largest_expression_is_that_of_go(part, most):
+    assert compile_regexp(part * most).matches("a") == ("0," in part)
+    with pytest.raises(RegexpError, match="expression too large"):
+        compile_regexp(part * (most + 1))
+
+
+def test_re2_gets_no_large_program_because_it_compiles_with_the_gil():
+    compiled = compile_regexp(f"^{'.{0,1000}x' * 300}$")
+    assert compiled.size < 2000
+    assert not compiled.matches("é" * 1001)
+
+
+def test_any_number_of_classes_may_stand_beside_a_unicode_class():
+    letters = [chr(0x4E00 + number) for number in range(600)]
+    compiled = compile_regexp("^" + "".join(rf"[\p{{Greek}}{each}]" for each in letters))
+    assert compiled.matches("λ" + "".join(letters[1:]))
+    assert not compiled.matches("".join(reversed(letters)))
+
+
+@pytest.mark.usefixtures("both_ways")
 @pytest.mark.parametrize(
     ("pattern", "text", "found"),
     [
@@ -65,6 +99,11 @@ def test_an_expression_that_is_too_large_for_the_cache_is_shared_while_it_is_hel
         (r"[^\pL\x{20ac}]", "ä€£", ["£"]),
         (r"(?P<name>\pL)\d", "ä1", ["ä1"]),
         (r"\B", "aéb", []),
+        ("(a|ab){2,}?c|b+?", "aabc bb", ["aabc", "b", "b"]),
+        ("(?U)a+|(?m)^b$", "aa\nb\nbb", ["a", "a", "b"]),
+        ("(|a)*", "aa", ["", "", ""]),
+        ("(a{2}b?){1,2}", "aabaaaab", ["aabaa", "aab"]),
+        ("a{01}?", "a{01", ["a{01"]),
     ],
 )
 def test_matches_are_those_of_go(pattern, text, found):

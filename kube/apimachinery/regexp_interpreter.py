@@ -1,0 +1,142 @@
+"""Matches the patterns that are too large for RE2, which holds the GIL while it compiles, for about a second for
+each two million instructions.
+
+This is Pike's virtual machine, so it needs linear time. Repetitions have counters and are not written out. RE2 still
+matches each single character, class and anchor.
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, Final, NamedTuple
+
+from kube.apimachinery.regexp_classes import REPETITION, TooLargeError
+
+_COUNTS: Final = {"*": (0, -1), "+": (1, -1), "?": (0, 1)}
+_MAX_SIZE: Final = (128 << 20) // 40
+_MAX_DEPTH: Final = 1000
+"""Both are Go's limits."""
+
+
+class _Loop(NamedTuple):
+    """Stands before a repeated part. ``most`` is -1 for no limit, and ``end`` is the distance to what follows."""
+
+    least: int
+    most: int
+    is_greedy: bool
+    end: int
+
+    @property
+    def radix(self) -> int:
+        """The counters of nested loops are the digits of one number."""
+        return max(self.least, self.most, 1) + 1
+
+
+Program = list[str | int | tuple[int, int] | _Loop | None]
+"""A string is FLAGS:TOKEN, a number a relative jump, and a pair two jumps in the order of preference. None adds a
+counter for the loop that follows.
+"""
+
+
+def parse(tokens: Iterable[tuple[str, str]]) -> Program:
+    """The tokens of a valid pattern, each with its flags. Raises TooLargeError."""
+    program: Program = []
+    groups: list[list[int]] = [[0]]  # where the alternatives of each open group begin
+    last, is_repeated = 0, False
+    for part, flags in (*tokens, (")", "")):
+        counts = REPETITION.fullmatch(part)
+        if part == "?" and is_repeated:
+            loop: Any = program[last + 1]
+            program[last + 1] = loop._replace(is_greedy=not loop.is_greedy)
+        elif counts:
+            least, most = _COUNTS.get(part) or (
+                int(counts[1]),
+                int(counts[3] or -1 if counts[2] else counts[1]),
+            )
+            length = len(program) - last
+            program[last:last] = None, _Loop(least, most, "U" not in flags, length + 2)
+            program.append(-length - 1)
+        elif part == "|":
+            program.insert(groups[-1][-1], (1, len(program) - groups[-1][-1] + 2))
+            program.append(0)
+            groups[-1].append(len(program))
+        elif part == ")":
+            last, *others = groups.pop()
+            for start in others:
+                program[start - 1] = len(program) - start + 1
+        elif part[0] == "(":
+            groups += [[len(program)]] * (part[-1] != ")")
+        elif part != r"\Q\E":
+            last = len(program)
+            program.append(f"{flags}:{part}")
+        is_repeated = counts is not None
+    _check_size(program)
+    return program
+
+
+def _check_size(program: Program) -> None:
+    """Counts the instructions as Go does. That bounds the threads of a search."""
+    size, times = 0, [1]
+    for step in program:
+        if isinstance(step, _Loop):
+            size += times[-1] * max(step.most - step.least, step.most < 2 or step.end == 2)
+            times.append(times[-1] * (step.radix - 1))
+        elif isinstance(step, int) and step < 0:
+            times.pop()
+        elif isinstance(step, str | tuple):
+            size += times[-1]
+        if size > _MAX_SIZE or len(times) > _MAX_DEPTH:
+            raise TooLargeError
+
+
+def spans(program: Program, text: bytes, compile_part: Callable[[str], Any]) -> Iterator[tuple[int, int]]:
+    """The offsets of all matches in UTF-8, from left to right."""
+    at = 0
+    while at <= len(text) and (found := _search(program, text, at, compile_part)):
+        yield found
+        at = max(found[1], found[0] + 1)
+
+
+def _search(
+    program: Program, text: bytes, first: int, compile_part: Callable[[str], Any]
+) -> tuple[int, int] | None:
+    found = None
+    threads: list[tuple[int, int, int]] = []  # the next step, the counters, and the start of the match
+    for at in range(first, len(text) + 1):
+        if at < len(text) and text[at] & 0xC0 == 0x80:
+            continue
+        if found and not threads:
+            break
+        stack, threads = [(0, 0, at)] * (not found) + threads[::-1], []
+        seen: set[int] = set()
+        ends: dict[str, int] = {}
+        while stack:
+            here, counters, start = stack.pop()
+            if here == len(program):
+                found = start, at
+                break  # the other threads have a lower priority
+            if (state := counters * len(program) + here) in seen:
+                continue
+            seen.add(state)
+            step = program[here]
+            if isinstance(step, str):
+                if step not in ends:
+                    match = compile_part(step).match(text, at)
+                    ends[step] = match.end() if match else -1
+                if ends[step] >= at:
+                    (threads if ends[step] > at else stack).append((here + 1, counters, start))
+            else:
+                stack += [(here + by, then, start) for by, then in reversed(_jumps(program, here, counters))]
+    return found
+
+
+def _jumps(program: Program, here: int, counters: int) -> list[tuple[int, int]]:
+    """The distances to the next steps, each with its counters, in the order of preference."""
+    step: Any = program[here]
+    if step is None:
+        loop: Any = program[here + 1]
+        return [(1, counters * loop.radix)]
+    if not isinstance(step, _Loop):
+        return [(by, counters) for by in ((step,) if isinstance(step, int) else step)]
+    outer, count = divmod(counters, step.radix)
+    again = [(1, counters + (count < step.radix - 1))] * (count != step.most)
+    leave = [(step.end, outer)] * (count >= step.least)
+    return again + leave if step.is_greedy else leave + again
