@@ -5,6 +5,7 @@ import json
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from kube.actors import jq_process
 from kube.actors.cluster.cluster import Cluster
@@ -348,3 +349,26 @@ async def test_usage_objects_have_no_effect_on_the_nodes_of_other_programs():
         await clock.sleep(60)
         (event,) = (await client.list(Event)).items
         assert (event.reason, event.count) == ("InvalidUsage", 1)  # a key that fails is tried again
+
+
+@pytest.mark.parametrize("stages", [None, STAGES], ids=["no Stages", "Stages"])
+@pytest.mark.parametrize("is_own", [True, False], ids=["killed", "of another process"])
+def test_the_annotation_does_not_revive_a_node_that_a_kubelet_has_registered(stages, is_own):
+    async def main():
+        async with Cluster(nodes=1, seed=1, clock=LoopClock(1_700_000_000.0)) as whole:
+            client = whole.client
+            if stages:
+                await with_stages(whole, stages)
+            original = await client.get(Node, "node-0")
+            await (whole.kill_node("node-0") if is_own else whole.nodes.pop("node-0").kill())
+            marked = {"annotations": {"kwok.x-k8s.io/node": "fake"}}
+            await client.patch(Node, "node-0", {"metadata": marked}, type="merge")
+            await asyncio.sleep(10)
+            copy = replace(original.metadata, name="copy", resource_version="", uid="", **marked)
+            await client.create(Node(metadata=copy))
+            await asyncio.sleep(120)
+            ready = {node.metadata.name: is_node_ready(node) for node in await client.list(Node)}
+            assert ready == {"node-0": False, "copy": True}
+            assert "NoEffect" in [each.reason for each in await client.list(Event)]
+
+    run(main())

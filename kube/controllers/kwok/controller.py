@@ -205,12 +205,17 @@ class KwokController:
 
     @staticmethod
     def _is_managed(node: Node | None) -> bool:
-        return node is not None and node.metadata.annotations.get(MANAGED) == "fake"
+        return (
+            node is not None and node.metadata.annotations.get(MANAGED) == "fake" and not _is_registered(node)
+        )
 
     async def _manage(self, node: Node) -> bool:
         """Give the node a kubelet or a lease. Returns whether Stages play it."""
         name, machines = node.metadata.name, self._machines
         if not self._is_managed(node):
+            if node.metadata.annotations.get(MANAGED) == "fake":
+                why = f"{MANAGED} has no effect on a Node that a kubelet has registered: create another Node"
+                self._environment.recorder.event(node, WARNING, "NoEffect", why)
             if machines is not None:
                 await machines.leave(name)
             return False
@@ -377,6 +382,19 @@ class KwokController:
                 return Result()
             plan.step += 1
         return Result()
+
+
+def _is_registered(node: Node) -> bool:
+    """Whether a kubelet has created the Node. If that kubelet dies, the node monitor must notice it.
+
+    Only the creator owns the map of annotations itself. The managedFields of a copied Node are older than the copy.
+    """
+    return any(
+        entry.manager == "kubelet"
+        and (entry.time or "") >= (node.metadata.creation_timestamp or "")
+        and b'"f:annotations":{".":' in bytes(entry.fields_v1 or b"")
+        for entry in node.metadata.managed_fields
+    )
 
 
 def _is_marked(node: HasMetadata | None) -> bool:

@@ -100,7 +100,7 @@ class Heartbeat:
         node = None
         if config.register_node:
             with ignoring(errors.is_already_exists):
-                node = await client.create(new)
+                node = await client.create(new, field_manager="kubelet")  # see KwokController
         if node is not None:
             state.connect(first)
         else:
