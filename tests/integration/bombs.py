@@ -8,14 +8,19 @@ import asyncio
 import gzip
 import io
 import json
+import os
 import resource
+import subprocess
 import sys
 import tarfile
 import tempfile
+import zlib
 from collections.abc import Callable, Iterator
 from contextlib import aclosing, suppress
 from pathlib import Path
 from typing import Any
+
+from aiohttp import web
 
 from kube import ApiError, Cluster
 from kube.actors.snapshots import contents
@@ -26,11 +31,18 @@ from kube.apimachinery.regexp import RegexpError, compile_regexp
 from kube.client import manifest
 from kube.client.http.codec import HTTPRequest
 from kube.client.http.transport import HTTPTransport
+from kube.client.interface import Request
 from kube.client.kubeconfig import kubeconfig
 from kube.client.objects import sources
+from kube.client.kubeconfig.connection import Connection
+from kube.cri.images import unpack
 from kube.cri.images.archive import open_archive
 from kube.cri.images.documents import ImageError
+from kube.etcd.backup.bolt.pages import BRANCH, BRANCH_ELEMENT, LEAF, LEAF_ELEMENT, PAGE
+from kube.etcd.backup.bolt.reader import newest_meta
+from kube.etcd.backup.file import BackupError, backup_status, encode_backup, read_backup
 from kube.simulation.scenario import reader, trace
+from kube.store.raft.storage import MemoryStorage
 
 MAX_GROWTH = 200 << 20
 """How far the peak of the resident memory may grow."""
@@ -72,6 +84,7 @@ def zeros(megabytes: int) -> bytes:
 def snapshots() -> Inputs:
     start = b"%s%d\n" % (contents.MAGIC, contents.FORMAT)
     yield "zeros", start + zeros(1000)
+    yield "more than fits into the memory", start + gzip.compress(b'""' + bytes(1 << 20)) * 3200
     yield "nesting", start + gzip.compress(b'{"unknown":' + b"[" * 1_000_000)
     yield from documents()
 
@@ -95,14 +108,58 @@ def _entry(
     return entry.tobuf(tarfile.GNU_FORMAT) + data + bytes(-len(data) % 512)
 
 
-def archives() -> Inputs:
+def _attributes(values: dict[str, str], kind: bytes = tarfile.XHDTYPE) -> bytes:
+    records = (f" {key}={value}\n" for key, value in values.items())
+    return _entry("x", "".join(f"{len(each) + 8:08}{each}" for each in records).encode(), kind)
+
+
+def _sparse(name: str, size: int, table: bytes) -> bytes:
+    """In the format 1.0 of GNU tar, the file's data begin with the table of its parts."""
+    values = {"major": "1", "minor": "0", "name": name, "realsize": str(size)}
+    return _attributes({f"GNU.sparse.{key}": value for key, value in values.items()}) + _entry(name, table)
+
+
+def sparse_files() -> Inputs:
     end = gzip.compress(bytes(1024))
-    yield "a long manifest", gzip.compress(_entry("manifest.json", size=500 << 20)) + zeros(500) + end
+    image = _entry("manifest.json", b'[{"Config": "c", "Layers": ["a"]}]') + _entry("c", b'{"rootfs": {"diff_ids": []}}')  # fmt: skip
+    yield "a hole of an exabyte", image + _sparse("a", 1 << 60, b"1\n0\n0\n") + bytes(1024)
+    start, parts = _sparse("a", 1, b"99999999999\n" + b"1000\n" * 100), b"1000\n" * 200_000
+    yield "an endless table of holes", gzip.compress(start) + gzip.compress(parts) * 200 + end
+    yield "a table that is cut off", start
+    yield "many tables of holes", gzip.compress(_sparse("a", 1, b"100000\n" + parts)) * 40 + end
+    old = bytearray(_entry("a", kind=tarfile.GNUTYPE_SPARSE))
+    old[482] = 1  # another block of the table follows
+    old[148:156] = b"%06o\0 " % (sum(old) - sum(old[148:156]) + 8 * ord(" "))
+    blocks = (b"00000001000\0" * 42 + b"\1" + bytes(7)) * 2000
+    yield "an endless table in the old format", gzip.compress(old) + gzip.compress(blocks) * 200 + end
+    yield "a table in the old format that is cut off", bytes(old)
+
+
+def headers() -> Inputs:
+    end = gzip.compress(bytes(1024))
     yield "a long header", gzip.compress(_entry("x", kind=tarfile.XHDTYPE, size=500 << 20)) + zeros(500) + end
     name = _entry("x", b"n" * 1_000_000, tarfile.GNUTYPE_LONGNAME)
     yield "many long names", gzip.compress(name + _entry("a")) * 400 + end
     yield "a chain of long names", gzip.compress(name) * 300 + gzip.compress(_entry("a")) + end
     yield "a chain of headers", _entry("x", b"n", tarfile.GNUTYPE_LONGNAME) * 2000 + _entry("a") + bytes(1024)
+
+
+def layers() -> Inputs:
+    yield from (each for each in sparse_files() if each[0] != "many tables of holes")  # only slow here
+    yield from headers()
+    long = "x" * 1_000_000
+    noted = gzip.compress(_attributes({"comment": long}))
+    folders = (noted + gzip.compress(_entry(str(n), kind=tarfile.DIRTYPE)) for n in range(400))
+    yield "directories with long attributes", b"".join(folders)
+    shared = (_attributes({str(n): long}, tarfile.XGLTYPE) + _entry("a") for n in range(400))
+    yield "many global attributes", b"".join(gzip.compress(each, 1) for each in shared)
+
+
+def archives() -> Inputs:
+    end = gzip.compress(bytes(1024))
+    yield from sparse_files()
+    yield from headers()
+    yield "a long manifest", gzip.compress(_entry("manifest.json", size=500 << 20)) + zeros(500) + end
     yield "many entries", gzip.compress(_entry("a") * 10_000) * 100 + end
     yield (
         "a link to itself",
@@ -114,6 +171,22 @@ def archives() -> Inputs:
     config = json.dumps({"rootfs": {"diff_ids": []}, "config": {"Env": ["x" * 1_000_000]}}).encode()
     images = json.dumps([{"Config": "c", "Layers": []}] * 400).encode()
     yield "one configuration many times", _entry("c", config) + _entry("manifest.json", images) + bytes(1024)
+
+
+def backups() -> Inputs:
+    """The root page of an empty backup is replaced."""
+    valid = b"".join(encode_backup(MemoryStorage([1]).snapshot()))[:-32]
+    meta = newest_meta(memoryview(valid))
+    root, at = meta.root, meta.root * meta.page_bytes
+    for name, kind, count, further, elements in (
+        ("a page that is its own child", BRANCH, 1, 0, BRANCH_ELEMENT.pack(16, 1, root)),
+        ("a page of terabytes", LEAF, 1, 2**32 - 1, b""),
+        ("more elements than fit", LEAF, 2**16 - 1, 0, b""),
+        ("a value of gigabytes", LEAF, 1, 0, LEAF_ELEMENT.pack(1, 16, 1, 2**32 - 1)),
+    ):
+        page = PAGE.pack(root, kind, count, further) + elements
+        yield name, valid[:at] + page + valid[at + len(page) :]
+    yield "compressed zeros", zeros(1000)
 
 
 def _field(number: int, data: bytes) -> bytes:
@@ -146,6 +219,7 @@ def patterns() -> Inputs:
         (r"\pL{1000}", 1000),
         (r"\pL", 300_000),
         ("a{0,1000}", 200),
+        ("a{0,1000}", 100_000),
         ("a?", 100_000),
         ("(a?)", 30_000),
         ("(?P<name>a?)", 30_000),
@@ -166,9 +240,54 @@ def _in_file(read: Callable[[Path], object]) -> Callable[[bytes], object]:
     return read_data
 
 
-def _images(data: bytes) -> object:
+def _images(data: bytes) -> None:
     with open_archive(io.BytesIO(data)) as archive:
-        return archive.images()
+        for image in archive.images():
+            for name in image.layers:
+                archive.extract(name, Path(os.devnull))
+
+
+def _unpack(layer: Path) -> None:
+    """The program needs a process of its own, which gets its own limit."""
+    (target := layer.with_name("target")).mkdir()
+    limit = ["prlimit", f"--as={MAX_GROWTH}", *["unshare", "--map-root-user"] * bool(os.geteuid())]
+    with layer.open("rb") as source:
+        command = [*limit, sys.executable, "-I", unpack.__file__, str(target), "sha256", ""]
+        ended = subprocess.run(command, stdin=source, capture_output=True, text=True, check=False)
+    assert ended.returncode in (0, 1) and ended.stderr.count("\n") <= 1, ended.stderr[-150:]  # noqa: PT018  # one message
+
+
+def _restore(path: Path) -> None:
+    with suppress(BackupError):
+        backup_status(path)
+    read_backup(path, skip_hash_check=True)
+
+
+def responses() -> Inputs:
+    packer = zlib.compressobj(wbits=31)
+    member = b"".join(packer.compress(bytes(1 << 20)) for _ in range(400)) + packer.flush()
+    for status in (b"200", b"403"):
+        yield f"zeros with the status {status.decode()}", status + member
+
+
+async def _request(data: bytes) -> None:
+    """The server compresses its response even if the client does not ask for that."""
+
+    async def respond(_: web.BaseRequest) -> web.Response:
+        return web.Response(status=int(data[:3]), body=data[3:], headers={"Content-Encoding": "gzip"})
+
+    await (runner := web.ServerRunner(web.Server(respond))).setup()
+    await web.TCPSite(runner, "127.0.0.1", 0).start()
+    outgoing, request = HTTPRequest("GET", "/", (), b"", ""), Request(verb="get", resource=BUILTIN[0])
+    async with aclosing(HTTPTransport(Connection(f"http://127.0.0.1:{runner.addresses[0][1]}"))) as transport:
+        with suppress(ApiError):
+            await transport.get_raw("/")
+        with suppress(ApiError):
+            _ = [piece async for piece in transport.stream(outgoing, request)]
+        if data[:3] != b"200":
+            with suppress(ApiError):
+                await transport.websocket(outgoing, request, ())
+    await runner.cleanup()
 
 
 READERS: dict[str, tuple[Callable[[], Inputs], Callable[[bytes], object], type[Exception]]] = {
@@ -180,6 +299,9 @@ READERS: dict[str, tuple[Callable[[], Inputs], Callable[[bytes], object], type[E
     "trace": (traces, lambda data: trace.read(data, ""), ConfigFileError),
     "snapshot": (snapshots, _in_file(Snapshot.load), SnapshotError),
     "archive": (archives, _images, ImageError),
+    "layer": (layers, _in_file(_unpack), ImageError),
+    "backup": (backups, _in_file(_restore), BackupError),
+    "response": (responses, lambda data: asyncio.run(_request(data)), ApiError),
     "pattern": (patterns, lambda data: compile_regexp(data.decode()).matches("aaaä"), RegexpError),
 }
 

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 import kube
+from tests.cri.gate import require_user_namespaces
 from tests.integration.bombs import READERS
 
 pytestmark = [pytest.mark.long, pytest.mark.skipif(sys.platform != "linux", reason="the limits are Linux's")]
@@ -15,6 +16,8 @@ pytestmark = [pytest.mark.long, pytest.mark.skipif(sys.platform != "linux", reas
 
 @pytest.mark.parametrize("reader", [*READERS, "server"])
 def test_an_input_that_expands_is_read_or_refused_within_limits(reader: str) -> None:
+    if reader == "layer":
+        require_user_namespaces()
     ended = subprocess.run(
         [sys.executable, "-m", "tests.integration.bombs", reader],
         cwd=Path(__file__).parents[2],

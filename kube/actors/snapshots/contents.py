@@ -2,6 +2,9 @@
 
 import gzip
 import io
+import math
+import os
+import sys
 import zlib
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -26,6 +29,8 @@ OF_PROCESSES: Final = (
 _MAX_VALUE_BYTES: Final = 16 << 20
 _MAX_BYTES: Final = 12 << 30
 """The 8 GiB that etcd recommends as its largest size, in base64."""
+_COPIES: Final = 1.75
+"""The JSON and the values that are decoded from its base64 are in memory at the same time."""
 
 
 class Settings(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -65,18 +70,30 @@ def encode(contents: Contents) -> bytes:
 
 
 def _unpack(packed: bytes, name: str) -> bytearray:
-    """Gzip can expand a thousandfold, and so can a valid snapshot. So the limits are those of a store."""
-    text = bytearray()
+    """Gzip can expand a thousandfold, and so can a valid snapshot. So the limits are those of a store and of the
+    memory. The first pass only measures, so that a file beyond them takes no memory.
+    """
+    size = 0
     with gzip.GzipFile(fileobj=io.BytesIO(packed)) as file:
         while chunk := file.read(_MAX_VALUE_BYTES):
             if len(chunk) == _MAX_VALUE_BYTES and b'"' not in chunk:
                 raise ValueError(
                     f"{name} is damaged: it has a value of more than {_MAX_VALUE_BYTES >> 20} MiB"
                 )
-            text += chunk
-            if len(text) > _MAX_BYTES:
+            size += len(chunk)
+            if size > _MAX_BYTES:
                 raise ValueError(f"{name} is damaged: it unpacks to more than {_MAX_BYTES >> 30} GiB")
+            if size * _COPIES > _memory():
+                raise MemoryError
+        text = bytearray(size)
+        file.seek(0)
+        for start in range(0, size, _MAX_VALUE_BYTES):
+            file.readinto(memoryview(text)[start : start + _MAX_VALUE_BYTES])
     return text
+
+
+def _memory() -> float:
+    return math.inf if sys.platform == "win32" else os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
 
 
 def decode(data: bytes, name: str) -> Contents:
@@ -92,6 +109,8 @@ def decode(data: bytes, name: str) -> Contents:
         return msgspec.json.decode(
             _unpack(packed, name), type=serializer.prepared(Contents), dec_hook=serializer.dec_hook
         )
+    except MemoryError:
+        raise ValueError(f"{name} unpacks to more than fits into the memory of this machine") from None
     except EOFError:
         raise ValueError(f"{name} is damaged: its end is missing") from None
     except (gzip.BadGzipFile, zlib.error, msgspec.DecodeError, RecursionError) as error:

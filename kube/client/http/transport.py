@@ -60,6 +60,11 @@ WATCH_GRACE: Final = 30.0
 """A watch is considered dead if it stays silent for this many seconds beyond its timeout."""
 SOCKS_REFUSED: Final = 5
 """The error code of SOCKS5 proxies for a refused connection (RFC 1928, section 6)."""
+MAX_INFLATED: Final = 32 << 20
+MAX_RATIO: Final = 100
+"""A compressed response may grow to MAX_INFLATED bytes plus this multiple of its size. Beyond that, a read is sent again
+without compression, so that memory is only spent on bytes that the server has really sent.
+"""
 USER_AGENT: Final = f"kube-actors/{VERSION}"
 _ENDLESS: Final = Request(verb="watch", resource=BUILTIN[0])
 """Requests that are sent as this watch have no time limit."""
@@ -112,6 +117,7 @@ class HTTPTransport:
         self._headers_of_all = [("Accept", JSON), ("User-Agent", USER_AGENT)]
         if tracer is not None:
             self._headers_of_all.append((TRACED_EVENTS, "true"))
+        self._takes_gzip = not connection.disable_compression
         self._proxy = ""
         self._failures: tuple[type[Exception], ...] = (OSError, TimeoutError)
         """The exceptions of the HTTP libraries if a server cannot be reached."""
@@ -157,11 +163,8 @@ class HTTPTransport:
         async with await self._send(outgoing, watch_of=request) as response:
             if not 200 <= response.status < 300:
                 raise await self._error(request, response)
-            try:
-                async for piece in response.content.iter_any():
-                    yield piece
-            except self._failures as error:
-                raise self._unreachable(error) from error
+            async for piece in self._pieces(response):
+                yield piece
 
     async def websocket(
         self, outgoing: HTTPRequest, request: Request, protocols: Sequence[str]
@@ -292,13 +295,28 @@ class HTTPTransport:
             self._proxy = self.connection.proxy_url or proxy.from_environment(self._server, os.environ)
         except proxy.ProxyError as error:
             raise KubeconfigError(str(error)) from None
-        return Connections(raise_for_status=_check_upgrade)
+        return Connections(raise_for_status=self._check_upgrade)
 
     async def _read(self, response: "aiohttp.ClientResponse") -> bytes:
+        return b"".join([piece async for piece in self._pieces(response)])
+
+    async def _pieces(self, response: "aiohttp.ClientResponse") -> AsyncGenerator[bytes, None]:
+        content = response.content
         try:
-            return await response.read()
+            async for piece in content.iter_any():
+                if content.total_bytes > MAX_INFLATED + MAX_RATIO * content.total_raw_bytes:
+                    self._takes_gzip = False
+                    what = f"the response inflates to more than {MAX_RATIO} times its size"
+                    raise ConnectionFailedError(f"{self._server}: {what}", broken=True)
+                yield piece
         except self._failures as error:
             raise self._unreachable(error) from error
+
+    async def _check_upgrade(self, response: "aiohttp.ClientResponse") -> None:
+        """Keeps the server's reason for refusing a WebSocket, which aiohttp's own error lacks."""
+        if response.status >= 400 and "Upgrade" in response.request_info.headers:
+            async with response:
+                raise _UpgradeRefusedError(response.status, await self._read(response))
 
     async def _error(self, request: Request, response: "aiohttp.ClientResponse") -> ApiError:
         data = await self._read(response)
@@ -342,7 +360,7 @@ class HTTPTransport:
     def _headers(self, credential: Credential | None, content_type: str, watch_of: Request | None) -> Headers:
         headers = [*self._headers_of_all]
         # A gzipped watch has many members, and older versions of aiohttp decode only the first.
-        if watch_of is not None or self.connection.disable_compression:
+        if watch_of is not None or not self._takes_gzip:
             headers.append(("Accept-Encoding", "identity"))
         if self.tracer is not None:
             headers += self.tracer.headers(CURRENT.get()).items()
@@ -433,12 +451,6 @@ class _UpgradeRefusedError(Exception):
     def __init__(self, code: int, body: bytes) -> None:
         self.code = code
         self.body = body
-
-
-async def _check_upgrade(response: "aiohttp.ClientResponse") -> None:
-    """Keeps the server's reason for refusing a WebSocket, which aiohttp's own error lacks."""
-    if response.status >= 400 and "Upgrade" in response.request_info.headers:
-        raise _UpgradeRefusedError(response.status, await response.read())
 
 
 def _warnings(headers: Iterable[str]) -> list[str]:

@@ -50,6 +50,8 @@ class Archive:
         self._members: dict[str, tarfile.TarInfo] = {}
         self._room = _MAX_METADATA
         for each in archive:
+            if each.issparse():  # it could fill the disk with zeros
+                raise ImageError(f"{each.name} is a sparse file: pack the archive without --sparse")
             attributes = sum(100 + len(key) + len(value) for key, value in each.pax_headers.items())
             self._count(tarfile.BLOCKSIZE + len(each.name) + len(each.linkname) + attributes)
             if not each.isdir():

@@ -72,7 +72,29 @@ class BoundedHeader(tarfile.TarInfo):
         state["chained"] = state.get("chained", 0) + 1 if self.type in _EXTENDED_HEADERS else 0
         if state["chained"] and (state["chained"] > _CHAINED_MAX or not 0 <= self.size <= _HEADER_MAX):
             raise tarfile.TarError("archive/tar: header field too long")
-        return super()._proc_member(archive)  # type: ignore[misc]  # typeshed leaves it out
+        source = state["fileobj"]
+        if state["chained"] or self.type == tarfile.GNUTYPE_SPARSE:
+            state["fileobj"] = _HeaderStream(source)
+        try:
+            return super()._proc_member(archive)  # type: ignore[misc]  # typeshed leaves it out
+        except (IndexError, ValueError):  # the table of a sparse file is cut off
+            raise tarfile.TarError("archive/tar: invalid tar header") from None
+        finally:
+            state["fileobj"] = source
+
+
+class _HeaderStream:
+    """Limits the headers of one entry together with the table of a sparse file, whose size no header names."""
+
+    def __init__(self, source: IO[bytes]) -> None:
+        self._source, self._left = source, 3 * _HEADER_MAX
+        self.tell, self.seek = source.tell, source.seek
+
+    def read(self, size: int) -> bytes:
+        self._left -= size
+        if self._left < 0:
+            raise tarfile.TarError("archive/tar: header field too long")
+        return self._source.read(size)
 
 
 class LayerStream:
@@ -146,7 +168,7 @@ class Layer:
         self.size = self.inodes = 0
         self._size_max = size_max
         self._inodes_max = inodes_max
-        self._folders: dict[str, tarfile.TarInfo] = {}
+        self._folders: dict[str, int] = {}
         self._is_root = is_root
         self._opaque = "trusted.overlay.opaque" if is_root else "user.overlay.opaque"
 
@@ -168,9 +190,9 @@ class Layer:
 
     def finish(self) -> None:
         """Set the times of folders, which change with each file in them."""
-        for path, entry in self._folders.items():
+        for path, time in self._folders.items():
             if os.path.isdir(path) and not os.path.islink(path):  # noqa: PTH112, PTH114  # many paths, all texts
-                os.utime(path, ns=(_time(entry), _time(entry)))
+                os.utime(path, ns=(time, time))
 
     def _count(self, entry: tarfile.TarInfo) -> None:
         self.inodes += 1
@@ -220,7 +242,7 @@ class Layer:
                     _remove(path)
                 self._make_folder(path)
             self.implied.pop(path, None)
-            self._folders[path] = entry
+            self._folders[path] = _time(entry)
             return True
         if entry.islnk():
             target = _inside(entry.linkname)
@@ -333,7 +355,7 @@ def unpack(source: IO[bytes], algorithm: str, *, is_root: bool) -> Unpacked:
     with tarfile.TarFile(fileobj=stream, tarinfo=BoundedHeader, errorlevel=1) as archive:
         while entry := archive.next():
             layer.apply(entry, cast("IO[bytes]", archive.extractfile(entry)) if entry.issparse() else stream)
-            vars(archive)["members"] = []  # a layer may have a million files
+            vars(archive).update(members=[], pax_headers={})  # a layer may have a million files
     layer.finish()
     return {
         "diff_id": stream.finish(),

@@ -542,3 +542,16 @@ async def test_a_client_by_kubeconfig(world, tmp_path):
         made = await client.create(Pod(metadata=ObjectMeta(name="a")))
     assert made.metadata.namespace == "apps"
     assert world.server.seen[0].headers["Authorization"] == "Bearer secret"
+
+
+@pytest.mark.long
+async def test_a_list_that_compresses_like_a_bomb_is_read_again_without_compression(world):
+    async def respond(request):
+        response = json({"items": [{"data": {"a": " " * 1_000_000}}] * 60})
+        response.enable_compression()
+        return response
+
+    world.server.override = respond
+    async with Client(HTTPTransport(Connection(world.server.url)), resources=world.api.resources) as client:
+        assert len((await client.list(ConfigMap)).items) == 60
+    assert ["gzip" in each.headers["Accept-Encoding"] for each in world.server.seen] == [True, False]
