@@ -23,7 +23,8 @@ def spellings(secrets: Iterable[Secret]) -> set[str]:
                 text = line.decode(errors="replace")
                 found |= {text, repr(line)[2:-1]}
                 found |= {json.dumps(text, ensure_ascii=each)[1:-1] for each in (True, False)}
-    return found - {""}
+    # Hiding "1" or "true" would garble the counts and states of a report, and thereby reveal the value.
+    return {each for each in found if len(each) > 2 and each.lower() not in ("true", "false")}
 
 
 def redact(text: str, secrets: Collection[str]) -> str:

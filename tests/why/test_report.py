@@ -47,7 +47,7 @@ async def test_a_crash_is_explained_with_its_log_and_without_secrets(
     kube_cluster: Cluster, tmp_path: Path
 ) -> None:
     encoded = b64encode(b"hunter22").decode()
-    secret = manifest("Secret", "database", stringData={"password": "hunter22"})
+    secret = manifest("Secret", "database", stringData={"password": "hunter22", "replicas": "1"})
     await kube_cluster.client.apply(
         [secret, deployment("web", f"echo denied hunter22 {encoded}; exit 3", readiness="false")]
     )
@@ -58,7 +58,7 @@ async def test_a_crash_is_explained_with_its_log_and_without_secrets(
     async with Client.from_kubeconfig(tmp_path / "config") as remote:
         texts = [await failure(client, "deployment", "web") for client in (kube_cluster.client, remote)]
     for text in (*texts, await not_ready(kube_cluster.client, kube_cluster.client.logs)):
-        for part in ("Deployment default/web", "Available=", "Pod web-", "Warning BackOff"):
+        for part in ("Deployment default/web", "0/1 ready", "Available=", "Pod web-", "Warning BackOff"):
             assert part in text
         assert "hunter22" not in text
         assert encoded not in text
