@@ -249,3 +249,25 @@ def test_patch_types(servers: tuple[Server, Server]):
                     reply = server.rest("PATCH", item + part, patch, content_type=kind, fieldManager="m")
                     found[f"{item}{part} {kind}"] = reply.status, reply.status == 415 and reply.body.decode()
     assert ours == real
+
+
+def test_resource_versions_that_are_no_numbers(servers: tuple[Server, Server]):
+    """Kubernetes responds with 500 to a get or a watch, and with 400 to a list and to a get of an Event."""
+    ours, real = {}, {}
+    maps, watch = "/api/v1/namespaces/long/configmaps", "watch=1&timeoutSeconds=1&"
+    exact, streaming = (
+        "resourceVersionMatch=Exact&",
+        "resourceVersionMatch=NotOlderThan&sendInitialEvents=true&",
+    )
+    for server, found in zip(servers, (ours, real), strict=True):
+        for collection, name in ((maps, "a"), (f"{CUSTOM}/pools", "it"), (f"{SPACE}/events", "none")):
+            for method, start in (
+                *(("GET", f"/{each}?") for each in (name, "none")),
+                *(("GET", f"?{each}") for each in ("", "limit=1&", exact, watch, watch + streaming)),
+                ("DELETE", "?dryRun=All&"),
+            ):
+                for version in ("x", "-1", "1.5", "%2B1", "%C3%A9", "9" * 20, "9" * 20 + "x"):
+                    path = f"{collection}{start}resourceVersion={version}"
+                    reply = server.rest(method, path)
+                    found[method, path] = reply.status, reply.json
+    assert ours == real

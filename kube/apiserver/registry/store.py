@@ -27,6 +27,7 @@ from kube.apiserver.registry.metadata import names_revision, with_kept_fields, w
 from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.registry.strategy import Strategy
 from kube.apiserver.registry.unattended import Unattended
+from kube.apiserver.storage.continue_token import parse_revision
 from kube.apiserver.storage.errors import (
     CorruptListError,
     CorruptObjectError,
@@ -84,6 +85,10 @@ class Store:
     # -- reading
 
     async def get(self, ctx: Context) -> ObjectResult:
+        if ctx.options.resource_version and self.resource.kind == "Event":
+            parse_revision(
+                ctx.options.resource_version
+            )  # upstream has no cache for Events, so this is 400 and not 500
         try:
             key = self.key(ctx.namespace, ctx.name)
             entry = await self.storage.get(key, ctx.options.resource_version or "")

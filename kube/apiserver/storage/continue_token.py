@@ -97,7 +97,8 @@ def single_revision(text: str) -> int:
         return 0
     if text.isascii() and text.isdecimal() and len(text) <= 20 and int(text) < 2**64:
         return int(text)
-    why = "value out of range" if text.isascii() and text.isdecimal() else "invalid syntax"
+    digits = re.split("[^0-9]", text, maxsplit=1)[0].lstrip("0")[:21]
+    why = "value out of range" if int(digits or 0) >= 2**64 else "invalid syntax"
     message = (
         f"resourceVersion: Invalid value: {quote(text)}: strconv.ParseUint: parsing {quote(text)}: {why}"
     )
