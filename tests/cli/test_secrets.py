@@ -5,21 +5,30 @@ One cluster holds the canary, and has a pod that prints it and fails. Each comma
 
 import asyncio
 import json
+import os
 import subprocess
 import sys
+import threading
 import time
 from base64 import b64encode
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.request import Request, urlopen
 
 import pytest
 
 from kube import Client
+from kube.api.resources import builtin_table
+from kube.dashboard.objects import listable, table_path
 from kube.dashboard.server import Dashboard
-from tests.apiserver.test_secrecy import CANARY, NEEDLES
+from tests.apiserver.test_secrecy import CANARY, NEEDLES, SECRETS
 from tests.cli.commands import leaf_commands
+from tests.cli.envtest import test_programs
+from tests.conformance.rest import TABLE
+from tests.cri.gate import require_user_namespaces
+from tests.cri.images.building import Built, entry, layer
 from tests.e2e.harness import READY, REPOSITORY
 from tests.store.servers import free_port
 
@@ -42,6 +51,7 @@ POD_SPEC = {
 OPERATOR = f"""
 import asyncio
 from kube import Client
+from kube.api.resources import builtin_table
 
 async def main():
     async with Client.from_kubeconfig() as client:
@@ -59,14 +69,39 @@ asyncio.run(asyncio.Event().wait())
 """
 
 
+class Receiver(BaseHTTPRequestHandler):
+    """Keeps the traces that all commands export. As a registry, it refuses every login."""
+
+    def do_POST(self) -> None:
+        self.server.traces.append(self.rfile.read(int(self.headers["Content-Length"])).decode("latin-1"))  # type: ignore[attr-defined]  # the fixture sets it
+        self.send_response(200)
+        self.end_headers()
+
+    def do_GET(self) -> None:
+        self.send_response(401)
+        self.send_header("WWW-Authenticate", 'Basic realm="test"')
+        self.end_headers()
+
+    do_HEAD = do_GET  # noqa: N815  # the name that the base class calls
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+
 class Machine:
     """A home directory in which commands run. They find the cluster by themselves."""
 
-    def __init__(self, home: Path) -> None:
+    def __init__(self, home: Path, receiver: str) -> None:
         self.home = home
+        self.receiver = receiver
+        self.tracing = f"--tracing-endpoint=http://{receiver}"
         self.kubeconfig = home / ".kube/kube-actors.yaml"
         self.facts: dict[str, str] = {}
-        self._environment = {"HOME": str(home), "PYTHONPATH": str(REPOSITORY), "PATH": ""}
+        self._environment = {
+            "HOME": str(home),
+            "PYTHONPATH": str(REPOSITORY),
+            "PATH": os.defpath + ":/usr/sbin",
+        }
 
     def run(self, *arguments: str, status: int = 0) -> str:
         """The command's output."""
@@ -129,7 +164,12 @@ def component(line: str, ready: str = "runs against", node: str = "") -> Row:
     def row(machine: Machine) -> str:
         name, *flags = line.split()
         with machine.serving(
-            log := machine.home / name, ready, name, *flags, f"--kubeconfig={machine.kubeconfig}"
+            log := machine.home / name,
+            ready,
+            name,
+            *flags,
+            machine.tracing,
+            f"--kubeconfig={machine.kubeconfig}",
         ):
             machine.fail_pod(name, node)
         return log.read_text()
@@ -148,9 +188,13 @@ def up(machine: Machine) -> str:
     }
     assert pages.keys() == Dashboard(None)._routes.keys()  # type: ignore[arg-type]  # it is not started
     texts = [(machine.home / name).read_text() for name in (".kube/kube-actors/default/log", "audit")]
-    for path, query in (pages | {"/api/v1/events": ""}).items():
-        with urlopen(Request(address + path + query, headers={"Authorization": f"Bearer {token}"})) as page:
-            texts.append(page.read().decode())
+    passed_on = "/version", "/api/v1/nodes/node-0", "/api/v1/namespaces/default/pods/web", "/api/v1/events"
+    script = f'/logs":"cannot log in with {CANARY}"'  # the pod's own annotation is no Secret
+    tables = map(table_path, listable(builtin_table({})))
+    headers = {"Authorization": f"Bearer {token}", "Accept": f"{TABLE}, application/json"}
+    for path in (*map("".join, pages.items()), "/", *passed_on, *tables):
+        with urlopen(Request(address + path, headers=headers)) as page:
+            texts.append(page.read().decode().replace(script, ""))
     return "".join(texts)
 
 
@@ -238,7 +282,72 @@ def backup(machine: Machine) -> str:
     )(machine)
 
 
-NO_CLUSTER = "it reads no object of a cluster"
+def proxy(machine: Machine) -> str:
+    """It would change the network of its host, so it runs with a cluster in a namespace of their own."""
+    require_user_namespaces()
+    (home := machine.home / "proxy").mkdir()
+    script = f"from tests.cli.test_secrets import run_proxy; run_proxy({str(home)!r})"
+    command = ["unshare", "--map-root-user", "--net", sys.executable, "-c", script]
+    subprocess.run(command, cwd=REPOSITORY, check=True, timeout=3 * READY)
+    return (home / "proxy").read_text()
+
+
+def run_proxy(home: str) -> None:
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    machine = Machine(Path(home), "")
+    kubeconfig = f"--kubeconfig={machine.kubeconfig}"
+    with (
+        machine.serving(machine.home / "up", "is ready", "up", "--port=0", "--nodes=1"),
+        machine.serving(machine.home / "proxy", "runs against", "proxy", "--node-name=node-0", kubeconfig),
+    ):
+        machine.fail_pod("web")
+
+
+def envtest(machine: Machine) -> str:
+    """Its programs inherit the output of this process, which the test reads."""
+    (folder := machine.home / "envtest").mkdir()
+    with test_programs.envtest(folder, appended=["--v=10"]) as plane:
+        refused = {**SECRET, "data": {"a/b": SECRET["data"]["a"]}}  # type: ignore[index]  # a tree
+        codes = [plane.call("POST", SECRETS, each)["http"] for each in (SECRET, SECRET, refused)]
+    assert codes == [201, 409, 422]
+    return machine.run("envtest")
+
+
+def advance(machine: Machine) -> str:
+    """The clock of the first cluster can't jump, because it serves etcd's API."""
+    log, path = machine.home / "advance", machine.home / "advance.yaml"
+    with machine.serving(
+        log, "is ready", "up", "--port=0", "--nodes=1", "--test-bench", f"--kubeconfig={path}"
+    ):
+        machine.fail_pod("web", kubeconfig=path)
+        return machine.run("advance", "1m", f"--kubeconfig={path}") + log.read_text()
+
+
+def bench(machine: Machine) -> str:
+    flags = "--runs=1 --requests=5 --connections=1 --before=1 --results=results"
+    text = machine.run("bench", "apiserver/get", *flags.split(), f"--kubeconfig={machine.kubeconfig}")
+    files = list((machine.home / "results").iterdir())
+    assert {each.suffix for each in files} == {".json", ".html"}
+    return text + "".join(each.read_text() for each in files)
+
+
+def image_import(machine: Machine) -> str:
+    require_user_namespaces()
+    image = Built(layer(entry("password", CANARY.encode())))
+    manifest = json.dumps([{"Config": "config", "RepoTags": ["app:1"], "Layers": ["layer"]}]).encode()
+    files = entry("layer", image.layers[0]), entry("config", image.config), entry("manifest.json", manifest)
+    (machine.home / "image.tar").write_bytes(layer(*files))
+    return commands("image import image.tar", "image ls", "image ls -o json", "image rm app:1")(machine)
+
+
+def image_pull(machine: Machine) -> str:
+    login = {"auth": b64encode(f"user:{CANARY}".encode()).decode()}
+    (machine.home / "auth.json").write_text(json.dumps({"auths": {machine.receiver: login}}))
+    text = machine.run("image", "pull", "--authfile=auth.json", f"{machine.receiver}/app:1", status=1)
+    assert "401" in text
+    return text
+
+
 ROWS: dict[str, Row | str] = {
     "why": why,
     "requests": commands("requests", "requests -o json", "requests --role a"),
@@ -246,7 +355,7 @@ ROWS: dict[str, Row | str] = {
     "fault list": "see fault add",
     "fault delete": "see fault add",
     "settled": commands("settled --quiet=10ms"),
-    "advance": "it prints only the time",
+    "advance": advance,
     "snapshot": commands("snapshot saved"),  # the file has the Secrets, and only its owner can read it
     "list": commands("list -o json"),
     "kubeconfig": commands("kubeconfig"),
@@ -258,7 +367,7 @@ ROWS: dict[str, Row | str] = {
     "controller-manager": component("controller-manager --secure-port=0 --leader-elect=false --controllers=garbagecollector,serviceaccount-token"),
     "kubelet": component("kubelet --node-name=alone --port=0", node="alone"),
     "dns": component("dns --port=0 --verify-pods --upstream=127.0.0.1"),
-    "proxy": "it watches only Services, EndpointSlices and its Node, and changes the network of its host",
+    "proxy": proxy,
     "join": join,
     "simulate": simulate,
     "shake": shake,
@@ -268,12 +377,17 @@ ROWS: dict[str, Row | str] = {
     "store snapshot status": "see store snapshot save",
     "store snapshot restore": "see store snapshot save",
     "up": up,
-    "down": "the fixture checks it, and the complete log of up",
-    "bench": "it reports only times and counts",
-    "envtest": "it prints a path, and its programs log as up does",
-    **dict.fromkeys(("doctor", "version", "image import", "image ls", "image pull", "image rm"), NO_CLUSTER),
+    "down": "the fixture checks it, the complete log of up, and all traces",
+    "bench": bench,
+    "envtest": envtest,
+    "doctor": commands("doctor"),
+    "version": commands("version"),
+    "image import": image_import,
+    "image ls": "see image import",
+    "image rm": "see image import",
+    "image pull": image_pull,
 }  # fmt: skip
-"""A string says why the command is not run in a row of its own."""
+"""A string says where else the command is run."""
 
 
 def leaks(text: str) -> list[str]:
@@ -281,12 +395,26 @@ def leaks(text: str) -> list[str]:
 
 
 @pytest.fixture(scope="module")
-def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
-    machine = Machine(tmp_path_factory.mktemp("home"))
+def receiver() -> Iterator[str]:
+    traces: list[str] = []
+    with ThreadingHTTPServer(("127.0.0.1", 0), Receiver) as server:
+        server.traces = traces  # type: ignore[attr-defined]  # for its handlers
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield f"127.0.0.1:{server.server_port}"
+        server.shutdown()
+    assert "secrets" in "".join(traces)
+    assert not leaks("".join(traces))
+
+
+@pytest.fixture(scope="module")
+def machine(tmp_path_factory: pytest.TempPathFactory, receiver: str) -> Iterator[Machine]:
+    machine = Machine(tmp_path_factory.mktemp("home"), receiver)
     policy = {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "rules": [{"level": "Metadata"}]}
     (machine.home / "policy").write_text(json.dumps(policy))
     flags = "--detach --port=0 --etcd-port=0 --nodes=1 --dashboard --test-bench --log-level=debug -o json"
-    started = machine.run("up", *flags.split(), "--audit-policy-file=policy", "--audit-log-path=audit")
+    started = machine.run(
+        "up", *flags.split(), machine.tracing, "--audit-policy-file=policy", "--audit-log-path=audit"
+    )
     try:
         machine.facts = json.loads(started.splitlines()[-1])
         machine.fail_pod("web")
@@ -303,7 +431,7 @@ def test_every_command_has_a_row() -> None:
 @pytest.mark.long
 @pytest.mark.skipif(sys.platform == "win32", reason="it ends commands by a signal")
 @pytest.mark.parametrize("command", [name for name, row in ROWS.items() if callable(row)])
-def test_the_output_has_no_secret(command: str, machine: Machine) -> None:
+def test_the_output_has_no_secret(command: str, machine: Machine, capfd: pytest.CaptureFixture[str]) -> None:
     row = ROWS[command]
     assert callable(row)
-    assert not leaks(row(machine))
+    assert not leaks(row(machine) + "".join(capfd.readouterr()))
