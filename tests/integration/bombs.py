@@ -33,8 +33,8 @@ from kube.client.http.codec import HTTPRequest
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import Request
 from kube.client.kubeconfig import kubeconfig
-from kube.client.objects import sources
 from kube.client.kubeconfig.connection import Connection
+from kube.client.objects import sources
 from kube.cri.images import unpack
 from kube.cri.images.archive import open_archive
 from kube.cri.images.documents import ImageError

@@ -38,7 +38,7 @@ LEGACY_VALUES = {
     r"cidrs?|except|.*CIDRs?|.*Ranges": "010.200.000.1/24",
 }
 """Values that older releases accepted, by the name of the field."""
-IDENTITY = {"apiVersion", "kind", "name", "namespace", "uid", "resourceVersion", "generation", "finalizers"}
+IDENTITY = {"apiVersion", "kind", "name", "namespace", "uid", "resourceVersion", "finalizers"}
 """The API server has always set or required these fields, and an unknown finalizer is meant to keep its object."""
 
 WEB = {"matchLabels": {"app": "web"}}
@@ -232,3 +232,62 @@ def put(tree, path, value):
         del tree[path[-1]]
     else:
         tree[path[-1]] = deepcopy(value)
+
+
+POOL = {
+    "spec": {"replicas": 1, "size": "small", "ports": [{"name": "a"}]},
+    "status": {"replicas": 1, "selector": "app=pool", "conditions": [{"type": "Ready", "status": "True"}]},
+}
+
+
+def schema_of(tree):
+    """Every field is required."""
+    if isinstance(tree, dict):
+        properties = {key: schema_of(value) for key, value in tree.items()}
+        return {"type": "object", "properties": properties, "required": list(tree)}
+    if isinstance(tree, list):
+        keyed = {"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": [next(iter(tree[0]))]}
+        return {"type": "array", "items": schema_of(tree[0]), **keyed}
+    rule = "self >= 0" if isinstance(tree, int) else "!self.contains('!')"
+    bounded = {"type": "integer"} if isinstance(tree, int) else {"type": "string", "maxLength": 20}
+    return {**bounded, "x-kubernetes-validations": [{"rule": rule}]}
+
+
+def custom_changes(tree, path=()):
+    """The schema of a CRD may have changed in any way since its objects were stored."""
+    for key, known in enumerate(tree) if isinstance(tree, list) else tree.items():
+        for value in (MISSING, None, BAD, -1, known * 2 if isinstance(known, list) else [BAD]):
+            yield (*path, key), value
+        if isinstance(known, dict | list):
+            yield from custom_changes(known, (*path, key))
+
+
+def custom_trees():
+    """A CRD, a valid object and its invalid variants, and the objects whose controllers read them."""
+    scale = {"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas", "labelSelectorPath": ".status.selector"}  # fmt: skip
+    version = {"name": "v1", "served": True, "storage": True, "subresources": {"status": {}, "scale": scale}}
+    spec = {
+        "group": "example.org",
+        "scope": "Namespaced",
+        "names": {"plural": "pools", "kind": "Pool"},
+        "versions": [{**version, "schema": {"openAPIV3Schema": schema_of(POOL)}}],
+    }
+    status = {
+        "acceptedNames": {**spec["names"], "singular": "pool", "listKind": "PoolList"},
+        "conditions": [{"type": each, "status": "True"} for each in ("NamesAccepted", "Established")],
+    }
+    yield stored(TABLE.resolve("crd")[0], "pools.example.org", {"spec": spec, "status": status})
+    metadata = [(("metadata", "labels"), {"a": BAD}), (("metadata", "generation"), -1)]
+    for number, (path, value) in enumerate([(("spec", "replicas"), 1), *metadata, *custom_changes(POOL)]):
+        name = f"pool-x{number}" if number else "healthy"
+        target = {"apiVersion": "example.org/v1", "kind": "Pool", "name": name}
+        pool = stored(TABLE.resolve("cm")[0], name, {"apiVersion": "example.org/v1", "kind": "Pool", **POOL})
+        put(pool, path, value)
+        yield pool
+        owner = {**target, "uid": pool["metadata"]["uid"], "controller": True, "blockOwnerDeletion": True}
+        for kind, tree in {
+            "pod": {"metadata": {"labels": {"pool": name}, "ownerReferences": [owner]}, "spec": POD},
+            "pdb": {"spec": {"maxUnavailable": 1, "selector": {"matchLabels": {"pool": name}}}},
+            "hpa": {"spec": {"scaleTargetRef": target, "minReplicas": 2, "maxReplicas": 3}},
+        }.items():
+            yield stored(TABLE.resolve(kind)[0], name, tree)

@@ -44,6 +44,7 @@ from tests.integration.invalid_objects import (
     TABLE,
     WEBHOOK,
     all_variants,
+    custom_trees,
     merged,
     stored,
     stored_resources,
@@ -52,7 +53,9 @@ from tests.integration.test_extreme_objects import complaints  # noqa: F401  # a
 
 PARTS = 32
 SEARCH = os.environ.get("HYPOTHESIS_PROFILE") == "search"
-LEGACY = re.compile(r"matchExpressions\.0\.values = \['n|= \[?'?010\.|x%|: status is missing")
+LEGACY = re.compile(
+    r"matchExpressions\.0\.values = \['n|= \[?'?010\.|x%|: status is missing|(pod|job)-x\d+: (metadata.generation = -1|status.(completionTime|failed|succeeded) =)"
+)
 NEIGHBOURS = Path(__file__).with_name("healthy_neighbours.yaml")
 CONVERGED = {
     "deployment/web": lambda found: found.status.ready_replicas == 2,
@@ -95,7 +98,8 @@ def as_backup(trees, _):
     keys = []
     for revision, tree in enumerate(trees, 2):
         resource, metadata = TABLE.by_api_version(tree["apiVersion"], tree["kind"]), tree["metadata"]
-        key = resource.prefix() + f"{metadata['namespace']}/{metadata['name']}".lstrip("/")
+        prefix = resource.prefix() if resource else "/registry/example.org/pools/"
+        key = prefix + f"{metadata['namespace']}/{metadata['name']}".lstrip("/")
         keys.append(KeyValue(key.encode(), json.dumps(tree).encode(), revision, revision, 1, 0))
     return Snapshot(Contents(revision=len(keys) + 2, keys=tuple(keys)))
 
@@ -144,6 +148,34 @@ def test_invalid_objects_stop_no_others(part, source, complaints, tmp_path):  # 
     assert complaints.found == []
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("source", [as_backup, as_dump])
+def test_invalid_custom_resources_stop_no_others(source, complaints, tmp_path):  # noqa: F811  # the fixture
+    """Each has an autoscaler, a pod with a PodDisruptionBudget, and a finalizer of the garbage collector."""
+    trees = list(custom_trees())
+    names = sorted(each["metadata"]["name"] for each in trees if each["kind"] == "Pool")
+    snapshot = source([*trees_of(()), *trees], tmp_path)
+
+    async def main():
+        async with Cluster(snapshot=snapshot, nodes=NODES, clock=LoopClock(1_800_000_000), seed=1) as cluster:
+            client = cluster.client
+            await client.apply(NEIGHBOURS, namespace=SHARED)
+            for name, condition in CONVERGED.items():
+                await client.wait_for(*name.split("/"), condition, namespace=SHARED, timeout=120)
+            await client.wait_for(
+                "pdb", "healthy", lambda now: now.status.expected_pods > 0, namespace=SHARED, timeout=120
+            )
+            await asyncio.sleep(20)
+            assert [each.metadata.name for each in await client.list("pools", namespace=SHARED)] == names
+            await not_ready(client, client.logs)
+            await client.delete_collection("pools", namespace=SHARED, propagation_policy="Foreground")
+            await delete_all(client, ())
+            assert [actor.path for actor in cluster.system.describe() if actor.restarts] == []
+
+    run(main())
+    assert complaints.found == []
+
+
 async def ask_admission(client):
     """The invalid policies, webhooks, quotas and limits may refuse these objects, but only with an API error."""
     for kind, tree in (("PodTemplate", {"template": {"spec": POD}}), ("Pod", {"spec": POD})):
@@ -163,12 +195,9 @@ async def explain(client, variants):
 
 async def delete_all(client, variants):
     for each in variants:
-        # As in Kubernetes, an unavailable APIService keeps namespaces, and a Job whose status is refused keeps its pods.
-        if not each.resource.namespaced or (each.resource.kind == "Job" and each.path[0] == "status"):
+        if not each.resource.namespaced:  # as in Kubernetes, an unavailable APIService keeps namespaces
             with ignoring(is_not_found):
-                await client.delete(
-                    each.resource.type, each.name, namespace=SHARED if each.resource.namespaced else None
-                )
+                await client.delete(each.resource.type, each.name)
     for name in (SHARED, LIMITED):
         await client.delete("namespace", name)
         await client.wait_for_deletion("namespace", name, timeout=300)

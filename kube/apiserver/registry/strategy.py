@@ -165,6 +165,8 @@ class Strategy:
         is_deleted = old.metadata.deletion_timestamp is not None
         if not faults or self.resource.is_custom or not (is_deleted or ctx.subresource == "status"):
             return faults
+        if old.metadata.generation < 0:  # controllers copy it
+            faults = [each for each in faults if not each.field.endswith(".observedGeneration")]
         known = self.with_metadata_errors(ctx, self.validate_update(ctx, old, old), old, old)
         return [
             each

@@ -10,7 +10,7 @@ from kube.api.helpers.jobs import external_manager
 from kube.api.helpers.pods import is_pod_terminal
 from kube.api.types.batch_v1 import Job, JobCondition, JobStatus
 from kube.api.types.core_v1 import Pod
-from kube.apimachinery.errors import is_not_found
+from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.meta.accessor import controller_of
 from kube.apimachinery.time import from_seconds
 from kube.client.events import NORMAL, WARNING
@@ -132,8 +132,13 @@ class JobController:
         since, sync = self._environment.monotonic(), Sync()
         try:
             return Result(await self._sync(key, job, sync))
-        except Exception:
+        except Exception as error:
             sync.failed = True
+            if _is_status_invalid(
+                error
+            ):  # nothing can be counted, and the pods would keep their namespace forever
+                pods = filter(is_tracked, self._pods.by_index(BY_CONTROLLER, job.metadata.uid))
+                await self._patch_all([pod for pod in pods if pod.metadata.deletion_timestamp], REMOVAL)
             raise
         finally:
             self._metrics.count_sync(job, sync, self._environment.monotonic() - since)
@@ -306,3 +311,8 @@ class JobController:
         last = true_condition(job, "Failed")
         assert last is not None
         recorder.event(job, WARNING, last.reason, last.message)
+
+
+def _is_status_invalid(error: Exception) -> bool:
+    """Validation refuses the next status of a Job from a dump, if its stored status is invalid."""
+    return isinstance(error, ApiError) and any(cause.field.startswith("status.") for cause in error.causes)
