@@ -37,14 +37,14 @@ def parse(pem: bytes) -> CertificateRequest:
     names: x509.SubjectAlternativeName | None = None
     with suppress(x509.ExtensionNotFound):
         names = request.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    found = names or x509.SubjectAlternativeName([])
+    values_of: Any = names.get_values_for_type if names else lambda _: ()
     return CertificateRequest(
         common_name="".join(subject(NameOID.COMMON_NAME)[-1:]),
         organizations=subject(NameOID.ORGANIZATION_NAME),
-        dns_names=tuple(found.get_values_for_type(x509.DNSName)),
-        addresses=tuple(map(str, found.get_values_for_type(x509.IPAddress))),
-        emails=tuple(found.get_values_for_type(x509.RFC822Name)),
-        uris=tuple(found.get_values_for_type(x509.UniformResourceIdentifier)),
+        dns_names=tuple(values_of(x509.DNSName)),
+        addresses=tuple(map(str, values_of(x509.IPAddress))),
+        emails=tuple(values_of(x509.RFC822Name)),
+        uris=tuple(values_of(x509.UniformResourceIdentifier)),
         content=request,
         names=names,
     )
