@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from kube.base.cache import memoize
 
-MAX_CLASSES: Final = 100
+MAX_CLASSES: Final = 32
 """The most different classes and characters beyond ASCII beside a Unicode class. Each takes a pass over all of Unicode."""
 _MAX_WRITTEN: Final = 2 << 20
 
