@@ -260,6 +260,7 @@ async def test_no_request_breaks_the_server(
                         faults.append(f"500: {shown}")
                     if target.isascii() or reply.status != 400:  # the HTTP parser refuses other targets
                         audit_ids[reply.headers.get("Audit-Id", "").encode("latin-1").decode()] = shown
+        rest.close()  # on a busy machine, the server has closed this idle connection by now
         for path in ("/testbench/requests", "/testbench/role", "/metrics"):
             assert rest("GET", path).status == 200
         rest("GET", f"{SPACE}/configmaps/the-last-one")
