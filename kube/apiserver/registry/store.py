@@ -86,9 +86,8 @@ class Store:
 
     async def get(self, ctx: Context) -> ObjectResult:
         if ctx.options.resource_version and self.resource.kind == "Event":
-            parse_revision(
-                ctx.options.resource_version
-            )  # upstream has no cache for Events, so this is 400 and not 500
+            # Upstream has no watch cache for Events, so a malformed version gets 400 and not 500.
+            parse_revision(ctx.options.resource_version)
         try:
             key = self.key(ctx.namespace, ctx.name)
             entry = await self.storage.get(key, ctx.options.resource_version or "")

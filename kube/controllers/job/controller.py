@@ -134,9 +134,8 @@ class JobController:
             return Result(await self._sync(key, job, sync))
         except Exception as error:
             sync.failed = True
-            if _is_status_invalid(
-                error
-            ):  # nothing can be counted, and the pods would keep their namespace forever
+            if _is_status_invalid(error):
+                # Nothing can be counted, and the pods' finalizers would keep their namespace forever.
                 pods = filter(is_tracked, self._pods.by_index(BY_CONTROLLER, job.metadata.uid))
                 await self._patch_all([pod for pod in pods if pod.metadata.deletion_timestamp], REMOVAL)
             raise
