@@ -90,7 +90,11 @@ def simulate(  # noqa: PLR0917  # click passes them by name
     """Act out a scenario on a simulated cluster, and say how its pods fared.
 
     An hour passes in seconds. Several scenarios are compared. Ctrl-C ends the run early and reports what has happened
-    until then. The file names the nodes, the workloads with their arrivals, and failures:
+    until then. The exit status is 1 if an expectation fails or the answer is no, and 3 if something could not be checked.
+
+    Three questions about your own cluster need no scenario, such as: kube simulate --from cluster.yaml --survive
+
+    A scenario can start from such a dump too, with the field from. Or it names the nodes and the workloads:
 
     \b
       duration: 30m
@@ -102,17 +106,8 @@ def simulate(  # noqa: PLR0917  # click passes them by name
         manifest:                   # a pod, any other objects, or a file's path
           spec: {containers: [{name: report, image: report}]}
       failures: [{zone: b, at: 10m, for: 5m}]
-
-    It can also start from a dump of your cluster, take steps, and state what must hold:
-
-    \b
-      from: cluster.yaml
-      steps: [{at: 10m, drain: {zone: b}}]
-      expect: [{workload: deployment/shop, minReady: 80%}]
-
-    Three questions need no file: kube simulate --from cluster.yaml --survive
-
-    The exit status is 1 if an expectation fails or the answer is no, and 3 if something could not be checked.
+      steps: [{at: 20m, drain: {zone: a}}]
+      expect: [{stepsComplete: true}]
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
     from kube.cli.simulate.process import NOT_CONFIGURED, ScenarioRuns  # noqa: PLC0415  # help comes without the cluster
 

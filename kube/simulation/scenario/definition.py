@@ -202,7 +202,10 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
         for index, workload in enumerate(self.workloads):
             if workload.arrivals is not None and workload.arrivals.begin >= self.duration:
                 yield ("workloads", index, "arrivals", "from"), _OVER
-        times = {"failures": [each.at for each in self.failures], "steps": [each.at for each in self.steps]}
+        times: dict[str, Sequence[object]] = {
+            "failures": [each.at for each in self.failures],
+            "steps": [each.at for each in self.steps],
+        }
         for name, entries in times.items():
             for index, at in enumerate(entries):
                 if isinstance(at, float) and at >= self.duration:
