@@ -16,6 +16,7 @@ from kube.apimachinery.errors import CAUSE_NAMESPACE_TERMINATING, ApiError, is_c
 from kube.apimachinery.labels import SelectorError
 from kube.base.cause import CURRENT, Cause, Tracer
 from kube.base.checkpoints import checkpoint
+from kube.base.logging import USER, get_logger
 from kube.base.timers import Timer
 from kube.client.workqueue import InvalidObjectError, NotYetError, RateLimiter, Reconciler, Result, WorkQueue
 
@@ -93,10 +94,12 @@ class Controller(Actor[Message]):
         subscribe: Subscribe | None = None,
         workers: int = 1,
         rate_limiter: Callable[[], RateLimiter] | None = None,
+        is_built_in: bool = True,
     ) -> None:
         if workers < 1:
             raise ValueError(f"{name} needs at least one worker, not {workers}")
         self._name = name
+        self._is_built_in = is_built_in
         self._queue_name = queue or name
         self._reconcile = reconciler.reconcile
         self._subscribe = subscribe
@@ -210,7 +213,8 @@ class Controller(Actor[Message]):
         if _is_from_stale_cache(key, error) or now < self._quiet.get(key, now):
             return
         self._quiet[key] = now + max(seconds, QUIET)
-        line = self.context.log.bind(key=key, retries=self._queue.num_requeues(key) - 1)
+        log = self.context.log if self._is_built_in else get_logger(USER).bind(controller=self._name)
+        line = log.bind(key=key, retries=self._queue.num_requeues(key) - 1)
         if isinstance(error, (ApiError, OSError, NotYetError, InvalidObjectError, SelectorError)):
             line.warning("reconcile failed", error=str(error))
         else:

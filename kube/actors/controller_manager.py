@@ -22,6 +22,7 @@ from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError
 from kube.base.callbacks import require_sync
 from kube.base.checkpoints import checkpoint
+from kube.base.logging import USER, get_logger
 from kube.base.offload import offload
 from kube.client.cache.consistency import ConsistencyStore, ConsistentReconciler, NotingTransport
 from kube.client.cache.lister import Lister
@@ -36,7 +37,7 @@ from kube.controllers.cache_metrics import register_readings
 from kube.controllers.framework.interface import Controller, Environment, Watch
 from kube.controllers.framework.metrics import stale_syncs
 from kube.controllers.framework.missed import MissedChanges
-from kube.controllers.initializers import NewController
+from kube.controllers.initializers import NewController, is_built_in
 from kube.controllers.names import EVENT_SOURCES, QUEUES, SERVICE_ACCOUNTS, enabled
 
 R = TypeVar("R")
@@ -134,7 +135,7 @@ class ControllerManager(Actor[WaitSynced | Activate]):
         self._forgetters: dict[str, Callable[[Resource], None]] = {}
         """The same controllers, called for each kind that is no longer served."""
 
-    def on_start(self) -> None:
+    def on_start(self) -> Awaitable[None] | None:
         context = self.context
         tasks = context.tasks  # closed before the controllers stop one after the other
         self._writer = NotingTransport(self._transport, lambda: tasks.closed)
@@ -155,6 +156,21 @@ class ControllerManager(Actor[WaitSynced | Activate]):
             labels=("name", "manager"),
         )
         self._kinds = CustomKinds(self._client.resources)
+        if all(map(is_built_in, self._names)):
+            self._start_all()
+            return None
+        return self._start_with_custom_kinds()
+
+    async def _start_with_custom_kinds(self) -> None:
+        """A program's own controllers ask for their listers at once."""
+        try:
+            for crd in await TypedClient(self._transport).list(CustomResourceDefinition):
+                self._kinds.change(None, crd)
+        except ApiError as error:  # controllers of built-in kinds work without them
+            get_logger(USER).warning("custom resources can't be watched without their CRDs", error=str(error))
+        self._start_all()
+
+    def _start_all(self) -> None:
         later = [name for name in self._names if name in ACTIVATION and name not in self._activated]
         for name in self._names:
             if name not in later:
@@ -237,7 +253,7 @@ class ControllerManager(Actor[WaitSynced | Activate]):
             client=TypedClient(
                 self._writer,
                 resources=self._client.resources,
-                service_account=SERVICE_ACCOUNTS.get(name, f"{name}-controller"),
+                service_account=SERVICE_ACCOUNTS.get(name, f"{name}-controller") if is_built_in(name) else "",
             ),
             listers=self.informers,
             recorder=recorder,
@@ -272,6 +288,7 @@ class ControllerManager(Actor[WaitSynced | Activate]):
                 queue=QUEUES.get(name, name),
                 workers=controller.workers,
                 rate_limiter=RATE_LIMITERS.get(name),
+                is_built_in=is_built_in(name),
             )
 
         ref = self.context.spawn(factory, name=name)

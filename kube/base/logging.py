@@ -16,7 +16,23 @@ from kube.base.cause import CURRENT
 
 ROOT: Final = "kube"
 
+USER: Final = f"{ROOT}.user"
+"""The logger for failures of the program's own code, such as its controllers."""
+
+
+class _LastResort(logging.Handler):
+    """Does what Python does in a program without logging. The NullHandler of ``kube`` would prevent that."""
+
+    def emit(self, record: logging.LogRecord) -> None:
+        handlers = (each for name in (USER, ROOT, None) for each in logging.getLogger(name).handlers)
+        if logging.lastResort and all(
+            isinstance(each, _LastResort | logging.NullHandler) for each in handlers
+        ):
+            logging.lastResort.handle(record)
+
+
 logging.getLogger(ROOT).addHandler(logging.NullHandler())
+logging.getLogger(USER).addHandler(_LastResort(logging.WARNING))
 
 
 class Logger:

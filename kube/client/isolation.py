@@ -8,6 +8,8 @@ import asyncio
 from collections.abc import Sequence
 from typing import Any, Final, TypeVar
 
+from msgspec.structs import replace
+
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.version import GroupVersion
@@ -110,13 +112,4 @@ def _isolated(request: Request) -> Request:
         kind = request.body.kind
         version = GroupVersion.parse(request.body.api_version).version
         raise serializer.cannot_be_handled(kind, version, kind, error) from None
-    return Request(
-        verb=request.verb,
-        resource=request.resource,
-        namespace=request.namespace,
-        name=request.name,
-        subresource=request.subresource,
-        body=body,
-        options=request.options,
-        warnings=request.warnings,
-    )
+    return replace(request, body=body)

@@ -10,6 +10,7 @@ from msgspec import Struct
 from kube.api.types.core_v1 import ServiceAccount
 from kube.base.wire.certificate_request import CertificateRequest
 from kube.controllers.framework.interface import Controller, Environment
+from kube.controllers.names import SERVICE_ACCOUNTS
 
 if TYPE_CHECKING:
     from kube.controllers.kwok.controller import Machines
@@ -140,6 +141,10 @@ def _make(name: str, settings: Settings | None, environment: Environment) -> Con
         arguments.append(_ARGUMENTS[name](module, settings))
     controller: Controller = getattr(module, maker)(environment, *arguments)
     return controller
+
+
+def is_built_in(name: str) -> bool:
+    return name in _CONTROLLERS or name in SERVICE_ACCOUNTS
 
 
 def initializers(settings: Settings) -> dict[str, NewController]:

@@ -46,6 +46,7 @@ SERVICE_ACCOUNTS: Final[Mapping[str, str]] = {
     "csrapproving": "certificate-controller",
     "csrcleaner": "certificate-controller",
     "csrsigning": "certificate-controller",
+    "service": "service-controller",
     "daemonset": "daemon-set-controller",
     "garbagecollector": "generic-garbage-collector",
     "horizontalpodautoscaling": "horizontal-pod-autoscaler",
