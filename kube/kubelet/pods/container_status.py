@@ -159,6 +159,8 @@ def _of_known(
     last = _last_state(known, before, facts)
     if waiting is not None and state.terminated is not None and not facts.terminal:
         last, state = state, _waiting(waiting)
+    elif waiting is not None and state.waiting is not None:  # it was created, but could not be started
+        state = _waiting(waiting)
     running = state.running is not None
     probes = facts.probes.get(known.id) if running else None
     if ends:

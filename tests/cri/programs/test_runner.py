@@ -159,8 +159,9 @@ async def test_a_coroutine(kube_cluster: Cluster):
 
 
 @pytest.mark.kube_cluster(programs=[ImageRule(image="missing", command="/no/such/program")])
-async def test_a_missing_program(kube_cluster: Cluster):
-    await run(kube_cluster, [], image="missing", policy="Always")
+@pytest.mark.parametrize("image", ["missing", "missing:1"], ids=["pulled", "present"])
+async def test_a_missing_program(kube_cluster: Cluster, image: str):
+    await run(kube_cluster, [], image=image, policy="Always")
 
     def reason(pod: Pod) -> str:
         waiting = pod.status.container_statuses[0].state.waiting if pod.status.container_statuses else None
