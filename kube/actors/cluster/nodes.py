@@ -84,6 +84,8 @@ class ClusterNodes:
             simulation=self._config.script,
         )
         """The parts that all nodes share."""
+        self._labels: Mapping[str, Mapping[str, str]] = {}
+        """The labels of a copy's Nodes. The kubelets of a dump don't know them."""
         self.cloud = self._make_cloud(chance) if config.autoscales else None
 
     def _make_cloud(self, chance: Chance) -> "Cloud":
@@ -167,6 +169,8 @@ class ClusterNodes:
     async def resume(self, killed: Iterable[KubeletConfig]) -> None:
         """Prepare the nodes of a copy before they start: the containers of the stored pods are there already."""
         self._killed |= {config.node_name: self.shared.node(config) for config in killed}
+        if self._config.script is not None and self._config.script.failures:
+            self._labels = {node.metadata.name: node.metadata.labels for node in await self._stored(Node)}
         for pod in await self._stored(Pod):
             if pod.spec.node_name not in ("", *self._killed) and not is_mirror_pod(pod):
                 self.shared.resumed.setdefault(pod.spec.node_name, []).append(pod)
@@ -207,7 +211,7 @@ class ClusterNodes:
         if simulation is not None and simulation.failures:
             failures = self.failures()
             for name in names:
-                failures.follow(self._nodes[name], simulation.failures, self._chance)
+                failures.follow(self._nodes[name], simulation.failures, self._chance, self._labels.get(name))
 
     def _container_nodes(self) -> "ContainerNodes":
         if self._containers is None:

@@ -72,11 +72,17 @@ class NodeFailures:
 
     # By plan
 
-    def follow(self, node: KubeletNode, plans: Sequence[NodeFailure], chance: Chance) -> None:
-        """Let the node fail as the plans prescribe. Their times count from now."""
+    def follow(
+        self,
+        node: KubeletNode,
+        plans: Sequence[NodeFailure],
+        chance: Chance,
+        labels: Mapping[str, str] | None = None,
+    ) -> None:
+        """Let the node fail as the plans prescribe. Their times count from now. ``labels`` replace those of its kubelet."""
         name, now = node.config.node_name, self._system.clock.monotonic()
         for number, plan in enumerate(plans):
-            if plan.concerns(name, node.config.labels):
+            if plan.concerns(name, labels or node.config.labels):
                 own = chance.fork(f"failure {number} of {name}")
                 self._wait(_Course(node, plan, now, plan.times(own), own))
 

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from kube import Cluster, Snapshot, SnapshotError
+from kube.api.helpers.nodes import is_node_ready
 from kube.client.objects import sources
 from kube.simulation import LoopClock, run
 
@@ -160,3 +161,17 @@ def test_manifests_and_the_start_of_a_dump_are_refused(load, tmp_path):
     (tmp_path / "cut").write_text("".join(EXAMPLE.read_text().splitlines(keepends=True)[:20]))
     with pytest.raises(SnapshotError, match="cut is neither a snapshot nor the whole output of kubectl get"):
         Snapshot.load(tmp_path / "cut")
+
+
+def test_a_failure_finds_the_nodes_of_a_dump_by_their_zone():
+    async def main():
+        snapshot = Snapshot.load(EXAMPLE.with_name("what-if") / "cluster.json")
+        script = {"failures": [{"zone": "b", "at": "10s"}]}
+        async with Cluster(snapshot=snapshot, simulation=script, clock=LoopClock(WRITTEN)) as cluster:
+            await asyncio.sleep(120)
+            return {
+                (node.metadata.labels["topology.kubernetes.io/zone"], is_node_ready(node))
+                for node in await cluster.client.list("nodes")
+            }
+
+    assert run(main()) == {("a", True), ("b", False), ("c", True)}
