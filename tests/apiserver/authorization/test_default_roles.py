@@ -25,8 +25,8 @@ JANE = UserInfo(username="jane", groups=("system:authenticated",))
 def test_names_are_unique_and_bindings_refer_to_what_is_there():
     assert len(BY_NAME) == len(OBJECTS)
     assert Counter(obj.kind for obj in OBJECTS) == {
-        "ClusterRole": 77,
-        "ClusterRoleBinding": 57,
+        "ClusterRole": 78,
+        "ClusterRoleBinding": 58,
         "Role": 7,
         "RoleBinding": 7,
     }
