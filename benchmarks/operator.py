@@ -159,7 +159,12 @@ async def measure(report: Report, options: Namespace, sample: Mapping[str, Any],
     async with Cluster(nodes=options.nodes, listen=("127.0.0.1", 0), tokens={token: OPERATOR}) as cluster:
         for path in options.setup:
             await cluster.client.apply(manifests_in(path, report))
-        (checked,) = await cluster.client.apply(copy_of(sample, 0), dry_run=True)
+        try:
+            (checked,) = await cluster.client.apply(copy_of(sample, 0), dry_run=True)
+        except (ApiError, LookupError) as error:
+            raise BenchmarkError(
+                f"{options.object} was refused: {error}. Its CRD and its namespace belong in --setup"
+            ) from None
         if readiness(options.until)(checked):
             raise BenchmarkError(f"{options.until} holds before the operator has run: choose another --until")
         ca = cluster.kubeconfig().connection().ca
