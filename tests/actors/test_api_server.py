@@ -105,7 +105,7 @@ async def test_the_objects_that_every_cluster_has(cluster):
         {"kubernetes.io/service-name": "kubernetes"},
     )
     await cluster.ready()
-    assert len(await cluster.names("clusterroles", "rbac.authorization.k8s.io")) == 77
+    assert len(await cluster.names("clusterroles", "rbac.authorization.k8s.io")) == 78
     assert "system::leader-locking-kube-scheduler" in await cluster.names(
         "roles", "rbac.authorization.k8s.io", "kube-system"
     )

@@ -34,7 +34,7 @@ FINDERS = {
     "why": "web",
 }
 """The commands that find a cluster, with their arguments."""
-OTHERS = {"up", "scheduler", "controller-manager", "kubelet", "proxy", "dns"}
+OTHERS = {"up", "simulate", "scheduler", "controller-manager", "kubelet", "proxy", "dns"}
 """They write the file of --kubeconfig, or require the flag."""
 CREDENTIALS = ("env", "kubeconfig", "token create", "token delete", "token list")
 
