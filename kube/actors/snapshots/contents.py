@@ -93,7 +93,11 @@ def _unpack(packed: bytes, name: str) -> bytearray:
 
 
 def _memory() -> float:
-    return math.inf if sys.platform == "win32" else os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    if sys.platform == "win32":
+        memory = math.inf
+    else:
+        memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    return memory
 
 
 def decode(data: bytes, name: str) -> Contents:
