@@ -7,7 +7,6 @@ where a test doesn't set a count of its own; what it finds is kept in .hypothesi
 import gc
 import os
 import random
-import sys
 from collections.abc import Generator, Iterator
 
 import pytest
@@ -15,6 +14,7 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
 from tests.cri.gate import require_user_namespaces
+from tests.store.waiting import open_descriptors
 
 pytest_plugins = ("tests.outcomes",)
 
@@ -80,9 +80,9 @@ def real_node() -> None:
 @pytest.fixture(autouse=True)
 def closes_what_it_opens(request: pytest.FixtureRequest) -> Iterator[None]:
     """Python warns of an open file or socket when it collects it. That must fail this test, and not a later one."""
-    before, promotions = _descriptors(), _promotions()
+    before, promotions = open_descriptors(), _promotions()
     yield
-    if _descriptors() - before:
+    if open_descriptors() - before:
         request.node.funcargs.clear()
         # A full collection takes a quarter of a second. It is needed only if objects of this test have become old.
         gc.collect(1 if _promotions() == promotions else 2)
@@ -91,7 +91,3 @@ def closes_what_it_opens(request: pytest.FixtureRequest) -> Iterator[None]:
 def _promotions() -> int:
     """The number of collections that have moved objects to the oldest generation."""
     return sum(generation["collections"] for generation in gc.get_stats()[1:])
-
-
-def _descriptors() -> set[str]:
-    return set() if sys.platform == "win32" else set(os.listdir("/dev/fd"))  # noqa: PTH208  # much faster

@@ -8,7 +8,6 @@ common name is its user, its organizations are its groups.
 
 from collections.abc import Callable, Iterable
 from datetime import UTC, datetime, timedelta
-from inspect import signature
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
 from typing import Any, Final
@@ -45,11 +44,6 @@ NODES: Final = "system:nodes"
 _backend = default_backend()  # loaded now, since the first signature would load it while an event loop waits
 IS_REPRODUCIBLE: Final = _backend.ecdsa_deterministic_supported()
 """Whether the library can sign as RFC 6979 says, which makes certificates and tokens reproducible from a seed."""
-_SIGNING: Final[dict[str, Any]] = (
-    {"ecdsa_deterministic": True}
-    if IS_REPRODUCIBLE and "ecdsa_deterministic" in signature(x509.CertificateBuilder.sign).parameters
-    else {}
-)
 
 _PrivateKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 
@@ -269,13 +263,14 @@ def _signed(
     """The library accepts only the class that had the name ``datetime`` at its first signature. If a test had frozen
     the date then, that is a subclass, also after the test.
     """
-    options = _SIGNING if isinstance(key, ec.EllipticCurvePrivateKey) else {}
+    deterministic = True if IS_REPRODUCIBLE and isinstance(key, ec.EllipticCurvePrivateKey) else None
     kinds: tuple[Any, ...] = (datetime, *datetime.__subclasses__())
     errors = []
     for kind in kinds:
         try:
             first, last = (kind(*each.timetuple()[:6]) for each in (begin, end))
-            return builder.not_valid_before(first).not_valid_after(last).sign(key, hashes.SHA256(), **options)
+            dated = builder.not_valid_before(first).not_valid_after(last)
+            return dated.sign(key, hashes.SHA256(), ecdsa_deterministic=deterministic)
         except TypeError as error:
             errors.append(error)
     raise errors[0]

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from tests.e2e.harness import Running
+from tests.store.waiting import open_descriptors, until
 
 NAMESPACE = "default"
 
@@ -70,6 +71,7 @@ async def test_kubernetes_asyncio(cluster: Running) -> None:
     await kubernetes_asyncio.config.load_kube_config(
         str(cluster.kubeconfig), client_configuration=configuration
     )
+    before = open_descriptors()
     async with kubernetes_asyncio.client.ApiClient(configuration) as api_client:
         core = kubernetes_asyncio.client.CoreV1Api(api_client)
         version = (await core.list_namespaced_config_map(NAMESPACE)).metadata.resource_version
@@ -97,6 +99,8 @@ async def test_kubernetes_asyncio(cluster: Running) -> None:
         await core.delete_namespaced_config_map("asyncio", NAMESPACE)
         await asyncio.wait_for(follower, 30)
         assert seen == ["ADDED", "MODIFIED", "DELETED"]
+    # aiohttp does not wait for the TLS shutdown of a connection that it has dropped, such as the watch's.
+    await until(lambda: not open_descriptors() - before, pause=0.01)
 
 
 @pytest.mark.filterwarnings("ignore:Kubernetes version .* is not supported:UserWarning")

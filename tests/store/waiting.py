@@ -1,7 +1,9 @@
 """Waiting for conditions without an event, and measures of time that a busy or slow machine does not change."""
 
 import asyncio
+import os
 import subprocess
+import sys
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -15,6 +17,10 @@ async def until(condition: Callable[[], bool], *, seconds: float = 60.0, pause: 
     async with asyncio.timeout(seconds):
         while not condition():  # noqa: ASYNC110  # the condition has no event to wait for
             await asyncio.sleep(pause)
+
+
+def open_descriptors() -> set[str]:
+    return set() if sys.platform == "win32" else set(os.listdir("/dev/fd"))  # noqa: PTH208  # much faster
 
 
 def slept() -> float:
