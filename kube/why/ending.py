@@ -16,7 +16,7 @@ def failed(evidence: Evidence) -> Iterator[Finding]:
     pod = evidence.pod
     disruption = find_condition(pod.status.conditions, DISRUPTION_TARGET)
     if disruption is not None and disruption.status == "True":
-        yield Finding(disruption.reason, f"The pod was chosen to end: {disruption.message}")
+        yield Finding(disruption.reason, f"The pod was disrupted: {disruption.message}")
     if pod.status.phase != FAILED or pod.metadata.deletion_timestamp is not None:
         return
     if pod.status.reason or pod.status.message:

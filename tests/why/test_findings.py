@@ -296,7 +296,7 @@ ROWS = [
                 ],
             )
         },
-        "PreemptionByScheduler: The pod was chosen to end: default-scheduler: preempting to accommodate a higher priority",
+        "PreemptionByScheduler: The pod was disrupted: default-scheduler: preempting to accommodate a higher priority",
         "",
         id="preemption",
     ),

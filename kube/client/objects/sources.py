@@ -139,11 +139,11 @@ def _of_tree(tree: Any, place: Place | None) -> Iterator[Item]:
                 f"this is not a Kubernetes object: {serializer.encode(tree)[:40].decode(errors='replace')}"
             )
         api_version, kind = convert.type_of(tree)
-    if not (kind.endswith("List") and isinstance(tree.get("items"), list | tuple)):
+    if not (kind.endswith("List") and isinstance(tree.get("items", 0), list | tuple | None)):
         yield Item(tree, place)
         return
     element = {"apiVersion": api_version, "kind": kind.removesuffix("List")}
-    for index, item in enumerate(tree["items"]):
+    for index, item in enumerate(tree["items"] or ()):  # kubectl cluster-info dump writes null
         inner = place._replace(steps=(*place.steps, "items", index)) if place else None
         yield from _of_tree({**element, **item} if isinstance(item, Mapping) else item, inner)
 

@@ -23,8 +23,8 @@ LOG = b'{"kind": "Pod"\n\xff\xfe==== END logs for container other of pod shop/we
 
 
 def listed(kind, *objects):
-    """As in kubectl cluster-info dump, the items don't name their kind."""
-    items = [{key: each[key] for key in each.keys() - {"kind", "apiVersion"}} for each in objects]
+    """As in kubectl cluster-info dump, the items don't name their kind, and are null if there are none."""
+    items = [{key: each[key] for key in each.keys() - {"kind", "apiVersion"}} for each in objects] or None
     return json.dumps({"kind": f"{kind}List", "apiVersion": "v1", "items": items}, indent=4).encode() + b"\n"
 
 
@@ -87,6 +87,7 @@ def test_what_is_not_read_and_what_cluster_info_lacks_is_noted(load):
     notes = load(FOLDER | {"more.txt": b"", "rcs.json": listed("ReplicationController")}).notes
     assert notes[1].startswith("kubectl cluster-info dump leaves out these kinds: StatefulSets")
     assert notes[0].endswith("*.json or *.yaml: more.txt")
+    assert not [note for note in notes if "ReplicationControllerList" in note]
 
 
 DAMAGED = {
