@@ -4,7 +4,7 @@ pods, and to the kubelets of other processes.
 
 from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
-from functools import cached_property, partial
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kube.apiserver.admission.plugins.lookup import Lookup
@@ -17,7 +17,7 @@ from kube.apiserver.webhook.services import ServiceResolver
 from kube.base.chance import Chance
 from kube.base.clock import Clock, without_jumps
 from kube.base.metrics import Metrics
-from kube.base.on_demand import OnDemand
+from kube.base.on_demand import OnDemand, cached_property
 
 if TYPE_CHECKING:
     import socket

@@ -16,10 +16,31 @@ only when they run one. Otherwise their help, the waiting process of ``kube up -
 cost 80 % of a start more. ``kube --help`` imports no command, and the table of resources no API type.
 """
 
+import sys
 from collections.abc import Callable
-from functools import cached_property
 from importlib import import_module
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING or sys.version_info >= (3, 12):
+    from functools import cached_property as cached_property  # noqa: PLC0414  # it is exported
+else:
+
+    class cached_property:  # noqa: N801  # the standard library's name
+        """That of Python 3.11 has one lock for all instances, so a thread that compiles one CRD's pattern would block
+        the event loop at any other pattern.
+        """
+
+        def __init__(self, compute: Callable[[Any], Any]) -> None:
+            self._compute = compute
+            self.__doc__ = compute.__doc__
+
+        def __set_name__(self, owner: type, name: str) -> None:
+            self._name = name
+
+        def __get__(self, instance: object, owner: type | None = None) -> Any:
+            if instance is None:
+                return self
+            return instance.__dict__.setdefault(self._name, self._compute(instance))
 
 
 class OnDemand:

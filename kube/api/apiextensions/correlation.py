@@ -3,7 +3,6 @@
 Source of the semantics: k8s.io/apiserver/pkg/cel/common (equality.go, maplist.go).
 """
 
-from functools import cached_property
 from typing import Final
 
 from kube.api.apiextensions.schema import Schema
@@ -12,6 +11,7 @@ from kube.api.validation_base.field import PART
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.serializer import encode, is_same
 from kube.base.cost import spend
+from kube.base.on_demand import cached_property
 
 NEVER_KEPT: Final = ("kind", "apiVersion")
 """The fields of a whole object that must be valid also if they have not changed."""

@@ -1,7 +1,6 @@
 """The objects of one version of a custom resource: how they are decoded, completed and converted."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from functools import cached_property
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -30,6 +29,7 @@ from kube.apimachinery.serializer import (
     is_same,
 )
 from kube.base.cost import spend
+from kube.base.on_demand import cached_property
 
 _GO_MAP: Final = "map[string]interface {}"
 

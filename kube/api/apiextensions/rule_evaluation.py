@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import cached_property
 from typing import Any, Final, Self
 
 from kube.api.apiextensions.correlation import NEVER_KEPT, element_key, elements_by_key, is_unchanged
@@ -19,6 +18,7 @@ from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
 from kube.api.validation_base.field import Field
 from kube.apimachinery.field import OMITTED
 from kube.apimachinery.json.text import JsonTree
+from kube.base.on_demand import cached_property
 from kube.cel.environment import Program
 from kube.cel.errors import CostExceeded, EvaluationError
 from kube.cel.schema.names import escape

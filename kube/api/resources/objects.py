@@ -1,7 +1,7 @@
 """The objects of a row of the resource table: how they are read, completed and patched."""
 
 from collections.abc import Callable, Iterable
-from functools import cache, cached_property, partial
+from functools import cache, partial
 from importlib import import_module
 from typing import Any, Final
 
@@ -20,6 +20,7 @@ from kube.apimachinery.managedfields.schema import Node
 from kube.apimachinery.patch.strategic import PatchSchema
 from kube.apimachinery.serializer import IGNORE, Decoded, DecodeError, decode, decode_strict, encode
 from kube.base.cost import in_order
+from kube.base.on_demand import cached_property
 
 StructType = type[Struct]
 

@@ -4,7 +4,6 @@ They cost nothing while there are no such objects. The first one loads the code.
 """
 
 from collections.abc import Callable
-from functools import cached_property
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
@@ -17,6 +16,7 @@ from kube.apiserver.registry.rest import Registry
 from kube.base.chance import Chance
 from kube.base.clock import Clock
 from kube.base.metrics import Metrics
+from kube.base.on_demand import cached_property
 
 if TYPE_CHECKING:
     from kube.apiserver.webhook.client import WebhookClient

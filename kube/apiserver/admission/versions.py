@@ -4,7 +4,7 @@ Admission works on stored versions. A webhook sees the version that its rules na
 """
 
 from collections.abc import Sequence
-from functools import cached_property, partial
+from functools import partial
 from typing import Any
 
 from msgspec import Raw, json
@@ -18,6 +18,7 @@ from kube.apiserver.authorization.interface import Authorizer
 from kube.apiserver.registry.rest import Registry
 from kube.base.cost import spend
 from kube.base.offload import offload
+from kube.base.on_demand import cached_property
 
 
 class Versions:

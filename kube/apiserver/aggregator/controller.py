@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
-from functools import cached_property, partial
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kube.api.types.apiregistration_v1 import APIService
@@ -21,7 +21,7 @@ from kube.apiserver.webhook.services import Objects
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
-from kube.base.on_demand import OnDemand
+from kube.base.on_demand import OnDemand, cached_property
 from kube.base.tasks import TaskOwner
 from kube.client.typed import TypedClient
 

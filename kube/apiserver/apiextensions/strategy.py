@@ -5,7 +5,6 @@ Source of the semantics: apiextensions-apiserver's pkg/registry/customresource (
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
@@ -29,6 +28,7 @@ from kube.apimachinery.names import label_key, name_is_dns_subdomain
 from kube.apimachinery.serializer import is_same
 from kube.apiserver.registry.context import Context, Undo
 from kube.apiserver.registry.strategy import StatusStrategy, Strategy, with_generation
+from kube.base.on_demand import cached_property
 
 if TYPE_CHECKING:
     from kube.api.apiextensions.rule_evaluation import RuleValidator

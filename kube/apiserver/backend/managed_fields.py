@@ -1,7 +1,6 @@
 """Maintains metadata.managedFields for the writes to one resource or subresource."""
 
 from collections.abc import Sequence
-from functools import cached_property
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -36,6 +35,7 @@ from kube.apiserver.registry.metadata import with_entries
 from kube.apiserver.registry.reset_fields import everything, reset_fields
 from kube.base.cache import memoize
 from kube.base.cost import spend
+from kube.base.on_demand import cached_property
 
 
 class _Versions:

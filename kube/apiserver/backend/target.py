@@ -1,7 +1,7 @@
 """How one resource or subresource is served, and the conversion between its API version and the stored one."""
 
 from collections.abc import Awaitable, Callable
-from functools import cached_property, partial
+from functools import partial
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -18,6 +18,7 @@ from kube.apiserver.registry.selection import Selectors
 from kube.apiserver.storage.interface import Entry, ListOptions, ListResult, Selection, StoredEvent
 from kube.base.checkpoints import batches
 from kube.base.offload import offload
+from kube.base.on_demand import cached_property
 
 _WITHOUT_MANAGERS: Final = ("Binding", "Eviction")
 """Kinds of bodies that are neither stored nor returned."""

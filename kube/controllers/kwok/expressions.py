@@ -4,13 +4,12 @@ The jq expressions of all stages of a kind are one program, so that an object is
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from kube.base.cache import memoize
 from kube.base.chance import Chance
 from kube.base.extras import install_command
-from kube.base.on_demand import OnDemand
+from kube.base.on_demand import OnDemand, cached_property
 from kube.cel.environment import Environment
 from kube.cel.errors import CompileError
 from kube.cel.types import DYN
