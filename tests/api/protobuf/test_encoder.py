@@ -4,6 +4,8 @@ import json
 from struct import unpack
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from kube.api.protobuf import (
     around_items,
@@ -13,6 +15,8 @@ from kube.api.protobuf import (
     protobuf_to_json,
     watch_event,
 )
+from kube.api.protobuf.generator import ENCODERS
+from kube.api.schema import _types
 from kube.base.wire.protowire import fields
 from tests.api.protobuf.test_decoder import POD
 
@@ -74,3 +78,23 @@ def test_verbs_are_a_message():
     data = json_to_protobuf(json.dumps(listed).encode())
     assert b'"\x0b\x0a\x03get\x0a\x04list' in data
     assert json.loads(protobuf_to_json(data)) == listed
+
+
+@pytest.mark.parametrize("ensure_ascii", [True, False])
+@given(text=st.text(max_size=5), repeats=st.sampled_from([1, 200, 5000]))
+def test_any_text_comes_back(ensure_ascii, text, repeats):
+    metadata = {"name": text * repeats, "labels": {text: text}}
+    obj = {
+        "kind": "ControllerRevision",
+        "apiVersion": "apps/v1",
+        "metadata": metadata,
+        "data": {text: [text]},
+    }
+    data = json.dumps(obj, ensure_ascii=ensure_ascii).encode()
+    assert json.loads(protobuf_to_json(json_to_protobuf(data))) == obj
+
+
+def test_the_encoder_of_every_type_can_be_generated():
+    names = [f"{package}.{name}" for package, name in _types()]
+    assert "core/v1.Pod" in names
+    assert {ENCODERS[name]({}) for name in names if "JSONSchemaPropsOr" not in name} == {""}
