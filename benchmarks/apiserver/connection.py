@@ -18,6 +18,7 @@ from benchmarks.harness import BenchmarkError
 TIMEOUT = 60.0
 """Seconds that a server may stay silent."""
 JSON = "application/json"
+PROTOBUF = "application/vnd.kubernetes.protobuf"
 MERGE_PATCH = "application/merge-patch+json"
 APPLY_PATCH = "application/apply-patch+yaml"
 RECORD = 16_384
@@ -34,10 +35,20 @@ class Endpoint:
     server_name: str = ""
 
     def request(self, method: str, path: str, body: Any = None, content_type: str = JSON) -> bytes:
-        """The bytes to send. Make them before the clock starts."""
+        """The bytes to send. Make them before the clock starts. With ``PROTOBUF`` the response is in that format too."""
         address = urlsplit(self.url)
-        headers = [("Host", address.netloc), ("Accept", JSON), ("User-Agent", "kube-bench/1"), *self.headers]
+        accept = PROTOBUF if content_type == PROTOBUF else JSON
+        headers = [
+            ("Host", address.netloc),
+            ("Accept", accept),
+            ("User-Agent", "kube-bench/1"),
+            *self.headers,
+        ]
         content = b"" if body is None else json.dumps(body, separators=(",", ":")).encode()
+        if content and content_type == PROTOBUF:
+            from kube.api.protobuf import json_to_protobuf  # noqa: PLC0415  # older checkouts lack it
+
+            content = json_to_protobuf(content)
         if content:
             headers += [("Content-Type", content_type), ("Content-Length", str(len(content)))]
         lines = "".join(f"{name}: {value}\r\n" for name, value in headers)

@@ -122,12 +122,18 @@ def phases(target: Target, group: str, collection: str, names: list[str]) -> dic
     }
 
 
-def measure(report: Report, target: Target, group: str, options: Namespace) -> None:
+def install(target: Target, group: str) -> str:
+    """Create the CRD, wait until it is served, and return the path of its objects."""
     endpoint, collection = target.endpoint, f"/apis/{group}/v1/namespaces/{target.namespace}/databases"
     endpoint.call("POST", DEFINITIONS, definition(group))
     end = time.monotonic() + TIMEOUT
     while endpoint.call("GET", collection, allowed=404 if time.monotonic() < end else 0) is None:
         time.sleep(0.05)
+    return collection
+
+
+def measure(report: Report, target: Target, group: str, options: Namespace) -> None:
+    endpoint, collection = target.endpoint, install(target, group)
     warm = [f"warm-{number}" for number in range(options.objects // 10)]
     names = [f"database-{number}" for number in range(options.objects)]
     for requests in phases(target, group, collection, warm).values():

@@ -12,7 +12,7 @@ from functools import partial
 
 import msgspec
 
-from benchmarks.apiserver.connection import MERGE_PATCH, Connection, Endpoint
+from benchmarks.apiserver.connection import JSON, MERGE_PATCH, Connection, Endpoint
 from benchmarks.apiserver.load import Caller, ClosedLoop, Generator, Sample
 from benchmarks.apiserver.target import Target
 from benchmarks.harness import BenchmarkError
@@ -162,7 +162,7 @@ class Watchers:
     def burst(self, pods: int, connections: int) -> tuple[Sample, float]:
         """Create pods as fast as possible. Also returns the creates per second.
 
-        The sample counts all events until the last watcher has the last pod, also those of a scheduler's writes.
+        The sample counts all events until the last watcher has the last pod.
         A server may end a watch that falls behind. Its events count until then.
         """
         generator, watchers = self._generator, self._all
@@ -186,17 +186,25 @@ class _List(msgspec.Struct):
     items: list[msgspec.Raw]
 
 
-def whole_list(target: Target, items: int) -> Sample:
+def whole_list(target: Target, items: int, media: str = JSON) -> Sample:
     """One list of all pods, from the request to the last byte. It must have ``items`` of them."""
     endpoint, collection = target.endpoint, target.pods
     with Generator(target.pids) as generator:
         recording, connection = Recording(generator, items * 6_000), Recorded(endpoint)
         recording.add(connection)
         generator.start_clock()
-        connection.send(endpoint.request("GET", collection))
+        connection.send(endpoint.request("GET", collection, content_type=media))
         recording.finish(lambda: connection.status)
         sample = generator.sample(1, [connection.arrival - generator.began], recording.until)
     connection.check()
-    if (found := len(msgspec.json.decode(b"".join(connection.body), type=_List).items)) != items:
+    body = b"".join(connection.body)
+    if media == JSON:
+        found = len(msgspec.json.decode(body, type=_List).items)
+    else:
+        from kube.base.wire.protowire import fields  # noqa: PLC0415  # older checkouts lack it
+
+        # Field 2 of the envelope is the list, and field 2 of that is an item.
+        found = sum(number == 2 for number, _ in fields(dict(fields(body.removeprefix(b"k8s\0")))[2]))
+    if found != items:
         raise BenchmarkError(f"a list had {found} pods instead of {items}")
     return sample

@@ -4,6 +4,7 @@ import json
 import secrets
 import sys
 import time
+import zlib
 from argparse import Namespace
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
@@ -32,6 +33,8 @@ class Target:
     pids: tuple[int, ...] = ()
     scheduler: str = NO_SCHEDULER
     pod_size: int = 0
+    pods_differ: bool = False
+    """Whether each pod has values and keys of its own, so that no cache of a server has seen its parts before."""
 
     @property
     def pods(self) -> str:
@@ -50,13 +53,15 @@ class Target:
 
     def pod(self, name: str) -> dict[str, Any]:
         """The server makes 2.7 KB of it, with defaults, managed fields and a status. ``pod_size`` pads the request."""
+        number = zlib.crc32(name.encode()) if self.pods_differ else 0
+        own = f"{number:x}" if self.pods_differ else ""
         container = {
-            "name": "web",
-            "image": "registry.example/web:1.27",
-            "env": [{"name": "MODE", "value": "bench"}],
-            "resources": {"requests": {"cpu": "100m", "memory": "64Mi"}},
+            "name": f"web{own}",
+            "image": f"registry.example/web:1.27{own}",
+            "env": [{"name": f"MODE{own}", "value": f"bench{own}"}],
+            "resources": {"requests": {"cpu": f"{100 + number % 900}m", "memory": f"{64 + number % 901}Mi"}},
         }
-        metadata: dict[str, Any] = {"name": name, "labels": {"app": "bench"}}
+        metadata: dict[str, Any] = {"name": name, "labels": {"app": f"bench{own}"}}
         spec = {"schedulerName": self.scheduler, "containers": [container]}
         pod = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
         if self.pod_size:

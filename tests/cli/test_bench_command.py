@@ -233,13 +233,13 @@ def test_the_generator_says_when_it_was_the_limit(share, notes):
 def test_a_ratio_is_above_one_where_this_project_is_ahead():
     report = Report(Result(benchmark="versus", rows=[]))
     for side, rate, time in ((0, 300.0, 10.0), (1, 100.0, 5.0)):
-        works = [versus.Measured("creates", rate, "1/s", 3), versus.Measured("list", time, "ms", 15)]
+        works = [versus.Measured("creates", rate, "1/s", 1 + 3 * side), versus.Measured("list", time, "ms")]
         for each in works:
             versus.record(report, side, each)
     versus.summarize(report, works)
     assert [line[:4] + line[5:6] for line in report.result.summary[1:]] == [
-        ["creates", "100/s", "300/s", "3.00", "3 met"],
-        ["list", "5 ms", "10 ms", "0.50", "15 missed"],
+        ["creates", "100/s", "300/s", "3.00", "4.00"],
+        ["list", "5 ms", "10 ms", "0.50", ""],
     ]
 
 
@@ -308,8 +308,8 @@ def test_another_cluster_is_left_as_it_was_even_after_ctrl_c(tmp_path):
     [
         (
             "versus",
-            "--alone --rounds 1 --watchers 2 --patches 2 --burst 2 --pods 7 --gets 5",
-            "kube-actors: LIST 10 pods",
+            "--alone --rounds 1 --watchers 2 --patches 2 --burst 2 --pods 7 --gets 5 --replicas 3",
+            "kube-actors: LIST 7 pods",
         ),
         (
             "apiserver/overload",

@@ -1,0 +1,208 @@
+"""The work that `kube bench versus` gives each side. Every row begins when the servers are idle."""
+
+import subprocess
+import time
+from argparse import Namespace
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+from typing import NamedTuple
+
+from benchmarks.apiserver import custom
+from benchmarks.apiserver.connection import PROTOBUF, TIMEOUT
+from benchmarks.apiserver.load import Generator, Sample
+from benchmarks.apiserver.recording import Watcher, Watchers, whole_list
+from benchmarks.apiserver.target import Target
+from benchmarks.harness import BenchmarkError
+from benchmarks.processes import processor_seconds
+
+LISTS = 5
+_IDLE_SHARE = 0.15
+"""Of a core."""
+_IDLE_SECONDS = 0.5
+_PODS_PER_NODE = 10
+_NEW_CRD_SECONDS = 5.0
+"""Kubernetes delays each create by two seconds while a CRD is new, which lasts up to this long."""
+
+
+class Measured(NamedTuple):
+    work: str
+    value: float
+    unit: str
+    processor: float | None = None
+    """The servers' processor seconds for each request, event or start, if they are known."""
+    sample: Sample | None = None
+    note: str = ""
+
+
+def _rate(work: str, sample: Sample) -> Measured:
+    return _of(work, sample.rate, "1/s", sample)
+
+
+def _of(work: str, value: float, unit: str, sample: Sample) -> Measured:
+    return Measured(
+        work, value, unit, None if sample.server is None else sample.server / sample.count, sample
+    )
+
+
+def _used(target: Target) -> float:
+    return processor_seconds(target.pids)
+
+
+def wait_until_idle(target: Target) -> None:
+    """Without the servers' processor times it can only pause. Raises BenchmarkError."""
+    end = time.monotonic() + TIMEOUT
+    while True:
+        before = _used(target)
+        time.sleep(_IDLE_SECONDS)
+        if _used(target) - before < _IDLE_SHARE * _IDLE_SECONDS:
+            return
+        if time.monotonic() > end:
+            raise BenchmarkError(f"the servers are still busy {TIMEOUT:.0f} s after the last request")
+
+
+def _send(target: Target, work: str, requests: list[bytes], connections: int) -> Measured:
+    wait_until_idle(target)
+    return _rate(
+        f"{work}, {connections} connection{'s' * (connections > 1)}", target.send(requests, connections)
+    )
+
+
+def _in_new_namespace(target: Target, name: str) -> Target:
+    (new := replace(target, namespace=name)).create_namespace()
+    return new
+
+
+def load(target: Target, kubeconfig: Path, options: Namespace) -> Iterator[Measured]:
+    """Everything but the start."""
+    target.create_namespace()
+    if {"watchers", "burst"} & set(options.rows):
+        yield from _watches(_in_new_namespace(target, "watches"), options)
+    if {"create", "get", "list", "informer"} & set(options.rows):
+        yield from _pods(target, kubeconfig, options)
+    if "protobuf" in options.rows:
+        yield from _protobuf(_in_new_namespace(target, "protobuf"), max(1, options.pods // 7))
+    if "custom" in options.rows:
+        yield from _custom_resources(target, max(1, options.pods // 14))
+    if "deployment" in options.rows:  # last, because its nodes have no kubelets, and fail after a while
+        yield _deployment(replace(_in_new_namespace(target, "deployment"), scheduler=""), options.replicas)
+
+
+def _watches(target: Target, options: Namespace) -> Iterator[Measured]:
+    count = options.watchers
+    target.fill("first", 1)
+    with Generator(target.pids) as generator:
+        watchers = Watchers(generator, target, "first-0", count, max(options.patches, options.burst))
+        if "watchers" in options.rows:
+            wait_until_idle(target)
+            sample = watchers.single_writes(options.patches)
+            for rank, name in ((50, "median"), (99, "p99")):
+                work = f"one write until the last of {count:,} watchers has it, {name}"
+                yield _of(work, sample.milliseconds(rank), "ms", sample)
+        if "burst" in options.rows:
+            wait_until_idle(target)
+            yield _rate(
+                f"events delivered in a burst to {count:,} watchers", watchers.burst(options.burst, 8)[0]
+            )
+
+
+def _pods(target: Target, kubeconfig: Path, options: Namespace) -> Iterator[Measured]:
+    names: list[str] = []
+    for connections, sevenths in ((1, 1), (16, 3), (64, 3)):
+        prefix, count = f"on-{connections}", max(1, options.pods * sevenths // 7)
+        names += (f"{prefix}-{number}" for number in range(count))
+        if "create" in options.rows:
+            yield _send(target, "create pods", target.creates(prefix, count), connections)
+        else:
+            target.fill(prefix, count)
+    if "get" in options.rows:
+        for connections, count in ((1, max(1, options.gets // 5)), (64, options.gets)):
+            paths = (f"{target.pods}/{names[number % len(names)]}" for number in range(count))
+            yield _send(
+                target, "GET pods", [target.endpoint.request("GET", each) for each in paths], connections
+            )
+    if "list" in options.rows:
+        wait_until_idle(target)
+        lists = sorted(
+            (whole_list(target, len(names)) for _ in range(LISTS)), key=lambda each: each.latencies
+        )
+        yield _of(f"LIST {len(names):,} pods", lists[LISTS // 2].milliseconds(50), "ms", lists[LISTS // 2])
+    if "informer" in options.rows and options.informer:
+        yield _informer(target, options.informer, kubeconfig, len(names))
+
+
+def _informer(target: Target, program: Path, kubeconfig: Path, pods: int) -> Measured:
+    wait_until_idle(target)
+    before = _used(target)
+    try:
+        command = [program.absolute(), kubeconfig, target.namespace]
+        ended = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise BenchmarkError(f"--informer {program} failed: {error}") from None
+    used = _used(target) - before if target.pids else None
+    match ended.stdout.split():
+        case [count, seconds, protocol] if count == str(pods) and not ended.returncode:
+            work = f"a client-go informer syncs {pods:,} pods"
+            return Measured(work, float(seconds) * 1e3, "ms", used, note=f"the informer used {protocol}")
+    raise BenchmarkError(f"the informer did not get {pods} pods: {ended.stdout}{ended.stderr[-500:]}")
+
+
+def _protobuf(target: Target, count: int) -> Iterator[Measured]:
+    """Nothing has read these pods in protobuf before, so each one has to be encoded."""
+    endpoint, names = target.endpoint, [f"pod-{number}" for number in range(count)]
+    creates = [endpoint.request("POST", target.pods, target.pod(name), PROTOBUF) for name in names]
+    yield _send(target, "protobuf: create pods", creates, 1)
+    updates = []
+    for pod in endpoint.call("GET", target.pods)["items"]:
+        pod["metadata"]["annotations"] = {"revision": "2"}
+        body = {"apiVersion": "v1", "kind": "Pod", **pod}
+        updates.append(endpoint.request("PUT", f"{target.pods}/{pod['metadata']['name']}", body, PROTOBUF))
+    yield _send(target, "protobuf: update pods", updates, 1)
+    gets = [endpoint.request("GET", f"{target.pods}/{name}", content_type=PROTOBUF) for name in names]
+    yield _send(target, "protobuf: first GET of pods", gets, 1)
+    wait_until_idle(target)
+    sample = whole_list(target, count, PROTOBUF)
+    yield _of(f"protobuf: first LIST of {count:,} pods", sample.milliseconds(50), "ms", sample)
+
+
+def _custom_resources(target: Target, count: int) -> Iterator[Measured]:
+    group = "bench.example.com"
+    collection = custom.install(target, group)
+    time.sleep(_NEW_CRD_SECONDS)
+    for requests in custom.phases(target, group, collection, ["first"]).values():
+        target.send(requests, 1)
+    phases = custom.phases(target, group, collection, [f"database-{number}" for number in range(count)])
+    for verb, requests in phases.items():
+        yield _send(target, f"custom resources: {verb}", requests, 4)
+
+
+def _deployment(target: Target, replicas: int) -> Measured:
+    endpoint = target.endpoint
+    resources = {"cpu": "32", "memory": "128Gi", "pods": "110"}
+    status = {
+        "capacity": resources,
+        "allocatable": resources,
+        "conditions": [{"type": "Ready", "status": "True"}],
+    }
+    for number in range(-(-replicas // _PODS_PER_NODE)):
+        endpoint.call("POST", "/api/v1/nodes", {"metadata": {"name": f"node-{number}"}, "status": status})
+    pod = target.pod("web")
+    labels = pod["metadata"]["labels"]
+    # A new node has the taint not-ready until the node lifecycle controller has seen it.
+    template = {
+        "metadata": {"labels": labels},
+        "spec": pod["spec"] | {"tolerations": [{"operator": "Exists"}]},
+    }
+    spec = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
+    deployments = f"/apis/apps/v1/namespaces/{target.namespace}/deployments"
+    version = endpoint.call("GET", target.pods)["metadata"]["resourceVersion"]
+    watch = f"{target.pods}?watch=1&resourceVersion={version}&fieldSelector=spec.nodeName!%3D"
+    with closing(Watcher(endpoint, watch)) as bound:
+        wait_until_idle(target)
+        before, began = _used(target), time.perf_counter()
+        endpoint.call("POST", deployments, {"metadata": {"name": "web"}, "spec": spec})
+        while len(bound.additions) < replicas:
+            bound.receive()
+        seconds, used = time.perf_counter() - began, _used(target) - before if target.pids else None
+    return Measured(f"a Deployment of {replicas:,} until all pods are bound", seconds, "s", used)
