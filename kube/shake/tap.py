@@ -23,9 +23,8 @@ from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.testbench.injection import LateWatch
 from kube.apiserver.testbench.rules import RuleSpec
 from kube.client.interface import Patch, Request, WatchSink
+from kube.shake.core.injection import Injection
 from kube.shake.core.masks import SUFFIX_LENGTH, TOUCH, Fields, Masks, plain, spelled
-from kube.shake.core.names import Names, Points
-from kube.shake.core.plan import Fault
 from kube.shake.core.records import Ref, Write, Writer
 from kube.why.secrets import spellings
 
@@ -42,41 +41,29 @@ class Tap:
     """Implements ``Disturber``. ``kill`` ends the operator at once."""
 
     def __init__(
-        self, cluster: Cluster, fault: Fault | None, names: Names, masks: Masks, kill: Callable[[], None]
+        self, cluster: Cluster, injection: Injection, masks: Masks, kill: Callable[[], None]
     ) -> None:
-        self.writes: list[Write] = []
         self.suffixes: set[str] = set()
         self.secrets: set[str] = set()
         self.changes = 0
         """The number of writes that have changed something."""
         self.unanswered = 0
         """The number of reads and writes that the server is working on."""
-        self.fault_at: int | None = None
         self.has_called = False
         """Whether the operator has sent a request since its last start."""
         self.watches: set[str] = set()
         self.accepts_stale_lists = False
         self.leases: set[tuple[str, str]] = set()
         """The namespaces and names of the Leases that the operator has written."""
-        self.has_held_events = False
-        self.old_revision = 0
-        """The state that the fault ``stale`` is going to show."""
         self.gate: asyncio.Event | None = None
         """While there is one, the test's deletions wait for it."""
-        self.hidden: Ref | None = None
-        """The object whose state the fault ``hide`` conceals, until a later write ends that state."""
         self._needs_checkpoint = False
         self._cluster = cluster
-        self._fault = fault
-        self._points = Points(names)
+        self._injection = injection
         self._masks = masks
         self._kill = kill
         self._fields: dict[tuple[str, str, str], Fields] = {}
         self._late: list[LateWatch] = []
-        self._lagging: set[str] = set()
-        """The kinds whose events are held back."""
-        self._is_stale = False
-        self._was_killed = False
 
     def open_watches(self) -> list[OpenWatch]:
         """Those of the operator."""
@@ -97,12 +84,12 @@ class Tap:
         if watch is not None:
             if by == "operator":
                 self.watches.add(request.resource.kind)
-                if request.resource.kind in self._lagging:
+                if request.resource.kind in self._injection.lagging:
                     self._hold(watch)
             return await send()
         if by == "operator" and request.verb == "list" and request.options.resource_version == "0":
             self.accepts_stale_lists = True
-            if self._is_stale:
+            if self._injection.serves_old_lists:
                 return cast("T", await self._stale_list(request))
         if by == "test" and request.verb.startswith("delete"):
             await self._checkpoint()
@@ -139,7 +126,7 @@ class Tap:
         if by == "operator" and request.resource.kind == "Lease":
             self.leases.add((namespace, call.name))
         self.note_secret(request.body)  # the writer may log it even if the write fails
-        first_action = self._action_at(write)
+        first_action = self._injection.action_at(write)
         try:
             await self._before(first_action, call, by)
             answer = await (self._past_webhooks(send) if by == "test" else send())
@@ -147,48 +134,38 @@ class Tap:
             self._record(replace(write, status=error.code, changed=False))
             raise
         write = self._carried_out(write, call, is_generated=is_generated)
-        if write.changed and by != "operator" and write.ref == self.hidden:
-            self.hidden = None
-        if first_action == "hide":
-            self.hidden = write.ref
-        action = self._action_at(write) if write.changed else None
+        action = self._injection.action_at(write) if write.changed else None
         if action not in ("kill", "lose-answer"):
             self._record(write)
+            if first_action == "hide":
+                self._injection.hidden = write.ref
             return answer
         self._record(replace(write, status=0))
-        self._begin_fault()
+        self._injection.begin()
         if action == "kill":
             self._kill_operator()
         raise ConnectionDroppedError("the connection was closed before the answer")
 
     def _kill_operator(self) -> None:
-        self._begin_fault()
-        self._was_killed = True
+        self._injection.kill()
         self._kill()
-
-    def _action_at(self, write: Write) -> str | None:
-        """The action of the fault if this write is its target."""
-        fault = self._fault
-        if fault is None or self.fault_at is not None or fault.target != self._points.next(write):
-            return None
-        return fault.action
 
     async def _before(self, action: str | None, call: Call, by: Writer) -> None:
         request = call.request
         if action == "fail":
-            self._begin_fault()
+            self._injection.begin()
             raise RuleSpec(action="fail", status=500).error(call)
         if action == "conflict" and _is_conditional(request):
             # Without a real change there would be no event, on which an operator may rely after a conflict.
-            self._begin_fault()
+            self._injection.begin()
             await touch(self._cluster, request.resource, request.namespace, request.name)
         elif action == "hide":
-            self._begin_fault()
+            self._injection.begin()
             self.lag(request.resource.kind)
         elif action == "kill" and by == "test":
             self._kill_operator()
         elif action == "stale":
-            self.old_revision = await self._cluster.store.current_revision()
+            self._injection.old_revision = await self._cluster.store.current_revision()
 
     async def _past_webhooks(self, send: Callable[[], Awaitable[T]]) -> T:
         """That the webhooks of a killed operator don't answer is no bug. So the test's write waits for them."""
@@ -196,7 +173,7 @@ class Tap:
             try:
                 return await send()
             except ApiError as error:
-                if not (self._was_killed and "failed calling webhook" in str(error)):
+                if not (self._injection.was_killed and "failed calling webhook" in str(error)):
                     raise
             self.unanswered -= 1  # or the operator's restart would wait for this write
             try:
@@ -230,59 +207,44 @@ class Tap:
         return replace(write, fields=fields, changed=bool(fields) or is_last)
 
     def _record(self, write: Write) -> None:
-        self._points.count(write)
+        self._injection.record(write)
         self.changes += write.changed
         self._needs_checkpoint |= write.by == "test" and write.changed and not write.is_deletion
-        if write.changed or write.by != "cluster":
-            self.writes.append(write)
-
-    def _begin_fault(self) -> None:
-        if self.fault_at is None:
-            self.fault_at = len(self.writes)
 
     # -- watches and lists
 
     def lag(self, kind: str) -> None:
         """Hold back the events of this kind from the operator."""
-        self._lagging.add(kind)
+        self._injection.lagging.add(kind)
         for watch in self.open_watches():
             if watch.call.request.resource.kind == kind:
                 self._hold(watch)
 
     def _hold(self, watch: OpenWatch) -> None:
-        late = LateWatch(cast("WatchSink", watch.sink), self._delay)
+        late = LateWatch(
+            cast("WatchSink", watch.sink), partial(self._delay, watch.call.request.resource.kind)
+        )
         late.handle, watch.sink = watch, late
         self._late.append(late)
 
-    def _delay(self) -> float:
-        if not self._lagging:
+    def _delay(self, kind: str) -> float:
+        if kind not in self._injection.lagging:
             return 0.0
-        self._begin_fault()
-        self.has_held_events = True
+        self._injection.hold(kind)
         return inf
 
-    def show_old_state(self) -> None:
-        """From now on, lists that allow it get the state of ``old_revision``, and the watches after them lag."""
-        self._is_stale = self._was_killed = True
-
     async def _stale_list(self, request: Request) -> Any:
-        options = replace(
-            request.options, resource_version=str(self.old_revision), resource_version_match="Exact", limit=0
-        )
-        self._begin_fault()
-        self._lagging.add(request.resource.kind)
-        self.has_held_events = True
+        revision = str(self._injection.old_revision)
+        options = replace(request.options, resource_version=revision, resource_version_match="Exact", limit=0)
+        self._injection.hold(request.resource.kind)
         instance = self._cluster.loopback.instance
         assert instance is not None
         return await instance.local.call(replace(request, options=options), OPERATOR, [])
 
-    def catch_up(self, *, lags_again: bool) -> None:
+    def catch_up(self) -> None:
         """Deliver the events that were held back. For the fault ``hide`` they are lost, and the watches expire."""
-        self.has_held_events, self._is_stale, self.hidden = False, False, None
-        if not lags_again:
-            self._lagging.clear()
         for late in [each for each in self._late if not each.over]:
-            if self._fault is not None and self._fault.action == "hide":
+            if self._injection.action == "hide":
                 late.fail(RuleSpec(action="expire-watches").error(cast("OpenWatch", late.handle).call))
             else:
                 late.flush(everything=True)

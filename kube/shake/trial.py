@@ -1,13 +1,9 @@
-"""One run of the operator and the test on a cluster of their own, with one fault or none.
-
-A timer alone never ends a trial badly. Silence is counted in ticks of this process, and hardly grows while the server has
-a request or a program computes or waits for a processor. A short silence ends a trial only if the state is the learned one.
-"""
+"""One run of the operator and the test on a cluster of their own. It carries out the commands of ``TrialMachine``."""
 
 import asyncio
 import secrets
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -19,10 +15,19 @@ from kube.actors.cluster.cluster import Cluster
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Secret
 from kube.apimachinery.errors import NotFoundError
-from kube.apiserver.request_log import LIMIT
 from kube.base.clock import LoopClock, SystemClock
 from kube.client.kubeconfig.kubeconfig import for_cluster
+from kube.shake.core.injection import Injection
 from kube.shake.core.judge import differences, state_differences
+from kube.shake.core.machine import (
+    TEST_FAILS,
+    UNSETTLED,
+    Command,
+    Limits,
+    Observation,
+    RunFailedError,
+    TrialMachine,
+)
 from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names
 from kube.shake.core.plan import Fault
@@ -35,15 +40,6 @@ from kube.store.kv import prefix_end
 from kube.why.secrets import redact, spellings
 
 LOG_LINES: Final = 8
-_TICKS: Final = 10
-"""The number of ticks in the time ``quiet``."""
-_BUSY_SHARE: Final = 0.1
-"""The share of a busy tick that counts as silence, so that the run of an operator that never rests ends too."""
-_LONGEST_PAUSE: Final = 3.0
-"""The seconds after which a killed operator is started and held events are delivered, even if the others are not silent."""
-_ALL_PAUSES: Final = 10.0
-"""The seconds after which a watch stops lagging, because the test has timeouts of its own."""
-_RESTARTS: Final = 5
 _REGISTRY: Final = b"/registry/"
 
 
@@ -58,10 +54,6 @@ class _Head(msgspec.Struct):
 
 
 _HEAD: Final = msgspec.json.Decoder(_Head)
-
-
-class _RunFailedError(Exception):
-    """The arguments are ``failure`` and ``failure_detail`` of the Run."""
 
 
 def new_cluster(settings: Settings, **more: Any) -> Cluster:
@@ -126,22 +118,16 @@ class Trial:
         self._operator = operator
         self._learned = learned
         self._masks = masks
-        self._fault = fault
-        self._tap = Tap(cluster, fault, Names(learned), masks, self._kill)
-        self._tick = settings.quiet / _TICKS
-        self._quiet = settings.quiet if learned else settings.learning_quiet
-        self._patience = settings.learning_quiet if fault is None else settings.patience
-        self._timeout = settings.timeout + (0 if fault is None else _ALL_PAUSES + 2 * settings.patience)
+        self._injection = Injection(fault, Names(learned))
+        self._tap = Tap(cluster, self._injection, masks, operator.kill)
+        patience = settings.learning_quiet if fault is None else settings.patience
+        limits = Limits(quiet=settings.quiet, patience=patience, timeout=settings.timeout)
+        self._machine = TrialMachine(limits, self._injection)
         self._first_watches = frozenset[str]()
         self._expected_watches = frozenset.intersection(
             *[run.first_watches for run in learned] or [frozenset()]
         )
         self._checkpoints: list[Run] = []
-        self._is_down = self._has_passed = False
-        self._restarts = 0
-        self._silence = self._pause = self._pauses = self._test_seconds = 0.0
-        self._elapsed = 0.0
-        """The time of the present step: the operator's start, the test, or the settling."""
 
     async def run(self, number: int = 0) -> Run:
         """Runs with another ``number`` have other resourceVersions. So what is derived from those is learned to differ.
@@ -152,175 +138,102 @@ class Trial:
         self._tap.secrets |= spellings(await self.cluster.reader.list(Secret))
         self.cluster.loopback.interceptor.faults = self._tap
         try:
-            await self._start_operator()
-            await self._start_test()
-            while await self._until_checkpoint():
-                run = await self._settled_run()
-                is_judged = self._fault is not None and self._can_compare()
-                if is_judged and differences(self._learned, run, self._masks):
-                    return run
-                self._checkpoints.append(run)
-                self._tap.open_gate()
-            return await self._settled_run()
-        except _RunFailedError as error:
-            return await self._record(*error.args)
+            await self._operator.start()
+            while (run := await self._carry_out(self._machine.advance(self._observe()))) is None:
+                pass
+        except RunFailedError as error:
+            return await self._record(error.failure, self._detail_of(error))
+        else:
+            return run
         finally:
-            self._tap.catch_up(lags_again=False)
+            self._injection.release()
+            self._tap.catch_up()
             self.cluster.loopback.interceptor.faults = None
-            await (
-                self.test.stop()
-            )  # a deletion that waits at a checkpoint goes on waiting, so a replay shows that state
+            # A deletion that waits at a checkpoint goes on waiting, so a replay shows that state.
+            await self.test.stop()
 
-    async def _start_operator(self) -> None:
-        await self._operator.start()
-        if not await self._until(lambda: self._tap.has_called):
-            remedy = "it must use the kubeconfig that $KUBECONFIG names"
-            raise _RunFailedError(
-                "the operator does not connect", f"no request in {self._timeout:g} s; {remedy}"
-            )
-        await self._until_silent(self._quiet / 2)
-        self._first_watches = self._open_watches()
+    def _observe(self) -> Observation:
+        return Observation(
+            has_called=self._tap.has_called,
+            has_watches=self._expected_watches <= self._open_watches(),
+            operator_ending=self._operator.ending(),
+            test_ending=self.test.ending(),
+            is_at_checkpoint=self._tap.gate is not None,
+        )
+
+    async def _carry_out(self, command: Command) -> Run | None:
+        """Returns the run if it has ended."""
+        match command:
+            case Command.WAIT:
+                await asyncio.sleep(self._machine.tick_seconds)
+                is_busy = self._tap.unanswered > 0 or self._operator.is_busy() or self.test.is_busy()
+                self._machine.tick(self._tap.changes, is_busy=is_busy)
+            case Command.START_TEST:
+                await self._start_test()
+            case Command.STOP_TEST:
+                await self.test.stop()
+            case Command.RESTART:
+                await self._restart()
+            case Command.CATCH_UP:
+                self._tap.catch_up()
+            case Command.COMPARE:
+                await self._compare()
+            case Command.CHECKPOINT:
+                return await self._pass_checkpoint()
+            case Command.FINISH:
+                return await self._record()
+        return None
 
     async def _start_test(self) -> None:
-        if self._fault is not None and self._fault.action == "hold":
-            self._tap.lag(self._fault.target)
+        self._first_watches = self._open_watches()
+        if (fault := self._injection.fault) is not None and fault.action == "hold":
+            self._tap.lag(fault.target)
         await self.test.start()
 
-    async def _until_checkpoint(self) -> bool:
-        """Returns False when the test has passed."""
-        self._elapsed = self._test_seconds
-        if not await self._until(lambda: self._tap.gate is not None or self.test.ending() is not None):
-            raise _RunFailedError("the test does not end", f"it was stopped after {self._timeout:g} s")
-        self._test_seconds = self._elapsed
-        if self._tap.gate is not None:
-            return True
-        ending = self.test.ending()
-        await self.test.stop()  # with what it has left running
-        if ending:
-            said = self.test.log().strip().splitlines()[-1:] if not callable(self._settings.test) else []
-            raise _RunFailedError("the test fails", "; ".join([ending, *said]))
-        self._has_passed = True
-        return False
+    async def _compare(self) -> None:
+        run = await self._record()
+        self._machine.compared(
+            is_usual=self._can_compare() and not state_differences(self._learned, run, self._masks)
+        )
 
-    async def _settled_run(self) -> Run:
-        await self._settle()
-        if self._tap.old_revision:
-            self._tap.show_old_state()
-            await self._restart()
-            await self._settle()
-        return await self._record()
+    async def _pass_checkpoint(self) -> Run | None:
+        run = await self._record()
+        is_judged = self._injection.fault is not None and self._can_compare()
+        if is_judged and differences(self._learned, run, self._masks):
+            return run
+        self._checkpoints.append(run)
+        self._tap.open_gate()
+        return None
 
     def _can_compare(self) -> bool:
         """Whether the learned runs have a state for this place of the test."""
         has_checkpoint = all(len(run.checkpoints) > len(self._checkpoints) for run in self._learned)
-        return bool(self._learned) and (self._has_passed or has_checkpoint)
+        return bool(self._learned) and (self._machine.has_passed or has_checkpoint)
 
-    async def _settle(self) -> None:
-        """An operator may be in a back-off. So a state that is not the learned one has to last for the time ``patience``."""
-        self._elapsed = self._silence = 0.0
-        while True:
-            await self._until_silent(self._quiet)
-            changes = self._tap.changes
-            if not self._can_compare() or not state_differences(
-                self._learned, await self._record(), self._masks
-            ):
-                return
-            if not await self._changes_again(changes):
-                return
-
-    async def _changes_again(self, changes: int) -> bool:
-        await self._until(lambda: self._tap.changes > changes or self._is_out_of_patience())
-        return self._tap.changes > changes
-
-    async def _until_silent(self, seconds: float) -> None:
-        def is_silent() -> bool:
-            is_waited_for = self._is_connected() or self._is_out_of_patience()
-            return self._silence >= seconds and not self._is_paused() and is_waited_for
-
-        if not await self._until(is_silent):
-            raise self._unsettled()
-
-    def _unsettled(self) -> _RunFailedError:
-        latest = [write for write in self._tap.writes if write.changed][-20:]
-        counts = Counter(f"{each.verb} {each.ref} {', '.join(each.fields[:3])}".strip() for each in latest)
-        return _RunFailedError(
-            "the cluster never settles", "; ".join(each for each, _ in counts.most_common(2))
-        )
-
-    def _is_out_of_patience(self) -> bool:
-        return self._silence >= self._patience
+    def _detail_of(self, error: RunFailedError) -> str:
+        if error.failure == UNSETTLED:
+            latest = [write for write in self._injection.writes if write.changed][-20:]
+            counts = Counter(
+                f"{each.verb} {each.ref} {', '.join(each.fields[:3])}".strip() for each in latest
+            )
+            return "; ".join(each for each, _ in counts.most_common(2))
+        if error.failure == TEST_FAILS and not callable(self._settings.test):
+            return "; ".join([error.detail, *self.test.log().strip().splitlines()[-1:]])
+        return error.detail
 
     def _open_watches(self) -> frozenset[str]:
         return frozenset(watch.call.request.resource.kind for watch in self._tap.open_watches())
 
-    def _is_connected(self) -> bool:
-        return self._tap.has_called and self._expected_watches <= self._open_watches()
-
-    def _is_paused(self) -> bool:
-        """Whether the fault keeps the operator from working."""
-        return self._is_down or self._tap.has_held_events
-
-    # -- the passing of time
-
-    async def _until(self, is_done: Callable[[], bool]) -> bool:
-        """Look after the operator and the fault until ``is_done``. Returns False if the step's time is over before that."""
-        while not is_done():
-            if self._elapsed >= self._timeout:
-                return False
-            changes = self._tap.changes
-            await asyncio.sleep(self._tick)
-            self._elapsed += self._tick
-            if self._tap.changes > changes:
-                self._silence = 0.0
-            else:
-                is_busy = self._tap.unanswered or self._operator.is_busy() or self.test.is_busy()
-                self._silence += self._tick * (_BUSY_SHARE if is_busy else 1)
-            if self._tap.changes > LIMIT:
-                raise self._unsettled()
-            if not self._is_down and (ending := self._operator.ending()) is not None:
-                await self._after_crash(ending)
-            elif self._is_paused():
-                await self._go_on_when_due()
-        return True
-
-    async def _after_crash(self, ending: str) -> None:
-        """To end after an error is no bug, because Kubernetes would start the operator again."""
-        self._restarts += 1
-        if self._tap.fault_at is None or self._restarts > _RESTARTS:
-            raise _RunFailedError("the operator ends", ending or "it must keep running, in the foreground")
-        await self._restart()
-
-    async def _go_on_when_due(self) -> None:
-        """A fault lasts until the test and the cluster have done all that they can do meanwhile."""
-        if self._tap.old_revision and not self._is_connected() and not self._is_out_of_patience():
-            return  # it has not read all of the old state yet
-        self._pause += self._tick
-        self._pauses += self._tick
-        if (self._silence < self._quiet / 2 or self._tap.hidden) and self._pause < _LONGEST_PAUSE:
-            return
-        self._silence = self._pause = 0.0
-        if self._is_down:
-            await self._restart()
-        else:
-            is_hold = self._fault is not None and self._fault.action == "hold"
-            self._tap.catch_up(lags_again=is_hold and self._pauses < _ALL_PAUSES)
-
-    def _kill(self) -> None:
-        self._is_down = True
-        self._operator.kill()
-
     async def _restart(self) -> None:
         """The Leases of the old process are deleted, so that the new one need not wait until they have expired."""
         await self._operator.stop()
-        for (
-            watch
-        ) in self._tap.open_watches():  # the server may not have noticed yet that their client is gone
+        # The server may not have noticed yet that their client is gone.
+        for watch in self._tap.open_watches():
             watch.cancel()
         for namespace, name in sorted(self._tap.leases):
             with suppress(NotFoundError):
                 await self.cluster.reader.delete("leases", name, namespace=namespace)
-        self._is_down = self._tap.has_called = False
-        self._silence = 0.0
+        self._tap.has_called = False
         await self._operator.start()
 
     async def _record(self, failure: str = "", detail: str = "") -> Run:
@@ -331,16 +244,16 @@ class Trial:
                 head = _HEAD.decode(value)
                 objects.add((tap.ref(head.kind, head.metadata.namespace, head.metadata.name), value))
         return Run(
-            writes=tuple(tap.writes),
+            writes=tuple(self._injection.writes),
             objects=frozenset(objects),
             checkpoints=tuple(self._checkpoints),
-            is_complete=self._has_passed,
+            is_complete=self._machine.has_passed,
             suffixes=frozenset(tap.suffixes),
             secrets=frozenset(tap.secrets),
             first_watches=self._first_watches,
             watches=frozenset(tap.watches),
             accepts_stale_lists=tap.accepts_stale_lists,
-            fault_at=tap.fault_at,
+            fault_at=self._injection.began_at,
             failure=failure,
             failure_detail=self._redacted(detail),
             log=self._redacted(self._operator.log()),

@@ -1,0 +1,74 @@
+"""The state of a trial's fault. The tap reports what it sees, and ``TrialMachine`` decides when the fault ends."""
+
+from enum import Enum, auto
+
+from kube.shake.core.names import Names, Points
+from kube.shake.core.plan import Action, Fault
+from kube.shake.core.records import Ref, Write
+
+
+class Stage(Enum):
+    """What the fault does to the operator at the moment."""
+
+    NOTHING = auto()
+    DOWN = auto()
+    """It has been killed."""
+    HOLDING = auto()
+    """Events wait for it."""
+
+
+class Injection:
+    """``fault`` is None in a run without faults."""
+
+    def __init__(self, fault: Fault | None, names: Names) -> None:
+        self.fault = fault
+        self.action = None if fault is None else fault.action
+        self.stage = Stage.NOTHING
+        self.writes: list[Write] = []
+        self.began_at: int | None = None
+        """The number of writes before the fault, once it has happened."""
+        self.old_revision = 0
+        """The state that the fault ``stale`` shows."""
+        self.serves_old_lists = False
+        self.hidden: Ref | None = None
+        """The object whose state the fault ``hide`` conceals, until a later write ends that state."""
+        self.lagging: set[str] = set()
+        """The kinds whose events are held back."""
+        self.was_killed = False
+        self._points = Points(names)
+
+    def action_at(self, write: Write) -> Action | None:
+        """The action of the fault if this write is its target."""
+        if self.fault is None or self.began_at is not None or self.fault.target != self._points.next(write):
+            return None
+        return self.action
+
+    def record(self, write: Write) -> None:
+        self._points.count(write)
+        if write.changed or write.by != "cluster":
+            self.writes.append(write)
+        if write.changed and write.by != "operator" and write.ref == self.hidden:
+            self.hidden = None
+
+    def begin(self) -> None:
+        if self.began_at is None:
+            self.began_at = len(self.writes)
+
+    def kill(self) -> None:
+        self.begin()
+        self.stage, self.was_killed = Stage.DOWN, True
+
+    def hold(self, kind: str) -> None:
+        self.begin()
+        self.lagging.add(kind)
+        self.stage = Stage.HOLDING
+
+    def rewind(self) -> None:
+        """From now on, lists that allow it get the state of ``old_revision``, and the watches after them lag."""
+        self.serves_old_lists = self.was_killed = True
+
+    def release(self, *, lags_again: bool = False) -> None:
+        """Let the operator work again."""
+        self.stage, self.serves_old_lists, self.hidden = Stage.NOTHING, False, None
+        if not lags_again:
+            self.lagging.clear()

@@ -1,0 +1,227 @@
+"""One run as a state machine: observations and ticks go in, and commands come out.
+
+    CONNECTING -> WARMING_UP -> TESTING -> SETTLING -> (DOUBTING ->) SETTLED
+
+A change leads from DOUBTING back to SETTLING. At a checkpoint, SETTLED leads back to TESTING.
+
+A timer alone never ends a trial badly. The machine's clock counts ticks, and almost stands still while the server has a
+request or a program computes or waits for a processor. A short silence ends a trial only if the state is the learned one.
+"""
+
+from enum import Enum, auto
+from typing import Final
+
+from msgspec import Struct
+
+from kube.shake.core.injection import Injection, Stage
+
+_TICKS: Final = 10
+"""The number of ticks in the time ``quiet``."""
+_BUSY_SHARE: Final = 0.1
+"""The share of a busy tick that counts, so that the run of an operator that never rests ends too."""
+_LONGEST_PAUSE: Final = 3.0
+"""The seconds after which a killed operator is started and held events are delivered, even if the others are not silent."""
+_ALL_PAUSES: Final = 10.0
+"""The seconds after which a watch stops lagging, because the test has timeouts of its own."""
+_RESTARTS: Final = 5
+_CHANGES: Final = 10_000
+"""A run with more changes than this is in an endless loop."""
+UNSETTLED: Final = "the cluster never settles"
+TEST_FAILS: Final = "the test fails"
+
+
+class Phase(Enum):
+    CONNECTING = auto()
+    """Until the operator's first request."""
+    WARMING_UP = auto()
+    """Until the operator has opened its watches and is silent."""
+    TESTING = auto()
+    """Until the test ends or begins to delete."""
+    SETTLING = auto()
+    """Until a short silence."""
+    DOUBTING = auto()
+    """The state is not the learned one. The operator may be in a back-off, so this takes a long silence."""
+    SETTLED = auto()
+
+
+class Command(Enum):
+    WAIT = auto()
+    """Sleep for ``tick_seconds``, and call ``tick``."""
+    START_TEST = auto()
+    STOP_TEST = auto()
+    """Kill what the test has left running."""
+    RESTART = auto()
+    """Start the operator again."""
+    CATCH_UP = auto()
+    """Deliver the events that were held back."""
+    COMPARE = auto()
+    """Compare the state with the learned one, and call ``compared``."""
+    CHECKPOINT = auto()
+    """Record the state. Unless the trial has failed, let the test delete."""
+    FINISH = auto()
+
+
+class Limits(Struct, frozen=True, kw_only=True):
+    """In seconds. ``patience`` is the silence after which a state that is not the learned one counts as settled."""
+
+    quiet: float
+    patience: float
+    timeout: float
+
+
+class Observation(Struct, frozen=True, kw_only=True):
+    """An ending is None while the program runs, and "" if it has succeeded."""
+
+    has_called: bool = True
+    """Whether the operator has sent a request since its last start."""
+    has_watches: bool = True
+    """Whether the watches are open that it had in the learned runs."""
+    operator_ending: str | None = None
+    test_ending: str | None = None
+    is_at_checkpoint: bool = False
+
+
+class RunFailedError(Exception):
+    def __init__(self, failure: str, detail: str = "") -> None:
+        super().__init__(failure, detail)
+        self.failure = failure
+        self.detail = detail
+
+
+class TrialMachine:
+    """The operator has just been started."""
+
+    def __init__(self, limits: Limits, injection: Injection) -> None:
+        self.phase = Phase.CONNECTING
+        self.tick_seconds = limits.quiet / _TICKS
+        self.has_passed = False
+        """Whether the test has."""
+        self._limits = limits
+        self._injection = injection
+        self._timeout = limits.timeout + (0 if injection.fault is None else _ALL_PAUSES + 2 * limits.patience)
+        self._now = 0.0
+        self._deadline = self._timeout
+        """Of the present step: the operator's start, the test, or the settling."""
+        self._test_seconds_left = self._timeout
+        self._silent_since = 0.0
+        self._paused_since: float | None = None
+        self._lag_seconds_left = _ALL_PAUSES
+        self._changes = self._restarts = 0
+        self._is_rewound = False
+        """Whether the fault ``stale`` has happened in this settling."""
+
+    def tick(self, changes: int, *, is_busy: bool) -> None:
+        """``changes`` is the number of all writes that have changed something."""
+        self._now += self.tick_seconds * (_BUSY_SHARE if is_busy else 1)
+        if changes > self._changes:
+            self._changes, self._silent_since = changes, self._now
+            if self.phase is Phase.DOUBTING:
+                self.phase = Phase.SETTLING
+
+    def compared(self, *, is_usual: bool) -> None:
+        self.phase = Phase.SETTLED if is_usual else Phase.DOUBTING
+
+    def advance(self, seen: Observation) -> Command:
+        """Raises RunFailedError."""
+        if self._changes > _CHANGES:
+            raise RunFailedError(UNSETTLED)
+        if self._injection.stage is not Stage.DOWN and seen.operator_ending is not None:
+            return self._restart_after_crash(seen.operator_ending)
+        if command := self._end_pause(seen) or self._follow_phase(seen):
+            return command
+        if self._now >= self._deadline and self.phase is not Phase.DOUBTING:
+            raise self._timeout_error()
+        return Command.WAIT
+
+    # -- the phases
+
+    def _follow_phase(self, seen: Observation) -> Command | None:
+        quiet = self._limits.quiet
+        match self.phase:
+            case Phase.CONNECTING if seen.has_called:
+                self.phase, self._silent_since = Phase.WARMING_UP, self._now
+            case Phase.WARMING_UP if self._is_silent(quiet / 2, seen):
+                self._enter(Phase.TESTING, self._test_seconds_left)
+                return Command.START_TEST
+            case Phase.TESTING if seen.is_at_checkpoint or seen.test_ending is not None:
+                return self._leave_test(seen)
+            case Phase.SETTLING if self._is_silent(quiet, seen):
+                return Command.COMPARE
+            case Phase.DOUBTING if self._is_silent(self._limits.patience, seen):
+                return self._leave_settling()
+            case Phase.SETTLED:
+                return self._leave_settling()
+        return None
+
+    def _enter(self, phase: Phase, timeout: float) -> None:
+        self.phase, self._deadline, self._silent_since = phase, self._now + timeout, self._now
+
+    def _leave_test(self, seen: Observation) -> Command | None:
+        if seen.test_ending and not seen.is_at_checkpoint:
+            raise RunFailedError(TEST_FAILS, seen.test_ending)
+        self._test_seconds_left = self._deadline - self._now
+        self._enter(Phase.SETTLING, self._timeout)
+        self.has_passed = not seen.is_at_checkpoint
+        return Command.STOP_TEST if self.has_passed else None
+
+    def _leave_settling(self) -> Command:
+        if self._injection.old_revision and not self._is_rewound:
+            self._is_rewound = True
+            self._injection.rewind()
+            self._enter(Phase.SETTLING, self._timeout)
+            return self._restart()
+        if self.has_passed:
+            return Command.FINISH
+        self._is_rewound = False
+        self._enter(Phase.TESTING, self._test_seconds_left)
+        return Command.CHECKPOINT
+
+    def _timeout_error(self) -> RunFailedError:
+        if self.phase is Phase.CONNECTING:
+            remedy = "it must use the kubeconfig that $KUBECONFIG names"
+            return RunFailedError(
+                "the operator does not connect", f"no request in {self._timeout:g} s; {remedy}"
+            )
+        if self.phase is Phase.TESTING:
+            return RunFailedError("the test does not end", f"it was stopped after {self._timeout:g} s")
+        return RunFailedError(UNSETTLED)
+
+    @property
+    def _silence(self) -> float:
+        return self._now - self._silent_since
+
+    def _is_silent(self, seconds: float, seen: Observation) -> bool:
+        return self._silence >= seconds and self._injection.stage is Stage.NOTHING and self._is_back(seen)
+
+    def _is_back(self, seen: Observation) -> bool:
+        """Whether the operator has connected, or has been waited for long enough."""
+        return (seen.has_called and seen.has_watches) or self._silence >= self._limits.patience
+
+    # -- the fault
+
+    def _restart(self) -> Command:
+        self._silent_since = self._now
+        return Command.RESTART
+
+    def _restart_after_crash(self, ending: str) -> Command:
+        """To end after an error is no bug, because Kubernetes would start the operator again."""
+        self._restarts += 1
+        if self._injection.began_at is None or self._restarts > _RESTARTS:
+            raise RunFailedError("the operator ends", ending or "it must keep running, in the foreground")
+        return self._restart()
+
+    def _end_pause(self, seen: Observation) -> Command | None:
+        """A fault lasts until the test and the cluster have done all that they can do meanwhile."""
+        injection = self._injection
+        if injection.stage is Stage.NOTHING or (injection.old_revision and not self._is_back(seen)):
+            return None  # in the second case, it has not read all of the old state yet
+        if self._paused_since is None:
+            self._paused_since = self._silent_since = self._now
+        pause = self._now - self._paused_since
+        if (self._silence < self._limits.quiet / 2 or injection.hidden) and pause < _LONGEST_PAUSE:
+            return None
+        self._paused_since, self._silent_since = None, self._now
+        self._lag_seconds_left -= pause
+        was_down = injection.stage is Stage.DOWN
+        injection.release(lags_again=injection.action == "hold" and self._lag_seconds_left > 0)
+        return self._restart() if was_down else Command.CATCH_UP

@@ -1,0 +1,82 @@
+"""The course of one run, tick by tick."""
+
+from typing import Any
+
+import pytest
+
+from kube.shake.core.injection import Injection
+from kube.shake.core.machine import Command, Limits, Observation, Phase, RunFailedError, TrialMachine
+from kube.shake.core.names import Names
+from kube.shake.core.plan import Fault
+
+LIMITS = Limits(quiet=1.0, patience=10.0, timeout=60.0)
+
+
+def wait(
+    machine: TrialMachine, *, is_busy: bool = False, changes: int = 0, **seen: Any
+) -> tuple[Command, int]:
+    """The next command, and the seconds until it comes."""
+    ticks = 0
+    while (command := machine.advance(Observation(**seen))) is Command.WAIT:
+        machine.tick(changes, is_busy=is_busy)
+        ticks += 1
+    return command, round(ticks * machine.tick_seconds)
+
+
+def in_test(fault: Fault | None = None, limits: Limits = LIMITS) -> tuple[TrialMachine, Injection]:
+    injection = Injection(fault, Names())
+    machine = TrialMachine(limits, injection)
+    assert wait(machine)[0] is Command.START_TEST
+    return machine, injection
+
+
+def test_a_run_settles_at_each_checkpoint_and_at_its_end() -> None:
+    machine, _ = in_test()
+    assert wait(machine, is_at_checkpoint=True) == (Command.COMPARE, 1)
+    machine.compared(is_usual=True)
+    assert wait(machine) == (Command.CHECKPOINT, 0)
+    assert wait(machine, test_ending="") == (Command.STOP_TEST, 0)
+    assert wait(machine) == (Command.COMPARE, 1)
+    machine.compared(is_usual=False)
+    assert wait(machine) == (Command.FINISH, 9)
+
+
+def test_a_change_ends_the_doubt() -> None:
+    machine, _ = in_test()
+    wait(machine, is_at_checkpoint=True)
+    machine.compared(is_usual=False)
+    assert (wait(machine, changes=1), machine.phase) == ((Command.COMPARE, 1), Phase.SETTLING)
+
+
+def test_time_almost_stands_still_while_a_program_is_busy() -> None:
+    machine, _ = in_test()
+    assert wait(machine, is_at_checkpoint=True, is_busy=True) == (Command.COMPARE, 10)
+
+
+def test_a_killed_operator_is_started_again_and_waited_for() -> None:
+    machine, injection = in_test(Fault("kill", "create Pod a"))
+    injection.kill()
+    assert wait(machine, operator_ending="signal 9")[0] is Command.RESTART
+    assert wait(machine, is_at_checkpoint=True, has_watches=False) == (Command.COMPARE, 10)
+
+
+def test_an_operator_may_crash_five_times_after_the_fault() -> None:
+    machine, injection = in_test(Fault("fail", "create Pod a"))
+    injection.begin()
+    assert {wait(machine, operator_ending="exit status 1")[0] for _ in range(5)} == {Command.RESTART}
+    with pytest.raises(RunFailedError, match="the operator ends"):
+        wait(machine, operator_ending="exit status 1")
+
+
+@pytest.mark.parametrize(
+    ("seen", "failure"),
+    [
+        ({}, "the test does not end"),
+        ({"test_ending": "exit status 1"}, "the test fails"),
+        ({"operator_ending": ""}, "the operator ends"),
+        ({"changes": 10**6}, "the cluster never settles"),
+    ],
+)
+def test_failures(seen: dict[str, Any], failure: str) -> None:
+    with pytest.raises(RunFailedError, match=failure):
+        wait(in_test()[0], **seen)
