@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from kube.apiserver.testbench.spans import seconds_of
 from kube.sdk.client import Client
+from kube.shake.core.plan import check_action
 
 Command = str | Sequence[str | os.PathLike[str]]
 """A line for the shell, or a program with its arguments."""
@@ -40,6 +41,7 @@ class Settings(Struct, frozen=True, kw_only=True):
     timeout: float
     cluster: Mapping[str, Any]
     virtual_time: bool = False
+    shard: tuple[int, int] = (1, 1)
 
     def __post_init__(self) -> None:
         given: dict[str, object] = {"operator": self.operator, "test": self.test}
@@ -53,6 +55,8 @@ class Settings(Struct, frozen=True, kw_only=True):
                 )
             if callable(code) and not _takes_one_argument(code):
                 raise TypeError(f"the {name}'s function takes one argument, a Client")
+        for pattern in self.only:
+            check_action(pattern)
         if self.runs < 2:
             raise ValueError("runs is 2 or more, because one run does not show what differs from run to run")
         if self.jobs < 1:

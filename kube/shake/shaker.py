@@ -3,29 +3,36 @@
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
-from fnmatch import fnmatchcase
 from itertools import count
 from math import inf
-from typing import Any, get_args
+from typing import Any
 
 from kube.actors.cluster.cluster import Cluster
 from kube.apimachinery.config_files import hint
 from kube.apimachinery.errors import ApiError
 from kube.base.tasks import TaskOwner
 from kube.sdk.client import Client
-from kube.shake.core.judge import Difference, differences
+from kube.shake.core.judge import Difference, differences_after_fault, differences_before_fault
 from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names
-from kube.shake.core.plan import Action, Fault, plan
+from kube.shake.core.plan import Fault, plan, select
 from kube.shake.core.records import Run
-from kube.shake.core.report import Finding, ShakeResult, writes_around
+from kube.shake.core.report import (
+    OUT_OF_BUDGET,
+    Finding,
+    Outcome,
+    ShakeResult,
+    Verdict,
+    add_outcome,
+    writes_around,
+)
 from kube.shake.settings import Settings, ShakeSetupError
 from kube.shake.trial import LOG_LINES, new_cluster, prepared_trial
 
 
 class Shaker:
     """``result`` grows while the trials run, so it is of use after an interruption too. ``on_progress`` is called when it
-    has changed. Raises ValueError for the settings, and the methods raise ShakeSetupError.
+    has changed. Raises ValueError for ``ignore``, and the methods raise ShakeSetupError.
     """
 
     def __init__(
@@ -39,39 +46,55 @@ class Shaker:
         self._snapshot: object = None
         self._learned: list[Run] = []
         self._numbers = count()
-        for pattern in settings.only:
-            action, actions = pattern.partition(":")[0], get_args(Action)
-            if not any(fnmatchcase(each, action) for each in actions):
-                raise ValueError(f"there is no fault {action!r}: {hint(action, actions, 'faults')}")
+        self._early_differences: set[str] = set()
+        """Those that have shown before a fault."""
+
+    async def plan(self) -> Sequence[Fault]:
+        """Learn, and return the faults that would get a trial."""
+        await self._prepare()
+        await self._learn()
+        return self._chosen_faults()
 
     async def shake(self) -> None:
         now = asyncio.get_running_loop().time
         begin = now()
         try:
-            await self._prepare()
-            await self._learn()
-            waiting = deque(self._chosen_faults())
-            self.result.planned = len(waiting)
-            self._on_progress(self.result)
-
-            async def work() -> None:
-                while waiting and now() - begin < (self._settings.budget or inf):
-                    await self._try(waiting.popleft())
-                    self.result.trials += 1
-                    self._on_progress(self.result)
-
-            await _together([work() for _ in range(self._jobs)])
-            if waiting:
-                self.result.notes.append("The time budget ended before the last trials.")
+            await self._run_trials(await self.plan(), begin + (self._settings.budget or inf))
         finally:
             self.result.seconds = round(now() - begin, 1)
+
+    async def _run_trials(self, faults: Sequence[Fault], deadline: float) -> None:
+        now = asyncio.get_running_loop().time
+        waiting, reason = deque(faults), "the trials were interrupted"
+        self.result.planned = len(faults)
+        self._on_progress(self.result)
+
+        async def work() -> None:
+            while waiting and now() < deadline:
+                fault, begin = waiting.popleft(), now()
+                verdict, why = await self._try(fault)
+                add_outcome(self.result, Outcome(str(fault), verdict, why, round(now() - begin, 1)))
+                self._on_progress(self.result)
+
+        try:
+            await _together([work() for _ in range(self._jobs)])
+            reason = OUT_OF_BUDGET
+            if waiting:
+                self.result.notes.append("The time budget ended before the last trials.")
+        except ShakeSetupError:
+            reason = "an error has stopped the trials"
+            raise
+        finally:
+            decided = {each.trial for each in self.result.outcomes}
+            for name in map(str, faults):
+                if name not in decided:
+                    add_outcome(self.result, Outcome(name, "not run", reason))
 
     async def replay(self, name: str, then: Callable[[Cluster], Awaitable[None]]) -> None:
         """Run one trial, and keep its cluster and its operator until ``then`` returns."""
         now = asyncio.get_running_loop().time
         begin = now()
-        await self._prepare()
-        await self._learn()
+        await self.plan()
         names = Names(self._learned)
         faults = {str(each): each for run in self._learned for each in plan([run], names, self._masks).faults}
         if name not in faults:
@@ -81,10 +104,13 @@ class Shaker:
         ) as trial:
             run = await trial.run()
             if run.fault_at is None:
-                self.result.not_reached.append(name)
-            elif found := differences(self._learned, run, self._masks):
-                self._report(faults[name], run, found)
-            self.result.planned = self.result.trials = 1
+                verdict = _not_reached(faults[name], run)
+            elif found := self._caused(run):
+                verdict = self._report(faults[name], run, found)
+            else:
+                verdict = self._without_finding(run)
+            add_outcome(self.result, Outcome(name, *verdict))
+            self.result.planned, self.result.left_out = 1, {}
             self.result.seconds = round(now() - begin, 1)
             await then(trial.cluster)
 
@@ -132,52 +158,63 @@ class Shaker:
             self._learned.append(run)
 
     def _chosen_faults(self) -> Sequence[Fault]:
-        planned = plan(self._learned, Names(self._learned), self._masks)
-        self.result.left_out = planned.left_out
-        patterns = [each if ":" in each else f"{each}:*" for each in self._settings.only]
-        for pattern in patterns:
-            if not any(fnmatchcase(str(fault), pattern) for fault in planned.faults):
-                names = [str(fault) for fault in planned.faults]
-                raise ShakeSetupError(f"no trial matches {pattern!r}: {hint(pattern, names, 'trials')}")
-        return [
-            each for each in planned.faults if any(fnmatchcase(str(each), one) for one in patterns or "*")
-        ]
+        whole = plan(self._learned, Names(self._learned), self._masks)
+        try:
+            chosen = select(whole, self._settings.only, self._settings.shard)
+        except ValueError as error:
+            raise ShakeSetupError(str(error)) from None
+        self.result.left_out = chosen.left_out
+        return chosen.faults
 
     async def _run(self, fault: Fault) -> Run:
         async with prepared_trial(self._settings, self._snapshot, self._learned, self._masks, fault) as trial:
             return await trial.run()
 
-    async def _try(self, fault: Fault) -> None:
+    async def _try(self, fault: Fault) -> tuple[Verdict, str]:
         """A new difference counts if it shows in a second trial, and not in one more run without faults."""
         first = await self._run(fault)
+        if first.fault_at is None:  # the operator's writes may depend on a race
+            first = await self._run(fault)
         if first.fault_at is None:
-            self.result.not_reached.append(str(fault))
-            return
-        found = differences(self._learned, first, self._masks)
-        if not found or self._is_known(fault, found):
-            return
+            return _not_reached(fault, first)
+        found = self._caused(first)
+        if not found:
+            early = {each.what for each in differences_before_fault(self._learned, first, self._masks)}
+            if not early <= self._early_differences:
+                self._early_differences |= early
+                await self._learn_once()
+            return self._without_finding(first)
+        if self._finding_with(found) is not None:
+            return self._report(fault, first, found)
         second = await self._run(fault)
-        if second.fault_at is not None and self._repeated(first, second):
-            await self._learn_once()
-            if found := self._repeated(first, second):
-                self._report(fault, second, found)
-                return
-        self.result.not_repeated.append(str(fault))
+        if second.fault_at is None or not self._repeated(first, second):
+            return "not confirmed", f"only in one of two trials: {found[0].what}"
+        await self._learn_once()
+        if repeated := self._repeated(first, second):
+            return self._report(fault, second, repeated)
+        return "not confirmed", f"in a run without faults too: {found[0].what}"
+
+    def _caused(self, run: Run) -> list[Difference]:
+        return differences_after_fault(self._learned, run, self._masks)
+
+    def _without_finding(self, run: Run) -> tuple[Verdict, str]:
+        """What has differed before the fault could hide the fault's effect."""
+        early = differences_before_fault(self._learned, run, self._masks)
+        return ("not confirmed", f"before the fault: {early[0].what}") if early else ("clean", "")
 
     def _repeated(self, first: Run, second: Run) -> list[Difference]:
-        earlier = {each.what for each in differences(self._learned, first, self._masks)}
-        return [each for each in differences(self._learned, second, self._masks) if each.what in earlier]
+        earlier = {each.what for each in self._caused(first)}
+        return [each for each in self._caused(second) if each.what in earlier]
 
-    def _is_known(self, fault: Fault, found: Sequence[Difference]) -> bool:
-        """Whether a finding has these differences. Then the fault is added to it."""
-        for finding in self.result.findings:
-            if {each.what for each in finding.differences} == {each.what for each in found}:
-                finding.also.append(str(fault))
-                return True
-        return False
+    def _finding_with(self, found: Sequence[Difference]) -> Finding | None:
+        whats = {each.what for each in found}
+        same = (each for each in self.result.findings if {one.what for one in each.differences} == whats)
+        return next(same, None)
 
-    def _report(self, fault: Fault, run: Run, found: list[Difference]) -> None:
-        if not self._is_known(fault, found):
+    def _report(self, fault: Fault, run: Run, found: list[Difference]) -> tuple[Verdict, str]:
+        if (finding := self._finding_with(found)) is not None:
+            finding.also.append(str(fault))
+        else:
             finding = Finding(
                 trial=str(fault),
                 fault=fault.story,
@@ -187,6 +224,13 @@ class Shaker:
                 replay=self._settings.replay(str(fault)),
             )
             self.result.findings.append(finding)
+        return "finding", found[0].what
+
+
+def _not_reached(fault: Fault, run: Run) -> tuple[Verdict, str]:
+    if run.failure:
+        return "not reached", f"before the fault, {run.failure}: {run.failure_detail}"
+    return "not reached", fault.absence
 
 
 async def _together(works: Sequence[Coroutine[Any, Any, None]]) -> None:

@@ -18,7 +18,7 @@ from kube.apimachinery.errors import NotFoundError
 from kube.base.clock import LoopClock, SystemClock
 from kube.client.kubeconfig.kubeconfig import for_cluster
 from kube.shake.core.injection import Injection
-from kube.shake.core.judge import differences, state_differences
+from kube.shake.core.judge import differences_after_fault, state_differences
 from kube.shake.core.machine import (
     TEST_FAILS,
     UNSETTLED,
@@ -198,8 +198,8 @@ class Trial:
 
     async def _pass_checkpoint(self) -> Run | None:
         run = await self._record()
-        is_judged = self._injection.fault is not None and self._can_compare()
-        if is_judged and differences(self._learned, run, self._masks):
+        is_judged = run.fault_at is not None and self._can_compare()
+        if is_judged and differences_after_fault(self._learned, run, self._masks):
             return run
         self._checkpoints.append(run)
         self._tap.open_gate()

@@ -7,7 +7,7 @@ from kube.base.exports import lazy_exports
 if TYPE_CHECKING:
     from kube.apiserver.request_log import LoggedRequest, RequestLog
     from kube.apiserver.testbench.faults import Faults, Rule
-    from kube.shake.core.report import Finding, ShakeResult
+    from kube.shake.core.report import Finding, Outcome, ShakeResult
     from kube.shake.settings import ShakeSetupError
     from kube.testing.certificates import ServingCertificate, serving_certificate
     from kube.testing.prepare import Prepare
@@ -24,6 +24,7 @@ else:
         "RequestLog": "kube.apiserver.request_log",
         "Rule": "kube.apiserver.testbench.faults",
         "ServingCertificate": "kube.testing.certificates",
+        "Outcome": "kube.shake.core.report",
         "ShakeResult": "kube.shake.core.report",
         "ShakeSetupError": "kube.shake.settings",
         "cluster_in_thread": "kube.testing.thread",
@@ -42,6 +43,7 @@ __all__ = [
     "RequestLog",
     "Rule",
     "ServingCertificate",
+    "Outcome",
     "ShakeResult",
     "ShakeSetupError",
     "cluster_in_thread",

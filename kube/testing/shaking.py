@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any
 
-from kube.shake.core.report import ShakeResult, text
+from kube.shake.core.report import ShakeResult, exit_status, text
 from kube.shake.settings import Code, settings_of
 from kube.shake.shaker import Shaker
 from kube.simulation import loop
@@ -33,8 +33,8 @@ def shake(
     ``Client``. ``setup`` is applied as by ``Client.apply``. With ``virtual_time`` waiting costs nothing, but the functions
     can reach only their client. Further keywords are those of ``Cluster``.
 
-    Raises AssertionError with the report if there are findings, unless ``check`` is False. Raises ShakeSetupError if the
-    test does not pass without faults.
+    Raises AssertionError with the report if there are findings, or trials that were not reached or not confirmed, unless
+    ``check`` is False. Raises ShakeSetupError if the test does not pass without faults.
     """
     __tracebackhide__ = True
     settings = settings_of(
@@ -59,6 +59,6 @@ def shake(
     else:
         with (thread := LoopThread()).running():  # the caller's thread may have a running loop
             thread.call(shaker.shake)
-    if check and shaker.result.findings:
+    if check and exit_status(shaker.result):
         raise AssertionError(text(shaker.result))
     return shaker.result

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from kube import AlreadyExistsError, Client
+from kube.shake.core.report import exit_status, text
 from kube.testing import ShakeResult, ShakeSetupError, shake
 
 Function = Callable[[Client], Awaitable[object]]
@@ -65,7 +66,7 @@ def test_the_report_fails_the_test_and_has_each_difference_once() -> None:
         "    lose-answer:create ConfigMap default/first\n"
         "  Replay:\n"
         f"    shake(..., only='{KILL}')\n\n"
-        "Left out 2 trials: 2 with old states, which its lists do not allow.\n"
+        "Left out 4 trials: 2 with old states, which its lists do not allow, 2 by --only.\n"
         "1 finding in 4 trials"
     )
 
@@ -83,8 +84,10 @@ def test_an_operator_in_a_back_off_is_waited_for(patience: int, expected: list[s
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("odd_runs", [{2}, {2, 3, 4}], ids=["once", "without a fault too"])
-def test_a_difference_that_is_not_due_to_the_fault_is_no_finding(odd_runs: set[int]) -> None:
+@pytest.mark.parametrize(
+    ("odd_runs", "reason"), [({2}, "only in one of two trials"), ({2, 3, 4}, "in a run without faults too")]
+)
+def test_a_difference_that_is_not_due_to_the_fault_is_no_finding(odd_runs: set[int], reason: str) -> None:
     numbers = itertools.count()
 
     async def operator(client: Client) -> None:
@@ -95,7 +98,53 @@ def test_a_difference_that_is_not_due_to_the_fault_is_no_finding(odd_runs: set[i
         await put(client, "mood", odd=str(next(numbers) in odd_runs))
 
     result = shaken(operator, moody, only=KILL)
-    assert (result.findings, result.not_repeated) == ([], [KILL])
+    assert (result.findings, result.not_repeated, exit_status(result)) == ([], [KILL], 3)
+    assert f"Not confirmed:\n  {KILL} ({reason}: ConfigMap default/mood differs in data.odd)" in text(result)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_careless", [True, False])
+def test_a_difference_before_the_fault_does_not_end_the_trial(is_careless: bool) -> None:
+    numbers = itertools.count()
+
+    async def operator(client: Client) -> None:
+        await client.wait_for("cm", "done", lambda _: True, timeout=None)
+        if await put(client, "first") or not is_careless:
+            await put(client, "second")
+        await forever()
+
+    async def test(client: Client) -> None:
+        await put(client, "mood", odd=str(next(numbers) in ({2, 3} if is_careless else {2})))
+        await put(client, "order")
+        await client.delete("cm", "order")
+        await put(client, "done")
+
+    (outcome,) = shaken(operator, test, only=KILL).outcomes
+    assert (outcome.verdict, outcome.reason) == (
+        ("finding", "ConfigMap default/second is missing")
+        if is_careless
+        else ("not confirmed", "before the fault: ConfigMap default/mood differs in data.odd")
+    )
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("fails", "reason"),
+    [(False, "the write did not come"), (True, "before the fault, the test fails: .*no luck")],
+)
+def test_a_trial_that_is_not_reached_is_named_and_fails(fails: bool, reason: str) -> None:
+    starts = itertools.count()
+    tests = itertools.count()
+
+    async def fickle(client: Client) -> None:
+        await put(client, "first" if next(starts) < 2 else "other")
+        await forever()
+
+    async def test(_: Client) -> None:
+        assert next(tests) < 2 or not fails, "no luck"
+
+    with pytest.raises(AssertionError, match=rf"Not reached:\n  {KILL} \({reason}\)\n.* 1 not reached"):
+        shaken(fickle, test, only=KILL, check=True)
 
 
 @pytest.mark.long
@@ -146,6 +195,8 @@ def test_the_budget_ends_the_trials() -> None:
         6,
         ["The time budget ended before the last trials."],
     )
+    assert [each.verdict for each in result.outcomes] == ["not run"] * 6
+    assert (exit_status(result), KILL in text(result)) == (0, False)
 
 
 async def reader(client: Client) -> None:

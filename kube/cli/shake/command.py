@@ -1,5 +1,6 @@
 """``kube shake``: its flags."""
 
+import re
 import shlex
 from functools import partial
 from pathlib import Path
@@ -12,6 +13,18 @@ from kube.cli.flags.options import controllers_option, is_given, log_level, outp
 
 _REPLAYED: Final = ("setup", "test", "ignore", "runs", "quiet", "patience", "timeout", "nodes", "controllers")
 """The flags that a replay needs."""
+_EXCLUSIVE: Final = {
+    "replay": ("only", "shard", "list", "accept"),
+    "list": ("junit", "known"),
+}
+"""The flags that mean nothing beside another one."""
+
+
+def _shard(_context: click.Context, _parameter: click.Parameter, text: str) -> tuple[int, int]:
+    found = re.fullmatch(r"([0-9]{1,6})/([0-9]{1,6})", text)
+    if found is None or not 1 <= int(found[1]) <= int(found[2]):
+        raise click.BadParameter(f"give a shard from 1 and the number of shards, as in 2/4, not {text!r}")
+    return int(found[1]), int(found[2])
 
 
 @click.command(context_settings={"allow_interspersed_args": False})
@@ -41,6 +54,19 @@ _REPLAYED: Final = ("setup", "test", "ignore", "runs", "quiet", "patience", "tim
     help="Run only these trials: kill, lose-answer, fail, conflict, hold, hide, stale, or names with *. Can be repeated.",
 )
 @click.option("--replay", metavar="TRIAL", help="Run this trial, and leave its cluster running until Ctrl-C.")
+@click.option("--list", is_flag=True, help="Learn, and print the trials instead of running them.")
+@click.option(
+    "--shard", metavar="I/N", default="1/1", callback=_shard, help="Run one part of the trials, such as 2/4."
+)
+@click.option(
+    "--junit", type=click.Path(path_type=Path, dir_okay=False), help="Write the result as JUnit XML."
+)
+@click.option(
+    "--known",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="A file of accepted findings, which are reported but do not fail.",
+)
+@click.option("--accept", is_flag=True, help="Record the findings of this run in the file of --known.")
 @click.option("--jobs", "-j", type=int, help="Trials at a time.  [default: three for each core, at most 8]")
 @click.option("--budget", metavar="DURATION", help="Begin no trial after this time, such as 5m.")
 @click.option("--runs", default=3, show_default=True, help="Runs without faults to learn from.")
@@ -78,25 +104,32 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
     \b
       kube shake --setup config/crd --test ./create-and-scale.sh -- python operator.py
 
-    The exit status is 1 if there are findings, and 2 if the test can't pass even without faults.
+    The exit status is 1 if there are new findings, 2 if the test can't pass even without faults, and 3 if a trial was not
+    reached or not confirmed.
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
     from kube.cli.shake.process import ShakeProcess  # noqa: PLC0415  # help comes without the cluster
+    from kube.cli.shake.reports import Reports  # noqa: PLC0415  # as above
+    from kube.shake.core.plan import check_action  # noqa: PLC0415  # as above
     from kube.shake.settings import settings_of  # noqa: PLC0415  # as above
 
-    if replay is not None and flags["only"]:
-        raise click.UsageError("--replay names one trial: leave out --only")
+    for name, others in _EXCLUSIVE.items():
+        for other in filter(is_given, others if is_given(name) else ()):
+            raise click.UsageError(f"--{other} has no effect with --{name}: leave out --{other}")
+    is_listing = flags.pop("list")
+    files = {name: flags.pop(name) for name in ("junit", "known", "accept")}
     command = partial(
         _replay_command, [word for name in _REPLAYED for word in _words(name, flags[name])], flags["operator"]
     )
     cluster = {name: flags.pop(name) for name in ("nodes", "controllers")}
     try:
-        process = ShakeProcess(
-            settings_of(**flags, cluster=cluster, replay=command), as_json=output == "json"
-        )
+        if replay is not None:
+            check_action(replay)
+        settings = settings_of(**flags, cluster=cluster, replay=command)
+        process = ShakeProcess(settings, Reports(as_json=output == "json", **files))
     except ValueError as error:
         raise click.UsageError(str(error)) from None
     logging.configure(level=log_level.upper())
-    process.run(replay)
+    process.run(replay, is_listing=is_listing)
 
 
 def _words(name: str, value: Any) -> list[str]:

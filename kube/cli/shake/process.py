@@ -1,9 +1,10 @@
-"""What ``kube shake`` does in its process: signals, the progress bar, the output and the exit status."""
+"""What ``kube shake`` does in its process: signals, the progress and the exit status."""
 
 import asyncio
 import ctypes
 import gc
 import os
+import shlex
 import signal
 import sys
 from pathlib import Path
@@ -11,20 +12,19 @@ from tempfile import TemporaryDirectory
 from typing import Final
 
 import click
-import msgspec
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TimeElapsedColumn
 
 from kube.actors.cluster.cluster import Cluster
 from kube.base.processes import descendants, kill_all
 from kube.cli.runner import at_signals, run, until
+from kube.cli.shake.reports import Reports
 from kube.cli.up.process import GC_THRESHOLDS
 from kube.client.kubeconfig import kubeconfig
-from kube.shake.core.report import ShakeResult, counted, text
+from kube.shake.core.report import ShakeResult, counted, exit_status
 from kube.shake.settings import Settings, ShakeSetupError
 from kube.shake.shaker import Shaker
 
-_FINDINGS: Final = 1
 _BROKEN: Final = 2
 _INTERRUPTED: Final = 130
 _SET_CHILD_SUBREAPER: Final = 36
@@ -33,9 +33,9 @@ _SET_CHILD_SUBREAPER: Final = 36
 class ShakeProcess:
     """Raises ValueError for the settings."""
 
-    def __init__(self, settings: Settings, *, as_json: bool) -> None:
+    def __init__(self, settings: Settings, reports: Reports) -> None:
         self._shaker = Shaker(settings, self._show_progress)
-        self._as_json = as_json
+        self._reports = reports
         self._is_reported = False
         columns = ("{task.description}", BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
         self._bar = Progress(
@@ -43,7 +43,7 @@ class ShakeProcess:
         )
         self._row = self._bar.add_task("Learning without faults", total=None)
 
-    def run(self, replay: str | None) -> None:
+    def run(self, replay: str | None, *, is_listing: bool) -> None:
         """Ends the process."""
         gc.freeze()
         gc.set_threshold(*GC_THRESHOLDS)
@@ -54,48 +54,58 @@ class ShakeProcess:
         result = self._shaker.result
         try:
             with self._bar:
-                is_complete = run(self._main(replay))
+                is_complete = run(self._main(replay, is_listing=is_listing))
         except KeyboardInterrupt:  # on Windows
             is_complete = False
         except ShakeSetupError as error:
-            if result.trials:
-                self._report()
+            if result.outcomes:
+                self._report(str(error))
+            else:
+                self._reports.write_junit(result, str(error))
             click.echo(f"Error: {error}", err=True)
             sys.exit(_BROKEN)
         finally:
             kill_all(descendants(os.getpid()))
         if not is_complete and not self._is_reported:
             result.notes.append("Interrupted.")
-            self._report()
+            self._report("the trials were interrupted")
             sys.exit(_INTERRUPTED)
         self._report()
-        sys.exit(_FINDINGS if result.findings else 0)
+        sys.exit(exit_status(result))
 
-    async def _main(self, replay: str | None) -> bool:
+    async def _main(self, replay: str | None, *, is_listing: bool) -> bool:
         stopped = asyncio.Event()
         at_signals(stopped.set)
         if (
             sys.platform != "win32"
         ):  # the commands have sessions of their own, so a closed terminal does not end them
             asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, stopped.set)
-        return await until(
-            stopped, self._shaker.shake() if replay is None else self._shaker.replay(replay, self._stay)
-        )
+        if replay is not None:
+            return await until(stopped, self._shaker.replay(replay, self._stay))
+        return await until(stopped, self._list() if is_listing else self._shaker.shake())
+
+    async def _list(self) -> None:
+        faults = await self._shaker.plan()
+        self._bar.stop()
+        self._is_reported = True
+        self._reports.print_plan([str(each) for each in faults], self._shaker.result)
 
     async def _stay(self, cluster: Cluster) -> None:
         self._bar.stop()
         self._report()
         with TemporaryDirectory(prefix="kube-shake-") as folder:
             kubeconfig.write(path := Path(folder, "kubeconfig"), cluster.kubeconfig())
-            click.echo(f"The cluster and the operator run until Ctrl-C: export KUBECONFIG={path}", err=True)
+            export = f"export KUBECONFIG={shlex.quote(str(path))}"
+            click.echo(f"The cluster and the operator run until Ctrl-C: {export}", err=True)
             await cluster.wait()
 
     def _show_progress(self, result: ShakeResult) -> None:
         description = f"Trials, {counted(len(result.findings), 'finding')}"
         self._bar.update(self._row, description=description, total=result.planned, completed=result.trials)
+        if self._bar.disable and result.outcomes:
+            click.echo(f"[{result.trials}/{result.planned}] {result.outcomes[-1]}", err=True)
 
-    def _report(self) -> None:
+    def _report(self, error: str = "") -> None:
         if not self._is_reported:
             self._is_reported = True
-            result = self._shaker.result
-            click.echo(msgspec.json.encode(result).decode() if self._as_json else text(result))
+            self._reports.publish(self._shaker.result, error)

@@ -31,6 +31,18 @@ def differences(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Differ
     return [*failure, *state_differences(learned, trial, masks), *_needless_deletions(learned, trial)]
 
 
+def differences_before_fault(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Difference]:
+    """Those at the checkpoints that the trial has passed before its fault, which therefore can't have caused them."""
+    comparable = trial.checkpoints[: min(len(run.checkpoints) for run in learned)]
+    early = [each for each in comparable if each.fault_at is None]
+    return [*{each.what: each for run in early for each in differences(learned, run, masks)}.values()]
+
+
+def differences_after_fault(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Difference]:
+    earlier = {each.what for each in differences_before_fault(learned, trial, masks)}
+    return [each for each in differences(learned, trial, masks) if each.what not in earlier]
+
+
 def _as_far_as(trial: Run, learned: Sequence[Run]) -> Sequence[Run]:
     """The learned runs, until the place at which the trial has ended."""
     passed = len(trial.checkpoints)

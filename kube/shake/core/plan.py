@@ -2,10 +2,13 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Final, Literal
+from fnmatch import fnmatchcase
+from typing import Final, Literal, get_args
+from zlib import crc32
 
 from msgspec import Struct
 
+from kube.apimachinery.config_files import hint
 from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names, Points
 from kube.shake.core.records import Run, Write
@@ -38,6 +41,15 @@ class Fault(Struct, frozen=True):
             return f'The operator is killed before the write "{self.target}", and started again after it.'
         return _STORIES[self.action].format(f'"{self.target}"')
 
+    @property
+    def absence(self) -> str:
+        """Why the fault has not happened in a run that has ended well."""
+        if self.action == "hold":
+            return "no event came for the watch"
+        if self.action == "stale":
+            return "the write did not come, or no list after the restart allowed an old state"
+        return "the write did not come"
+
 
 class Plan(Struct, frozen=True):
     faults: tuple[Fault, ...]
@@ -56,6 +68,27 @@ def plan(runs: Sequence[Run], names: Names, masks: Masks) -> Plan:
     # Among equals, a write that has not been disturbed yet comes before the repetition of one.
     faults.sort(key=lambda fault: (ranks[0][fault], int(fault.target.partition("#")[2] or 1)))
     return Plan(tuple(faults), dict(+left_out))
+
+
+def check_action(pattern: str) -> None:
+    """Raises ValueError if no kind of fault fits this name or pattern of trials."""
+    action, actions = pattern.partition(":")[0], get_args(Action)
+    if not any(fnmatchcase(each, action) for each in actions):
+        raise ValueError(f"there is no fault {action!r}: {hint(action, actions, 'faults')}")
+
+
+def select(whole: Plan, only: Sequence[str], shard: tuple[int, int]) -> Plan:
+    """``shard`` is a number from 1 and the count of shards. Raises ValueError if a pattern matches no trial."""
+    patterns = [each if ":" in each else f"{each}:*" for each in only]
+    names = [str(fault) for fault in whole.faults]
+    for pattern in patterns:
+        if not any(fnmatchcase(name, pattern) for name in names):
+            raise ValueError(f"no trial matches {pattern!r}: {hint(pattern, names, 'trials')}")
+    matching = [each for each in whole.faults if any(fnmatchcase(str(each), one) for one in patterns or "*")]
+    # The name decides, not the position, because each shard learns its own plan, which may be in another order.
+    own = [each for each in matching if crc32(str(each).encode()) % shard[1] == shard[0] - 1]
+    counts = {"by --only": len(names) - len(matching), "for other shards": len(matching) - len(own)}
+    return Plan(tuple(own), dict(Counter(whole.left_out) + Counter(counts)))
 
 
 def _candidates(run: Run, names: Names, masks: Masks) -> Iterator[tuple[Fault, int | str]]:

@@ -1,7 +1,7 @@
 """The result of all trials, and its text."""
 
 from collections.abc import Iterable, Sequence
-from typing import Final
+from typing import Final, Literal
 
 from msgspec import Struct, field
 
@@ -11,12 +11,26 @@ from kube.shake.core.records import Run, Write
 _BEFORE: Final = 4
 _AFTER: Final = 6
 _DIFFERENCES: Final = 6
-_WIDTH: Final = 160
+OUT_OF_BUDGET: Final = "the time budget has ended"
+
+Verdict = Literal["clean", "finding", "not confirmed", "not reached", "not run"]
+
+
+class Outcome(Struct, frozen=True):
+    """How a planned trial has ended. ``reason`` is empty only if it is clean."""
+
+    trial: str
+    verdict: Verdict
+    reason: str = ""
+    seconds: float = 0.0
+
+    def __str__(self) -> str:
+        return f"{self.verdict}: {self.trial}" + (f" ({self.reason})" if self.reason else "")
 
 
 class Finding(Struct, kw_only=True, rename="camel"):
     """A fault that has led to the same differences twice. ``writes`` are those around it, and ``log`` is the end of the
-    operator's output. ``also`` names the other trials with these differences.
+    operator's output. ``also`` names the other trials with these differences, and ``is_known`` says that ``--known`` accepts it.
     """
 
     trial: str
@@ -26,11 +40,16 @@ class Finding(Struct, kw_only=True, rename="camel"):
     log: list[str]
     replay: str
     also: list[str] = field(default_factory=list)
+    is_known: bool = False
+
+    @property
+    def trials(self) -> list[str]:
+        return [self.trial, *self.also]
 
 
 class ShakeResult(Struct, kw_only=True, rename="camel"):
-    """``trials`` of the ``planned`` ones have run. In ``not_reached`` the write to be disturbed did not come, and in
-    ``not_repeated`` a difference did not show again, or showed without a fault too.
+    """``trials`` of the ``planned`` ones have run, and ``outcomes`` has the verdict of each planned one. In ``not_reached``
+    the fault did not happen, and in ``not_repeated`` a difference did not show again, or showed without a fault too.
     """
 
     findings: list[Finding] = field(default_factory=list)
@@ -41,6 +60,23 @@ class ShakeResult(Struct, kw_only=True, rename="camel"):
     left_out: dict[str, int] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
     seconds: float = 0.0
+    outcomes: list[Outcome] = field(default_factory=list)
+
+
+def add_outcome(result: ShakeResult, outcome: Outcome) -> None:
+    result.outcomes.append(outcome)
+    result.trials += outcome.verdict != "not run"
+    if outcome.verdict == "not reached":
+        result.not_reached.append(outcome.trial)
+    elif outcome.verdict == "not confirmed":
+        result.not_repeated.append(outcome.trial)
+
+
+def exit_status(result: ShakeResult) -> int:
+    """1 for a new finding, and otherwise 3 if a trial has run without deciding anything."""
+    if not all(each.is_known for each in result.findings):
+        return 1
+    return 3 if result.not_reached or result.not_repeated else 0
 
 
 def writes_around(run: Run) -> list[str]:
@@ -68,14 +104,14 @@ def _first(lines: Sequence[str], count: int) -> list[str]:
 
 def section(heading: str, lines: Iterable[str]) -> str:
     """The heading with indented lines, or "" without lines."""
-    body = "".join(f"\n    {line[:_WIDTH]}" for line in lines)
+    body = "".join(f"\n    {line}" for line in lines)
     return f"\n  {heading}:{body}" if body else ""
 
 
-def _finding(number: int, finding: Finding) -> str:
+def finding_text(number: int, finding: Finding) -> str:
     differences = [": ".join(filter(None, (each.what, each.detail))) for each in finding.differences]
     return (
-        f"Finding {number}: {finding.fault}"
+        f"Finding {number}{' (known)' * finding.is_known}: {finding.fault}"
         + section("Difference", _first(differences, _DIFFERENCES))
         + section("Writes", finding.writes)
         + section("The operator's log", finding.log)
@@ -88,18 +124,25 @@ def counted(number: int, noun: str) -> str:
     return f"{number} {noun}{'s' * (number != 1)}"
 
 
+def left_out_lines(result: ShakeResult) -> list[str]:
+    reasons = ", ".join(f"{count} {reason}" for reason, count in result.left_out.items())
+    return [f"Left out {counted(sum(result.left_out.values()), 'trial')}: {reasons}."] if reasons else []
+
+
 def text(result: ShakeResult) -> str:
-    lines = [_finding(number, finding) for number, finding in enumerate(result.findings, 1)]
+    lines = [finding_text(number, finding) for number, finding in enumerate(result.findings, 1)]
     lines += result.notes
-    if result.left_out:
-        reasons = ", ".join(f"{count} {reason}" for reason, count in result.left_out.items())
-        lines.append(f"Left out {counted(sum(result.left_out.values()), 'trial')}: {reasons}.")
-    if result.not_reached:
-        lines.append(f"In {counted(len(result.not_reached), 'trial')} the write to disturb did not come.")
-    if result.not_repeated:
-        lines.append(f"In {counted(len(result.not_repeated), 'trial')} a difference was not confirmed.")
+    lines += left_out_lines(result)
+    undecided = []
+    for verdict in ("not confirmed", "not reached", "not run"):
+        named = [each for each in result.outcomes if each.verdict == verdict and each.reason != OUT_OF_BUDGET]
+        if named:
+            lines += [f"{verdict.capitalize()}:", *(f"  {each.trial} ({each.reason})" for each in named)]
+            undecided.append(f", {len(named)} {verdict}")
     trials = counted(result.planned, "trial")
     if result.trials < result.planned:
         trials = f"{result.trials} of {trials}"
     findings = counted(len(result.findings), "finding") if result.findings else "No findings"
-    return "\n".join([*lines, f"{findings} in {trials}, {result.seconds:.0f} s."])
+    if known := sum(each.is_known for each in result.findings):
+        findings += f" ({known} known)"
+    return "\n".join([*lines, f"{findings} in {trials}{''.join(undecided)}, {result.seconds:.0f} s."])

@@ -10,6 +10,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from xml.etree import ElementTree as ET
 
 import pytest
 from click.testing import CliRunner
@@ -46,19 +47,19 @@ signal.pause()
 KILL = "kill:create ConfigMap default/first"
 QUICK = ("--nodes=0", "--runs=2", "--jobs=1", "--quiet=100ms", "--patience=1s", "--timeout=5m")
 DAEMON = (
-    "(setsid sh -c 'echo $$ >> pids; touch $TMPDIR/up; exec sleep 600' >/dev/null 2>&1 &); "
-    "until [ -e $TMPDIR/up ]; do sleep 0.05; done"
+    "(setsid sh -c 'echo $$ >> pids; touch \"$TMPDIR/up\"; exec sleep 600' >/dev/null 2>&1 &); "
+    'until [ -e "$TMPDIR/up" ]; do sleep 0.05; done'
 )
 
 
 @contextmanager
 def running(folder: Path, *arguments: str) -> Iterator[subprocess.Popen[str]]:
     """Afterwards no temporary file may be left, and none of the processes that the file ``pids`` names."""
-    for name in ("tmp", ".kube"):
+    for name in ("my tmp", ".kube"):
         (folder / name).mkdir(exist_ok=True)
     (folder / ".kube/config").write_text("the user's own")
     (folder / "careless.py").write_text(CARELESS)
-    own = {"HOME": str(folder), "TMPDIR": str(folder / "tmp"), "KUBECONFIG": str(folder / ".kube/config")}
+    own = {"HOME": str(folder), "TMPDIR": str(folder / "my tmp"), "KUBECONFIG": str(folder / ".kube/config")}
     with subprocess.Popen(
         [sys.executable, "-m", "kube.cli.main", "shake", *QUICK, *arguments],
         stdout=subprocess.PIPE,
@@ -71,7 +72,7 @@ def running(folder: Path, *arguments: str) -> Iterator[subprocess.Popen[str]]:
             yield process
         finally:
             process.terminate()
-    assert list((folder / "tmp").iterdir()) == []
+    assert list((folder / "my tmp").iterdir()) == []
     assert (folder / ".kube/config").read_text() == "the user's own"
     wait_until_gone(folder / "pids")
 
@@ -90,18 +91,42 @@ OPERATOR = ("sh", "-c", f"echo $$ >> pids; exec {shlex.quote(sys.executable)} -I
 def test_a_finding_and_its_replay(tmp_path: Path) -> None:
     with running(tmp_path, "--test", DAEMON, "--only", KILL, "-o", "json", "--", *OPERATOR) as process:
         output, errors = process.communicate()
-        assert (process.returncode, errors) == (1, "")
+        assert (process.returncode, errors) == (
+            1,
+            f"[1/1] finding: {KILL} (ConfigMap default/second is missing)\n",
+        )
     (finding,) = json.loads(output)["findings"]
     assert finding["differences"] == [{"what": "ConfigMap default/second is missing", "detail": ""}]
 
     with running(tmp_path, *shlex.split(finding["replay"])[2:]) as process:
         assert process.stderr is not None
         said = process.stderr.readline()
-        assert Path(said.partition("until Ctrl-C: export KUBECONFIG=")[2].strip()).is_file(), said
+        (path,) = shlex.split(said.partition("until Ctrl-C: export KUBECONFIG=")[2])
+        assert Path(path).is_file(), said
         process.send_signal(signal.SIGINT)
         output, errors = process.communicate()
         assert (process.returncode, errors) == (1, "")
     assert "ConfigMap default/second is missing" in output
+
+
+@pytest.mark.long
+def test_the_plan_is_listed(tmp_path: Path) -> None:
+    with running(tmp_path, "--test", "true", "--only", "kill", "--list", "--", *OPERATOR) as process:
+        output, errors = process.communicate()
+    assert (process.returncode, output.splitlines()) == (0, [KILL, "kill:create ConfigMap default/second"])
+    assert "4 by --only" in errors
+
+
+@pytest.mark.long
+def test_an_accepted_finding_does_not_fail(tmp_path: Path) -> None:
+    flags = ("--test=true", "--only", KILL, "--known=known.json", "--accept", "--junit=junit.xml")
+    with running(tmp_path, *flags, "--", *OPERATOR) as process:
+        output, _ = process.communicate()
+    assert (process.returncode, "1 finding (1 known) in 1 trial" in output) == (0, True), output
+    assert json.loads((tmp_path / "known.json").read_text()) == {
+        KILL: ["ConfigMap default/second is missing"]
+    }
+    assert ET.parse(tmp_path / "junit.xml").getroot().get("skipped") == "1"
 
 
 @pytest.mark.long
@@ -140,6 +165,15 @@ def test_a_program_that_does_not_exist() -> None:
         ("--test true --ignore Site: operator", "give a kind, a field or both"),
         ("--test true --setup missing operator", "does not exist"),
         ("--test true --only kill --replay x operator", "leave out --only"),
+        ("--test true --only kil operator", "did you mean kill"),
+        ("--test true --only kill,fail operator", "there is no fault 'kill,fail'"),
+        ("--test true --replay kil:x operator", "did you mean kill"),
+        ("--test true --shard 5/4 operator", "as in 2/4"),
+        ("--test true --list --junit x operator", "leave out --junit"),
+        ("--test true --accept operator", "--accept needs --known"),
+        ("--test true --known missing.json operator", "add --accept to create it"),
+        ("--test true --known /dev/null operator", "must be a JSON object"),
+        ("--test true --junit missing/junit.xml operator", "cannot write missing/junit.xml"),
     ],
 )
 def test_mistakes_in_the_flags(arguments: str, message: str) -> None:

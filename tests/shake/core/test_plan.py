@@ -4,7 +4,7 @@ from typing import Any
 
 from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names
-from kube.shake.core.plan import plan
+from kube.shake.core.plan import Fault, Plan, plan, select
 from kube.shake.core.records import Ref, Run, Write
 
 
@@ -62,3 +62,10 @@ def test_trials_that_cannot_matter_are_counted() -> None:
         "at Events, Leases and ignored kinds": 3,
         "at writes that only some runs have": 3,
     }
+
+
+def test_each_trial_is_in_one_shard_whatever_the_order_of_the_plan() -> None:
+    faults = tuple(Fault("kill", f"create Pod {number}") for number in range(40))
+    shards = [select(Plan(faults[:: (-1) ** number], {}), (), (number, 4)) for number in (1, 2, 3, 4)]
+    assert sorted(str(fault) for each in shards for fault in each.faults) == sorted(map(str, faults))
+    assert all(0 < each.left_out["for other shards"] == 40 - len(each.faults) < 40 for each in shards)

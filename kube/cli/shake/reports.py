@@ -1,0 +1,65 @@
+"""Where the result of ``kube shake`` goes: the standard output, the JUnit file and the file of known findings."""
+
+import os
+from collections.abc import Sequence
+from pathlib import Path
+
+import click
+import msgspec
+
+from kube.shake.core import known as known_findings
+from kube.shake.core.junit import junit as junit_xml
+from kube.shake.core.report import ShakeResult, left_out_lines, text
+
+
+class Reports:
+    """Raises ValueError for files that can't be used, so that this shows before the trials."""
+
+    def __init__(self, *, as_json: bool, junit: Path | None, known: Path | None, accept: bool) -> None:
+        if accept and known is None:
+            raise ValueError("--accept needs --known with the file to write")
+        self._as_json = as_json
+        self._junit = junit
+        self._accepted_in = known if accept else None
+        for path in filter(None, (junit, self._accepted_in)):
+            if not os.access(path if path.exists() else path.parent, os.W_OK):
+                raise ValueError(f"cannot write {path}: its folder must exist and be writable")
+        self._known = {} if known is None or (accept and not known.exists()) else _read_known(known)
+
+    def print_plan(self, trials: Sequence[str], result: ShakeResult) -> None:
+        if self._as_json:
+            click.echo(msgspec.json.encode({"trials": trials, "leftOut": result.left_out}).decode())
+            return
+        for trial in trials:
+            click.echo(trial)
+        for line in left_out_lines(result):
+            click.echo(line, err=True)
+
+    def publish(self, result: ShakeResult, error: str) -> None:
+        """``error`` is what has stopped the trials, or empty."""
+        accepted = known_findings.with_findings(self._known, result)
+        known_findings.mark(known_findings.parse(accepted) if self._accepted_in else self._known, result)
+        click.echo(msgspec.json.encode(result).decode() if self._as_json else text(result))
+        if self._accepted_in is not None:
+            _write(self._accepted_in, accepted)
+        self.write_junit(result, error)
+
+    def write_junit(self, result: ShakeResult, error: str) -> None:
+        if self._junit is not None:
+            _write(self._junit, junit_xml(result, error))
+
+
+def _read_known(path: Path) -> known_findings.Known:
+    try:
+        return known_findings.parse(path.read_bytes())
+    except FileNotFoundError:
+        raise ValueError(f"{path} does not exist: add --accept to create it") from None
+    except (OSError, ValueError) as error:
+        raise ValueError(f"cannot read {path}: {error}") from None
+
+
+def _write(path: Path, content: bytes) -> None:
+    try:
+        path.write_bytes(content)
+    except OSError as error:
+        raise click.UsageError(f"cannot write {path}: {error.strerror}") from None

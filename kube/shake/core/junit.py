@@ -1,0 +1,44 @@
+"""The result as JUnit XML, with a test case for each planned trial."""
+
+import re
+from collections import Counter
+from typing import Final
+from xml.etree.ElementTree import Element, SubElement, indent, tostring
+
+from kube.shake.core.report import ShakeResult, Verdict, finding_text
+
+_TAGS: Final[dict[Verdict, str]] = {
+    "not confirmed": "error",
+    "not reached": "error",
+    "not run": "skipped",
+}
+_NOT_IN_XML: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
+"""Logs have such characters in their color codes."""
+
+
+def junit(result: ShakeResult, error: str = "") -> bytes:
+    """``error`` is what has stopped the trials. It becomes a test case, so that the file does not look like a success."""
+    suite = Element("testsuite", name="kube shake", time=str(result.seconds))
+    findings = {trial: pair for pair in enumerate(result.findings, 1) for trial in pair[1].trials}
+    for outcome in result.outcomes:
+        action = outcome.trial.partition(":")[0]
+        case = SubElement(suite, "testcase", classname=action, name=outcome.trial, time=str(outcome.seconds))
+        if outcome.verdict == "finding":
+            number, finding = findings[outcome.trial]
+            tag, prefix = ("skipped", "known finding: ") if finding.is_known else ("failure", "")
+            SubElement(case, tag, message=prefix + outcome.reason).text = finding_text(number, finding)
+        elif outcome.verdict != "clean":
+            SubElement(case, _TAGS[outcome.verdict], message=f"{outcome.verdict}: {outcome.reason}")
+    if error:
+        case = SubElement(suite, "testcase", classname="shake", name="all trials")
+        SubElement(case, "error", message=error.splitlines()[0]).text = error
+    counts = Counter(each.tag for each in suite.iter())
+    for name, tag in {
+        "tests": "testcase",
+        "failures": "failure",
+        "errors": "error",
+        "skipped": "skipped",
+    }.items():
+        suite.set(name, str(counts[tag]))
+    indent(suite)
+    return _NOT_IN_XML.sub("", tostring(suite, encoding="unicode")).encode() + b"\n"
