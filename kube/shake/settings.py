@@ -78,7 +78,7 @@ class Settings(Struct, frozen=True, kw_only=True):
 
     @property
     def learning_quiet(self) -> float:
-        """The first run has no state to wait for, so it waits longer. So do other runs without faults that end differently."""
+        """The silence that ends a run without faults if it has no state to wait for, or ends differently."""
         return 4 * self.quiet
 
 

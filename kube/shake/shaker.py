@@ -3,6 +3,7 @@
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from contextlib import suppress
 from itertools import count
 from math import inf
 from typing import Any
@@ -12,9 +13,10 @@ from kube.apimachinery.config_files import hint
 from kube.apimachinery.errors import ApiError
 from kube.base.tasks import TaskOwner
 from kube.sdk.client import Client
-from kube.shake.core.judge import Difference, differences_after_fault, differences_before_fault
+from kube.shake.core.judge import Difference, differences, differences_after_fault, differences_before_fault
 from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names
+from kube.shake.core.pace import learned_pace
 from kube.shake.core.plan import Fault, plan, select
 from kube.shake.core.records import Run
 from kube.shake.core.report import (
@@ -28,6 +30,10 @@ from kube.shake.core.report import (
 )
 from kube.shake.settings import Settings, ShakeSetupError
 from kube.shake.trial import LOG_LINES, new_cluster, prepared_trial
+
+
+class _LearnedTooEarlyError(Exception):
+    """The patient run has seen what the others have not waited for."""
 
 
 class Shaker:
@@ -52,35 +58,87 @@ class Shaker:
     async def plan(self) -> Sequence[Fault]:
         """Learn, and return the faults that would get a trial."""
         await self._prepare()
-        await self._learn()
+        await self._learn(is_patient=True)
         return self._chosen_faults()
 
     async def shake(self) -> None:
         now = asyncio.get_running_loop().time
         begin = now()
+        deadline = begin + (self._settings.budget or inf)
         try:
-            await self._run_trials(await self.plan(), begin + (self._settings.budget or inf))
+            await self._prepare()
+            if self._jobs == 1 or not await self._shake_early(deadline):
+                await self._learn(is_patient=True)
+                await self._run_trials(self._chosen_faults(), deadline, is_early=False)
+            pace, quiet = learned_pace(self._learned), self._settings.quiet
+            if max(pace.start, pace.period) > 2 * quiet:
+                self.result.notes.append(
+                    f"The trials waited for the operator's pauses: {pace.start:.0f} s at its start, and {pace.period:.0f} s in its work."
+                )
         finally:
             self.result.seconds = round(now() - begin, 1)
 
-    async def _run_trials(self, faults: Sequence[Fault], deadline: float) -> None:
+    async def _shake_early(self, deadline: float) -> bool:
+        """The patient run mostly waits, and most operators do nothing late. So the trials begin beside it, and get their
+        verdicts when it has ended like the other runs. Otherwise they are discarded, and this returns False.
+        """
+        await self._learn(is_patient=False)
+        try:
+            faults = self._chosen_faults()
+        except ShakeSetupError:  # the missing writes may come later
+            return False
+        if self._jobs > 1:
+            with suppress(_LearnedTooEarlyError):
+                await self._run_trials(faults, deadline, is_early=True)
+                return True
+        return False
+
+    async def _check_learning(self) -> None:
+        """Raises _LearnedTooEarlyError."""
+        async with prepared_trial(
+            self._settings, self._snapshot, self._learned, self._masks, None, is_patient=True
+        ) as trial:
+            run = await trial.run(next(self._numbers))
+        known = learned_pace(self._learned)
+        is_slower = max(run.pace.start - known.start, run.pace.period - known.period) > self._settings.quiet
+        if is_slower or differences(self._learned, run, self._masks):
+            raise _LearnedTooEarlyError
+
+    async def _run_trials(self, faults: Sequence[Fault], deadline: float, *, is_early: bool) -> None:
         now = asyncio.get_running_loop().time
-        waiting, reason = deque(faults), "the trials were interrupted"
+        waiting, unjudged = deque(faults), deque[tuple[Fault, Run, float]]()
+        is_learned, reason = asyncio.Event(), "the trials were interrupted"
         self.result.planned = len(faults)
         self._on_progress(self.result)
+
+        async def check() -> None:
+            if is_early:
+                await self._check_learning()
+            is_learned.set()
+
+        async def judge() -> None:
+            while unjudged and is_learned.is_set():
+                (fault, first, seconds), begin = unjudged.popleft(), now()
+                verdict, why = await self._judge(fault, first)
+                add_outcome(self.result, Outcome(str(fault), verdict, why, round(seconds + now() - begin, 1)))
+                self._on_progress(self.result)
 
         async def work() -> None:
             while waiting and now() < deadline:
                 fault, begin = waiting.popleft(), now()
-                verdict, why = await self._try(fault)
-                add_outcome(self.result, Outcome(str(fault), verdict, why, round(now() - begin, 1)))
-                self._on_progress(self.result)
+                unjudged.append((fault, await self._run(fault), now() - begin))
+                await judge()
+            await is_learned.wait()
+            await judge()
 
         try:
-            await _together([work() for _ in range(self._jobs)])
+            await _together([check(), *(work() for _ in range(self._jobs))])
             reason = OUT_OF_BUDGET
             if waiting:
                 self.result.notes.append("The time budget ended before the last trials.")
+        except _LearnedTooEarlyError:
+            faults, self.result.planned = (), 0
+            raise
         except ShakeSetupError:
             reason = "an error has stopped the trials"
             raise
@@ -129,9 +187,10 @@ class Shaker:
                     raise ShakeSetupError(f"the set-up has failed: {error}") from None
             self._snapshot = await cluster.snapshot()
 
-    async def _learn(self) -> None:
+    async def _learn(self, *, is_patient: bool) -> None:
         """The first run is alone. The others show whether runs can share the machine."""
-        await self._learn_once()
+        self._learned.clear()
+        await self._learn_once(is_patient=is_patient)
         if self._jobs > 1:
             try:
                 together = min(max(self._settings.runs - 1, 2), self._jobs)
@@ -143,21 +202,23 @@ class Shaker:
                 )
         while len(self._learned) < self._settings.runs:
             await self._learn_once()
-        if not any(write.by == "operator" and write.changed for run in self._learned for write in run.writes):
-            raise ShakeSetupError(
-                "the operator has changed nothing, so there is nothing to disturb: let the test create what the operator "
-                "acts on, and wait for the result"
-            )
 
-    async def _learn_once(self) -> None:
+    async def _learn_once(self, *, is_patient: bool = False) -> None:
         """Run the test without faults."""
-        async with prepared_trial(self._settings, self._snapshot, self._learned, self._masks, None) as trial:
+        async with prepared_trial(
+            self._settings, self._snapshot, self._learned, self._masks, None, is_patient=is_patient
+        ) as trial:
             run = await trial.run(next(self._numbers))
             if run.failure:
                 raise trial.setup_error(run)
             self._learned.append(run)
 
     def _chosen_faults(self) -> Sequence[Fault]:
+        if not any(write.by == "operator" and write.changed for run in self._learned for write in run.writes):
+            raise ShakeSetupError(
+                "the operator has changed nothing, so there is nothing to disturb: let the test create what the operator "
+                "acts on, and wait for the result"
+            )
         whole = plan(self._learned, Names(self._learned), self._masks)
         try:
             chosen = select(whole, self._settings.only, self._settings.shard)
@@ -170,9 +231,8 @@ class Shaker:
         async with prepared_trial(self._settings, self._snapshot, self._learned, self._masks, fault) as trial:
             return await trial.run()
 
-    async def _try(self, fault: Fault) -> tuple[Verdict, str]:
+    async def _judge(self, fault: Fault, first: Run) -> tuple[Verdict, str]:
         """A new difference counts if it shows in a second trial, and not in one more run without faults."""
-        first = await self._run(fault)
         if first.fault_at is None:  # the operator's writes may depend on a race
             first = await self._run(fault)
         if first.fault_at is None:

@@ -25,6 +25,7 @@ from kube.apiserver.testbench.rules import RuleSpec
 from kube.client.interface import Patch, Request, WatchSink
 from kube.shake.core.injection import Injection
 from kube.shake.core.masks import SUFFIX_LENGTH, TOUCH, Fields, Masks, plain, spelled
+from kube.shake.core.pace import PaceMeter
 from kube.shake.core.records import Ref, Write, Writer
 from kube.why.secrets import spellings
 
@@ -41,7 +42,7 @@ class Tap:
     """Implements ``Disturber``. ``kill`` ends the operator at once."""
 
     def __init__(
-        self, cluster: Cluster, injection: Injection, masks: Masks, kill: Callable[[], None]
+        self, cluster: Cluster, injection: Injection, meter: PaceMeter, masks: Masks, kill: Callable[[], None]
     ) -> None:
         self.suffixes: set[str] = set()
         self.secrets: set[str] = set()
@@ -60,6 +61,7 @@ class Tap:
         self._needs_checkpoint = False
         self._cluster = cluster
         self._injection = injection
+        self._meter = meter
         self._masks = masks
         self._kill = kill
         self._fields: dict[tuple[str, str, str], Fields] = {}
@@ -80,7 +82,11 @@ class Tap:
 
     async def disturb(self, call: Call, send: Callable[[], Awaitable[T]], watch: OpenWatch | None) -> T:
         request, by = call.request, _WRITERS.get(call.user, "cluster")
-        self.has_called |= by == "operator"
+        if by == "operator":
+            # The renewals of Leases and watches go on beside the operator's work.
+            if not self.has_called or (watch is None and request.resource.kind not in ("Lease", "Event")):
+                self._meter.record_request()
+            self.has_called = True
         if watch is not None:
             if by == "operator":
                 self.watches.add(request.resource.kind)
@@ -207,7 +213,9 @@ class Tap:
         return replace(write, fields=fields, changed=bool(fields) or is_last)
 
     def _record(self, write: Write) -> None:
-        self._injection.record(write)
+        self._injection.record(write, self._meter.elapsed)
+        if write.changed:
+            self._meter.record_change(by_operator=write.by == "operator")
         self.changes += write.changed
         self._needs_checkpoint |= write.by == "test" and write.changed and not write.is_deletion
 

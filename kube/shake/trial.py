@@ -30,7 +30,8 @@ from kube.shake.core.machine import (
 )
 from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names
-from kube.shake.core.plan import Fault
+from kube.shake.core.pace import PaceMeter, learned_pace, timer_seconds
+from kube.shake.core.plan import Fault, lifetime
 from kube.shake.core.records import Ref, Run
 from kube.shake.core.report import section
 from kube.shake.programs import CommandProgram, FunctionProgram, Program
@@ -69,9 +70,17 @@ def new_cluster(settings: Settings, **more: Any) -> Cluster:
 
 @asynccontextmanager
 async def prepared_trial(
-    settings: Settings, snapshot: object, learned: Sequence[Run], masks: Masks, fault: Fault | None
+    settings: Settings,
+    snapshot: object,
+    learned: Sequence[Run],
+    masks: Masks,
+    fault: Fault | None,
+    *,
+    is_patient: bool = False,
 ) -> AsyncIterator["Trial"]:
-    """Afterwards the cluster, the processes and the files are gone. ``learned`` is empty in the first run."""
+    """Afterwards the cluster, the processes and the files are gone. ``learned`` is empty in the first run. A patient
+    run waits for the time ``patience`` wherever it settles, to see what the operator does late.
+    """
     tokens = {user.username: secrets.token_hex() for user in (OPERATOR, TEST)}
     users = {tokens[user.username]: user for user in (OPERATOR, TEST)}
     access = {"tokens": users} if settings.has_commands else {}
@@ -96,7 +105,14 @@ async def prepared_trial(
 
         operator, test = program(settings.operator, OPERATOR), program(settings.test, TEST)
         yield Trial(
-            settings, cluster, operator=operator, test=test, learned=learned, masks=masks, fault=fault
+            settings,
+            cluster,
+            operator=operator,
+            test=test,
+            learned=learned,
+            masks=masks,
+            fault=fault,
+            is_patient=is_patient,
         )
 
 
@@ -111,6 +127,7 @@ class Trial:
         learned: Sequence[Run],
         masks: Masks,
         fault: Fault | None,
+        is_patient: bool,
     ) -> None:
         self.cluster = cluster
         self.test = test
@@ -118,10 +135,20 @@ class Trial:
         self._operator = operator
         self._learned = learned
         self._masks = masks
-        self._injection = Injection(fault, Names(learned))
-        self._tap = Tap(cluster, self._injection, masks, operator.kill)
+        self._is_patient = is_patient
+        names, pace = Names(learned), learned_pace(learned)
+        self._injection = Injection(fault, names)
+        self._meter = PaceMeter(settings.quiet, pace if learned else None)
+        self._tap = Tap(cluster, self._injection, self._meter, masks, operator.kill)
         patience = settings.learning_quiet if fault is None else settings.patience
-        limits = Limits(quiet=settings.quiet, patience=patience, timeout=settings.timeout)
+        limits = Limits(
+            quiet=settings.quiet,
+            # The margin lets it see an operator whose period is just the time ``patience``.
+            patience=max(settings.patience + settings.quiet, patience) if is_patient else patience,
+            timeout=settings.timeout,
+            pace=pace,
+            lifetime=lifetime(learned, names, fault.target) if fault and fault.action == "hide" else 0.0,
+        )
         self._machine = TrialMachine(limits, self._injection)
         self._first_watches = frozenset[str]()
         self._expected_watches = frozenset.intersection(
@@ -165,9 +192,7 @@ class Trial:
         """Returns the run if it has ended."""
         match command:
             case Command.WAIT:
-                await asyncio.sleep(self._machine.tick_seconds)
-                is_busy = self._tap.unanswered > 0 or self._operator.is_busy() or self.test.is_busy()
-                self._machine.tick(self._tap.changes, is_busy=is_busy)
+                await self._wait()
             case Command.START_TEST:
                 await self._start_test()
             case Command.STOP_TEST:
@@ -184,6 +209,15 @@ class Trial:
                 return await self._record()
         return None
 
+    async def _wait(self) -> None:
+        now, seconds = asyncio.get_running_loop().time, self._machine.tick_seconds
+        begin = now()
+        await asyncio.sleep(seconds)
+        is_busy = self._tap.unanswered > 0 or self._operator.is_busy() or self.test.is_busy()
+        if not is_busy:
+            self._meter.tick(seconds, now() - begin)
+        self._machine.tick(self._tap.changes, is_busy=is_busy)
+
     async def _start_test(self) -> None:
         self._first_watches = self._open_watches()
         if (fault := self._injection.fault) is not None and fault.action == "hold":
@@ -192,9 +226,12 @@ class Trial:
 
     async def _compare(self) -> None:
         run = await self._record()
-        self._machine.compared(
-            is_usual=self._can_compare() and not state_differences(self._learned, run, self._masks)
-        )
+        can_compare = self._can_compare() and not self._is_patient
+        if can_compare and not state_differences(self._learned, run, self._masks):
+            self._machine.compared(is_usual=True)
+        else:
+            period = run.pace.period if self._injection.fault is None else 0.0
+            self._machine.compared(is_usual=False, timers=timer_seconds(run.objects), period=period)
 
     async def _pass_checkpoint(self) -> Run | None:
         run = await self._record()
@@ -245,6 +282,8 @@ class Trial:
                 objects.add((tap.ref(head.kind, head.metadata.namespace, head.metadata.name), value))
         return Run(
             writes=tuple(self._injection.writes),
+            times=tuple(self._injection.times),
+            pace=self._meter.pace,
             objects=frozenset(objects),
             checkpoints=tuple(self._checkpoints),
             is_complete=self._machine.has_passed,
@@ -264,8 +303,9 @@ class Trial:
 
     def setup_error(self, run: Run) -> ShakeSetupError:
         """For a run without faults that has failed."""
+        remedy = "; use --ignore for fields that always change, or a longer --timeout"
         return ShakeSetupError(
-            f"{run.failure}, even without faults: {run.failure_detail}"
+            f"{run.failure}, even without faults: {run.failure_detail}{remedy * (run.failure == UNSETTLED)}"
             + section("The test's output", self._redacted(self.test.log()).splitlines()[-LOG_LINES:])
             + section("The operator's log", run.log.splitlines()[-LOG_LINES:])
         )

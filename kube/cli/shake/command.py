@@ -82,7 +82,7 @@ def _shard(_context: click.Context, _parameter: click.Parameter, text: str) -> t
     metavar="DURATION",
     default="10s",
     show_default=True,
-    help="The time that a wrong state must last. It should be longer than the operator's back-off.",
+    help="The time that a wrong state must last. It should be longer than the operator's back-off and polling period.",
 )
 @click.option(
     "--timeout",

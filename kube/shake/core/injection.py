@@ -25,6 +25,9 @@ class Injection:
         self.action = None if fault is None else fault.action
         self.stage = Stage.NOTHING
         self.writes: list[Write] = []
+        self.times: list[float] = []
+        self.test_steps = 0
+        """The number of the test's writes that have changed something."""
         self.began_at: int | None = None
         """The number of writes before the fault, once it has happened."""
         self.old_revision = 0
@@ -43,10 +46,12 @@ class Injection:
             return None
         return self.action
 
-    def record(self, write: Write) -> None:
+    def record(self, write: Write, now: float) -> None:
         self._points.count(write)
         if write.changed or write.by != "cluster":
             self.writes.append(write)
+            self.times.append(now)
+        self.test_steps += write.changed and write.by == "test"
         if write.changed and write.by != "operator" and write.ref == self.hidden:
             self.hidden = None
 

@@ -14,15 +14,18 @@ from typing import Final
 from msgspec import Struct
 
 from kube.shake.core.injection import Injection, Stage
+from kube.shake.core.records import Pace
 
 _TICKS: Final = 10
 """The number of ticks in the time ``quiet``."""
 _BUSY_SHARE: Final = 0.1
 """The share of a busy tick that counts, so that the run of an operator that never rests ends too."""
 _LONGEST_PAUSE: Final = 3.0
-"""The seconds after which a killed operator is started and held events are delivered, even if the others are not silent."""
+"""The seconds after which a killed operator is started and held events are delivered, even if the others are not silent.
+The operator's period is added.
+"""
 _ALL_PAUSES: Final = 10.0
-"""The seconds after which a watch stops lagging, because the test has timeouts of its own."""
+"""The seconds after which a watch stops lagging until the test's next write, because the test has timeouts of its own."""
 _RESTARTS: Final = 5
 _CHANGES: Final = 10_000
 """A run with more changes than this is in an endless loop."""
@@ -40,7 +43,9 @@ class Phase(Enum):
     SETTLING = auto()
     """Until a short silence."""
     DOUBTING = auto()
-    """The state is not the learned one. The operator may be in a back-off, so this takes a long silence."""
+    """The state is not the learned one. The operator may be in a back-off, or a timer may be pending, so this takes a long
+    silence.
+    """
     SETTLED = auto()
 
 
@@ -67,6 +72,9 @@ class Limits(Struct, frozen=True, kw_only=True):
     quiet: float
     patience: float
     timeout: float
+    pace: Pace = Pace()
+    lifetime: float = 0.0
+    """That of the state which the fault ``hide`` conceals."""
 
 
 class Observation(Struct, frozen=True, kw_only=True):
@@ -98,38 +106,50 @@ class TrialMachine:
         """Whether the test has."""
         self._limits = limits
         self._injection = injection
-        self._timeout = limits.timeout + (0 if injection.fault is None else _ALL_PAUSES + 2 * limits.patience)
+        self._period = limits.pace.period
+        # An operator that polls needs a round to fail, one to try again, and one to report.
+        self._patience = max(limits.patience, 3 * self._period)
+        self._timeout = limits.timeout + (
+            0 if injection.fault is None else limits.pace.start + 2 * self._patience
+        )
         self._now = 0.0
         self._deadline = self._timeout
         """Of the present step: the operator's start, the test, or the settling."""
         self._test_seconds_left = self._timeout
-        self._silent_since = 0.0
+        self._ready_at = self._silent_since = limits.pace.start
+        """Silence counts only after the pause at the operator's start."""
+        self._timers = self._longest_timers = 0.0
         self._paused_since: float | None = None
         self._lag_seconds_left = _ALL_PAUSES
-        self._changes = self._restarts = 0
+        self._changes = self._restarts = self._test_steps = 0
         self._is_rewound = False
         """Whether the fault ``stale`` has happened in this settling."""
 
     def tick(self, changes: int, *, is_busy: bool) -> None:
-        """``changes`` is the number of all writes that have changed something."""
+        """``changes`` is the number of all writes that have changed something. Raises RunFailedError."""
         self._now += self.tick_seconds * (_BUSY_SHARE if is_busy else 1)
         if changes > self._changes:
-            self._changes, self._silent_since = changes, self._now
+            self._changes = changes
+            self._break_silence()
             if self.phase is Phase.DOUBTING:
                 self.phase = Phase.SETTLING
+            is_settling = self.phase in (Phase.WARMING_UP, Phase.SETTLING)
+            if changes > _CHANGES or (is_settling and self._now >= self._deadline + self._longest_timers):
+                raise RunFailedError(UNSETTLED)
 
-    def compared(self, *, is_usual: bool) -> None:
+    def compared(self, *, is_usual: bool, timers: float = 0.0, period: float = 0.0) -> None:
+        """``timers`` is how long the cluster may still change by itself, and ``period`` is what this run has measured."""
         self.phase = Phase.SETTLED if is_usual else Phase.DOUBTING
+        self._timers, self._longest_timers = timers, max(timers, self._longest_timers)
+        self._period = max(self._period, period)
 
     def advance(self, seen: Observation) -> Command:
         """Raises RunFailedError."""
-        if self._changes > _CHANGES:
-            raise RunFailedError(UNSETTLED)
         if self._injection.stage is not Stage.DOWN and seen.operator_ending is not None:
             return self._restart_after_crash(seen.operator_ending)
         if command := self._end_pause(seen) or self._follow_phase(seen):
             return command
-        if self._now >= self._deadline and self.phase is not Phase.DOUBTING:
+        if self._now >= self._deadline and self.phase in (Phase.CONNECTING, Phase.TESTING):
             raise self._timeout_error()
         return Command.WAIT
 
@@ -139,22 +159,27 @@ class TrialMachine:
         quiet = self._limits.quiet
         match self.phase:
             case Phase.CONNECTING if seen.has_called:
-                self.phase, self._silent_since = Phase.WARMING_UP, self._now
+                self.phase = Phase.WARMING_UP
+                self._break_silence()
             case Phase.WARMING_UP if self._is_silent(quiet / 2, seen):
                 self._enter(Phase.TESTING, self._test_seconds_left)
                 return Command.START_TEST
             case Phase.TESTING if seen.is_at_checkpoint or seen.test_ending is not None:
                 return self._leave_test(seen)
-            case Phase.SETTLING if self._is_silent(quiet, seen):
+            case Phase.SETTLING if self._is_silent(quiet + self._period, seen):
                 return Command.COMPARE
-            case Phase.DOUBTING if self._is_silent(self._limits.patience, seen):
+            case Phase.DOUBTING if self._is_silent(self._timers + self._patience + self._period, seen):
                 return self._leave_settling()
             case Phase.SETTLED:
                 return self._leave_settling()
         return None
 
     def _enter(self, phase: Phase, timeout: float) -> None:
-        self.phase, self._deadline, self._silent_since = phase, self._now + timeout, self._now
+        self.phase, self._deadline = phase, self._now + timeout
+        self._break_silence()
+
+    def _break_silence(self) -> None:
+        self._silent_since = max(self._now, self._ready_at)
 
     def _leave_test(self, seen: Observation) -> Command | None:
         if seen.test_ending and not seen.is_at_checkpoint:
@@ -182,9 +207,7 @@ class TrialMachine:
             return RunFailedError(
                 "the operator does not connect", f"no request in {self._timeout:g} s; {remedy}"
             )
-        if self.phase is Phase.TESTING:
-            return RunFailedError("the test does not end", f"it was stopped after {self._timeout:g} s")
-        return RunFailedError(UNSETTLED)
+        return RunFailedError("the test does not end", f"it was stopped after {self._timeout:g} s")
 
     @property
     def _silence(self) -> float:
@@ -195,12 +218,13 @@ class TrialMachine:
 
     def _is_back(self, seen: Observation) -> bool:
         """Whether the operator has connected, or has been waited for long enough."""
-        return (seen.has_called and seen.has_watches) or self._silence >= self._limits.patience
+        return (seen.has_called and seen.has_watches) or self._silence >= self._patience
 
     # -- the fault
 
     def _restart(self) -> Command:
-        self._silent_since = self._now
+        self._ready_at = self._now + self._limits.pace.start
+        self._break_silence()
         return Command.RESTART
 
     def _restart_after_crash(self, ending: str) -> Command:
@@ -211,17 +235,24 @@ class TrialMachine:
         return self._restart()
 
     def _end_pause(self, seen: Observation) -> Command | None:
-        """A fault lasts until the test and the cluster have done all that they can do meanwhile."""
+        """A fault lasts until the test, the cluster and the operator have done all that they can do meanwhile."""
         injection = self._injection
         if injection.stage is Stage.NOTHING or (injection.old_revision and not self._is_back(seen)):
             return None  # in the second case, it has not read all of the old state yet
         if self._paused_since is None:
-            self._paused_since = self._silent_since = self._now
-        pause = self._now - self._paused_since
-        if (self._silence < self._limits.quiet / 2 or injection.hidden) and pause < _LONGEST_PAUSE:
-            return None
-        self._paused_since, self._silent_since = None, self._now
-        self._lag_seconds_left -= pause
+            self._break_silence()
+            self._paused_since = self._silent_since
         was_down = injection.stage is Stage.DOWN
+        pause, period = self._now - self._paused_since, 0.0 if was_down else self._period
+        # A test that waits for the operator never ends the hidden state, so that has a limit too.
+        longest = max(_LONGEST_PAUSE, 1.5 * self._limits.lifetime + self._limits.quiet) + period
+        if (self._silence < self._limits.quiet / 2 + period or injection.hidden) and pause < longest:
+            return None
+        self._paused_since = None
+        self._break_silence()
+        self._deadline += pause
+        if injection.test_steps > self._test_steps:
+            self._test_steps, self._lag_seconds_left = injection.test_steps, _ALL_PAUSES
+        self._lag_seconds_left -= pause
         injection.release(lags_again=injection.action == "hold" and self._lag_seconds_left > 0)
         return self._restart() if was_down else Command.CATCH_UP

@@ -70,6 +70,21 @@ def plan(runs: Sequence[Run], names: Names, masks: Masks) -> Plan:
     return Plan(tuple(faults), dict(+left_out))
 
 
+def lifetime(runs: Sequence[Run], names: Names, point: str) -> float:
+    """The most seconds for which the state after this write lasts, until the test or the cluster writes the object again."""
+    longest = 0.0
+    for run in runs:
+        points, begun = Points(names), None
+        for write, time in zip(run.writes, run.times, strict=True):
+            if write.changed and begun is None and points.next(write) == point:
+                begun = write.ref, time
+            elif write.changed and begun is not None and write.ref == begun[0] and write.by != "operator":
+                longest = max(longest, time - begun[1])
+                break
+            points.count(write)
+    return longest
+
+
 def check_action(pattern: str) -> None:
     """Raises ValueError if no kind of fault fits this name or pattern of trials."""
     action, actions = pattern.partition(":")[0], get_args(Action)

@@ -46,9 +46,21 @@ class Write(Struct, frozen=True, kw_only=True):
         return self.verb in ("delete", "deletecollection")
 
 
+class Pace(Struct, frozen=True, kw_only=True):
+    """The seconds for which an operator is silent although it has work to do."""
+
+    start: float = 0.0
+    """From its start until it begins to work."""
+    period: float = 0.0
+    """The longest pause after that, such as its polling period."""
+
+
 class Run(Struct, frozen=True, kw_only=True):
     writes: tuple[Write, ...] = ()
     """In the order of their answers. Those of the cluster's components are here only if they have changed something."""
+    times: tuple[float, ...] = ()
+    """The time of each write, without the time in which a program was busy."""
+    pace: Pace = Pace()
     objects: frozenset[tuple[Ref, bytes]] = frozenset()
     """The state at the end, as JSON."""
     checkpoints: tuple["Run", ...] = ()

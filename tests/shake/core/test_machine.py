@@ -3,11 +3,13 @@
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from kube.shake.core.injection import Injection
 from kube.shake.core.machine import Command, Limits, Observation, Phase, RunFailedError, TrialMachine
 from kube.shake.core.names import Names
 from kube.shake.core.plan import Fault
+from kube.shake.core.records import Pace, Ref
 
 LIMITS = Limits(quiet=1.0, patience=10.0, timeout=60.0)
 
@@ -58,6 +60,23 @@ def test_a_killed_operator_is_started_again_and_waited_for() -> None:
     injection.kill()
     assert wait(machine, operator_ending="signal 9")[0] is Command.RESTART
     assert wait(machine, is_at_checkpoint=True, has_watches=False) == (Command.COMPARE, 10)
+
+
+def test_pauses_and_timers_are_waited_for() -> None:
+    machine, injection = in_test(Fault("kill", "create Pod a"), replace(LIMITS, pace=Pace(start=8, period=5)))
+    injection.kill()
+    assert wait(machine)[0] is Command.RESTART
+    assert wait(machine, is_at_checkpoint=True) == (Command.COMPARE, 8 + 5 + 1)
+    machine.compared(is_usual=False, timers=100)
+    assert wait(machine) == (Command.CHECKPOINT, 100 + 3 * 5 - 1)
+
+
+@pytest.mark.parametrize(("lifetime", "seconds"), [(0, 3), (10, 16)])
+def test_a_state_is_hidden_for_longer_than_it_usually_lasts(lifetime: int, seconds: int) -> None:
+    machine, injection = in_test(Fault("hide", "test create Pod a"), replace(LIMITS, lifetime=lifetime))
+    injection.hold("Pod")
+    injection.hidden = Ref("Pod", "", "a")
+    assert wait(machine) == (Command.CATCH_UP, seconds)
 
 
 def test_an_operator_may_crash_five_times_after_the_fault() -> None:

@@ -1,0 +1,68 @@
+"""The operator's pauses, and the cluster's timers."""
+
+import json
+from typing import Any
+
+import pytest
+
+from kube.shake.core.pace import PaceMeter, timer_seconds
+from kube.shake.core.records import Pace, Ref
+
+
+def measured(course: str, known: Pace | None = None) -> tuple[float, float]:
+    """A dot is an idle second, ``r`` a request, ``w`` the operator's change, ``c`` another, and ``!`` a stall of 9 s."""
+    meter = PaceMeter(3.0, known)
+    for step in course:
+        if step in ".!":
+            meter.tick(1, 1 if step == "." else 9)
+        if step in "rw":
+            meter.record_request()
+        if step in "wc":
+            meter.record_change(by_operator=step == "w")
+    return meter.pace.start, meter.pace.period
+
+
+@pytest.mark.parametrize(
+    ("course", "expected"),
+    [
+        ("rw.....cw.....c.w", (0, 0)),
+        ("rw!w", (0, 0)),
+        ("....rw", (4, 0)),
+        ("..r...w", (5, 0)),
+        ("r..c...w.....r....r", (5, 5)),
+    ],
+)
+def test_pauses_are_measured(course: str, expected: tuple[int, int]) -> None:
+    assert measured(course) == expected
+
+
+def test_a_pause_after_the_known_start_is_a_period() -> None:
+    assert measured("r....c....w", Pace(start=4)) == (0, 4)
+
+
+PLACED = {"nodeName": "n", "containers": [{"readinessProbe": {"initialDelaySeconds": 20}}]}
+READY = {"conditions": [{"type": "Ready", "status": "True"}]}
+COMPLETE = {"conditions": [{"type": "Complete", "status": "True"}]}
+
+
+@pytest.mark.parametrize(
+    ("kind", "fields", "seconds"),
+    [
+        ("Pod", {}, 0),
+        ("Pod", {"spec": PLACED}, 50),
+        ("Pod", {"spec": PLACED, "apiVersion": "example.com/v1"}, 0),
+        ("Pod", {"spec": PLACED, "status": READY}, 0),
+        ("Pod", {"spec": PLACED, "status": READY, "metadata": {"deletionTimestamp": "now"}}, 30),
+        ("Pod", {"spec": PLACED | {"restartPolicy": "Never"}, "status": READY}, 30),
+        ("Pod", {"spec": PLACED, "status": {"containerStatuses": [{"restartCount": 1}]}}, 0),
+        ("StatefulSet", {"spec": {"minReadySeconds": 7}, "status": {"readyReplicas": 1}}, 37),
+        ("DaemonSet", {"status": {"numberReady": 1, "numberAvailable": 1}}, 0),
+        ("Job", {"status": {"failed": 1}}, 30),
+        ("Job", {"spec": {"ttlSecondsAfterFinished": 5}, "status": COMPLETE}, 35),
+        ("Job", {"spec": {"ttlSecondsAfterFinished": 3600}, "status": COMPLETE}, 0),
+    ],
+)
+def test_short_timers_are_found(kind: str, fields: dict[str, Any], seconds: int) -> None:
+    assert (
+        timer_seconds([(Ref(kind, "", "a"), json.dumps({"apiVersion": "v1", **fields}).encode())]) == seconds
+    )

@@ -1,0 +1,106 @@
+"""Slow operators and slow clusters, with the default settings: planted bugs are found, and correct operators pass."""
+
+import asyncio
+from contextlib import suppress
+from typing import Any
+
+import pytest
+
+from kube import AlreadyExistsError, ApiError, Client, Informer
+from kube.shake.core.report import exit_status
+from tests.shake.test_shaker import forever, found, put, shaken
+
+pytestmark = pytest.mark.long
+
+
+async def order(client: Client) -> None:
+    await put(client, "order")
+    await client.wait_for("cm", "part", lambda _: True, timeout=60)
+
+
+@pytest.mark.parametrize("jobs", [1, 2])
+@pytest.mark.parametrize("forgets", [False, True])
+def test_an_operator_that_polls(forgets: bool, jobs: int) -> None:
+    async def operator(client: Client) -> None:
+        has_created = False
+        while True:
+            names = {each.metadata.name for each in await client.list("cm")}
+            if "part" in names and (has_created or not forgets):
+                await client.patch("cm", "order", {"data": {"ready": "yes"}})
+            elif "order" in names:
+                has_created = await put(client, "part")
+            await asyncio.sleep(5)
+
+    result = shaken(operator, order, only="kill", jobs=jobs)
+    assert found(result) == ["ConfigMap default/order differs in data.ready"] * forgets
+    assert (result.trials, exit_status(result)) == (2, int(forgets))
+    assert "5 s in its work" in result.notes[0]
+
+
+@pytest.mark.parametrize("jobs", [1, 2])
+def test_harm_that_comes_after_the_pause_at_the_start_is_found(jobs: int) -> None:
+    async def operator(client: Client) -> None:
+        await client.list("cm")
+        await asyncio.sleep(8)
+        if not await put(client, "part"):
+            await client.patch("cm", "part", {"data": {"reset": "yes"}})
+        await forever()
+
+    result = shaken(operator, only="kill", jobs=jobs)
+    assert found(result) == ["ConfigMap default/part differs in data.reset"]
+
+
+def test_an_operator_that_connects_later_than_the_patience_lasts_is_waited_for() -> None:
+    async def operator(client: Client) -> None:
+        await asyncio.sleep(15)
+        await put(client, "first")
+        await put(client, "second")
+        await forever()
+
+    assert exit_status(shaken(operator, only="kill:create ConfigMap default/first")) == 0
+
+
+@pytest.mark.parametrize("forgets", [False, True])
+def test_work_after_a_readiness_delay_is_learned(forgets: bool) -> None:
+    container = {
+        "name": "c",
+        "image": "c",
+        "readinessProbe": {"initialDelaySeconds": 25, "tcpSocket": {"port": 80}},
+    }
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "db"}, "spec": {"containers": [container]}}
+
+    async def operator(client: Client) -> None:
+        with suppress(AlreadyExistsError):
+            await client.create(pod)
+        await client.wait_for("pod", "db", "Ready", timeout=None)
+        while True:
+            try:
+                await put(client, "ready")
+            except ApiError:
+                if not forgets:
+                    continue
+            await forever()
+
+    cluster: dict[str, Any] = {"nodes": 1, "scheduler": True, "controllers": ["*"]}
+    result = shaken(operator, only="fail:create ConfigMap *", **cluster)
+    assert (found(result), exit_status(result)) == (
+        ["ConfigMap default/ready is missing"] * forgets,
+        int(forgets),
+    )
+
+
+def test_a_state_is_hidden_for_as_long_as_the_test_keeps_it() -> None:
+    async def operator(client: Client) -> None:
+        async with Informer[Any](client, "configmaps", field_selector="metadata.name=order") as orders:
+            is_paused = asyncio.Event()
+            orders.listen(lambda _, new: is_paused.set() if new and new.data.get("paused") else None)
+            await is_paused.wait()
+            await put(client, "backup")
+            await forever()
+
+    async def test(client: Client) -> None:
+        await put(client, "order", paused="yes")
+        await asyncio.sleep(8)
+        await client.patch("cm", "order", {"data": {"paused": ""}})
+
+    assert found(shaken(operator, test, only="hide")) == ["ConfigMap default/backup is missing"]
