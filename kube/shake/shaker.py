@@ -16,6 +16,7 @@ from kube.sdk.client import Client
 from kube.shake.core.judge import Difference, differences, differences_after_fault, differences_before_fault
 from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names
+from kube.shake.core.noise import Noise
 from kube.shake.core.pace import learned_pace
 from kube.shake.core.plan import Fault, plan, select
 from kube.shake.core.records import Run
@@ -29,7 +30,7 @@ from kube.shake.core.report import (
     writes_around,
 )
 from kube.shake.settings import Settings, ShakeSetupError
-from kube.shake.trial import LOG_LINES, new_cluster, prepared_trial
+from kube.shake.trial import LOG_LINES, address_ranges, new_cluster, prepared_trial
 
 
 class _LearnedTooEarlyError(Exception):
@@ -52,8 +53,7 @@ class Shaker:
         self._snapshot: object = None
         self._learned: list[Run] = []
         self._numbers = count()
-        self._early_differences: set[str] = set()
-        """Those that have shown before a fault."""
+        self._noise = Noise()
 
     async def plan(self) -> Sequence[Fault]:
         """Learn, and return the faults that would get a trial."""
@@ -76,6 +76,7 @@ class Shaker:
                     f"The trials waited for the operator's pauses: {pace.start:.0f} s at its start, and {pace.period:.0f} s in its work."
                 )
         finally:
+            self.result.notes += self._noise.notes()
             self.result.seconds = round(now() - begin, 1)
 
     async def _shake_early(self, deadline: float) -> bool:
@@ -175,6 +176,7 @@ class Shaker:
     async def _prepare(self) -> None:
         settings = self._settings
         async with new_cluster(settings) as cluster:
+            self._masks = Masks(settings.ignore, address_ranges(cluster.config))
             if settings.has_commands:
                 # The first request over HTTP makes the server write the status of its FlowSchemas. Trials are spared that.
                 async with Client.from_kubeconfig(cluster.kubeconfig()) as client:
@@ -238,10 +240,10 @@ class Shaker:
         if first.fault_at is None:
             return _not_reached(fault, first)
         found = self._caused(first)
+        is_new = self._noise.add_early(differences_before_fault(self._learned, first, self._masks))
+        self._noise.add(fault, found)
         if not found:
-            early = {each.what for each in differences_before_fault(self._learned, first, self._masks)}
-            if not early <= self._early_differences:
-                self._early_differences |= early
+            if is_new:
                 await self._learn_once()
             return self._without_finding(first)
         if self._finding_with(found) is not None:

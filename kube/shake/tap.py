@@ -24,7 +24,7 @@ from kube.apiserver.testbench.injection import LateWatch
 from kube.apiserver.testbench.rules import RuleSpec
 from kube.client.interface import Patch, Request, WatchSink
 from kube.shake.core.injection import Injection
-from kube.shake.core.masks import SUFFIX_LENGTH, TOUCH, Fields, Masks, plain, spelled
+from kube.shake.core.masks import SUFFIX_LENGTH, TOUCH, Fields, Masks, spelled
 from kube.shake.core.pace import PaceMeter
 from kube.shake.core.records import Ref, Write, Writer
 from kube.why.secrets import spellings
@@ -74,7 +74,7 @@ class Tap:
         ]
 
     def ref(self, kind: str, namespace: str, name: str) -> Ref:
-        return Ref(kind, plain(namespace, self.suffixes), plain(name, self.suffixes))
+        return Ref(kind, self._masks.plain(namespace, self.suffixes), self._masks.plain(name, self.suffixes))
 
     def note_secret(self, obj: object) -> None:
         if isinstance(obj, Secret):

@@ -5,18 +5,21 @@ import secrets
 from collections import Counter
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from ipaddress import ip_address
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Final
 
 import msgspec
 
-from kube.actors.cluster.cluster import Cluster
+from kube.actors.cluster.cluster import Cluster, ClusterConfig
+from kube.actors.network.load_balancers import REAL_RANGE, SIMULATED_RANGE
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Secret
 from kube.apimachinery.errors import NotFoundError
 from kube.base.clock import LoopClock, SystemClock
 from kube.client.kubeconfig.kubeconfig import for_cluster
+from kube.controllers.nodeipam import default_range
 from kube.shake.core.injection import Injection
 from kube.shake.core.judge import differences_after_fault, state_differences
 from kube.shake.core.machine import (
@@ -66,6 +69,17 @@ def new_cluster(settings: Settings, **more: Any) -> Cluster:
     if settings.virtual_time:
         more["clock"] = LoopClock(SystemClock().now() + asyncio.get_running_loop().time())
     return Cluster(**{**defaults, **settings.cluster, **more})
+
+
+def address_ranges(config: ClusterConfig) -> list[str]:
+    """Those of the nodes, the pods, the Services and the load balancers."""
+    nodes = config.node_configs()
+    pods = config.cluster_cidr or default_range(len(nodes), config.node_mask)
+    ranges = [*pods.split(","), config.service_cluster_ip_range, *(each.pod_cidr for each in nodes)]
+    ranges += [each.node_ip for each in nodes if not ip_address(each.node_ip).is_loopback]
+    if config.load_balancers:
+        ranges += map(str, (SIMULATED_RANGE, REAL_RANGE))
+    return [each.strip() for each in ranges if each]
 
 
 @asynccontextmanager

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kube import AlreadyExistsError, Client
+from kube import AlreadyExistsError, ApiError, Client
 from kube.shake.core.report import exit_status, text
 from kube.testing import ShakeResult, ShakeSetupError, shake
 
@@ -186,6 +186,62 @@ def test_an_operator_that_never_settles_after_a_fault() -> None:
         await forever()
 
     assert found(shaken(restless, only=KILL, timeout=3, patience=1))[0] == "the cluster never settles"
+
+
+@pytest.mark.long
+def test_what_the_cluster_chooses_is_not_compared() -> None:
+    def objects_of(name: str) -> list[dict[str, Any]]:
+        claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+        pod = {
+            "containers": [{"name": "c", "image": "c"}],
+            "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": name}}],
+        }
+        service = {"type": "LoadBalancer", "ports": [{"port": 80}], "selector": {"app": name}}
+        metadata = {"name": name, "labels": {"app": name}}
+        specs = {"Pod": pod, "PersistentVolumeClaim": claim, "Service": service}
+        return [
+            {"apiVersion": "v1", "kind": kind, "metadata": metadata, "spec": specs[kind]} for kind in specs
+        ]
+
+    async def operator(client: Client) -> None:
+        """Each attempt cordons another node, so after an error the pods and their volumes change places."""
+        todo = ["a", "b"]
+        for node in itertools.cycle(await client.list("nodes")):
+            name = todo.pop(0)
+            await client.patch("node", node.metadata.name, {"spec": {"unschedulable": True}})
+            try:
+                for each in objects_of(name):
+                    await client.create(each)
+                await client.wait_for("pod", name, "Ready")
+            except ApiError:
+                todo.insert(0, name)
+            await client.patch("node", node.metadata.name, {"spec": {"unschedulable": False}})
+            if not todo:
+                await forever()
+
+    ranges = {"cluster_cidr": "192.168.0.0/16", "service_cluster_ip_range": "172.20.0.0/16"}
+    cluster = {"nodes": 2, "scheduler": True, "controllers": ["*"], "load_balancers": True}
+    result = shaken(operator, only="fail:create Pod default/a", **ranges, **cluster)
+    assert [each.verdict for each in result.outcomes] == ["clean"], text(result)
+
+
+@pytest.mark.long
+def test_a_field_that_differs_after_unrelated_faults_is_named_with_its_flag() -> None:
+    async def operator(client: Client) -> None:
+        for name in ("first", "second"):
+            for attempt in itertools.count(1):
+                with suppress(ApiError, ConnectionError):
+                    await put(client, name)
+                    break
+                await client.patch(
+                    "namespace", "default", {"metadata": {"labels": {"retries": str(attempt)}}}
+                )
+        await forever()
+
+    only = ["fail:* default/first", "lose-answer:* default/second"]
+    (note,) = shaken(operator, only=only).notes
+    assert note.endswith("--ignore Namespace:metadata.labels.retries")
+    assert exit_status(shaken(operator, only=only, ignore=note.split()[-1])) == 0
 
 
 def test_the_budget_ends_the_trials() -> None:

@@ -11,6 +11,7 @@ from kube.shake.core.names import Names
 from kube.shake.core.records import Ref, Run
 from kube.why.secrets import HIDDEN, redact
 
+_DIFFERS: Final = " differs in "
 _DELETING: Final = (".metadata", ".deletionTimestamp")
 _FINALIZERS: Final = (".metadata", ".finalizers", "[]")
 _SECRET_FIELDS: Final = ("data.", "metadata.annotations.")
@@ -24,6 +25,12 @@ class Difference(Struct, frozen=True):
 
     what: str
     detail: str = ""
+
+    @property
+    def pattern(self) -> str:
+        """What ``--ignore`` takes to leave out this field, or "" if the difference is not in a field."""
+        ref, _, field = self.what.partition(_DIFFERS)
+        return f"{ref.partition(' ')[0]}:{field}" if field else ""
 
 
 def differences(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Difference]:
@@ -112,7 +119,7 @@ def _field_differences(
             actual, usual = (
                 HIDDEN if is_secret and each else _shown(each, secrets) for each in (value, values[0])
             )
-            yield Difference(f"{ref} differs in {spelled(path)}", f"{actual} instead of {usual}")
+            yield Difference(f"{ref}{_DIFFERS}{spelled(path)}", f"{actual} instead of {usual}")
 
 
 def _shown(values: Sequence[str], secrets: Collection[str]) -> str:

@@ -2,9 +2,12 @@
 
 import re
 from collections.abc import Collection, Iterator, Sequence
+from ipaddress import ip_address, ip_network
 from typing import Any, Final
 
 import msgspec
+
+from kube.api.helpers.volumes import SELECTED_NODE
 
 Path = tuple[str, ...]
 """As in ``(".status", ".conditions", "[Ready]", ".reason")``."""
@@ -24,6 +27,8 @@ _ALWAYS: Final = (
     "Pod:status.hostIP*",
     "Service:spec.*odePort",
     "*.nodeName",
+    f"*.{SELECTED_NODE}",
+    "PersistentVolume:spec.nodeAffinity.*.values",
     "metadata.managedFields",
     "metadata.generation",
     "*.observedGeneration",
@@ -32,19 +37,16 @@ _ALWAYS: Final = (
 )
 _UID: Final = r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 _TIME: Final = r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?"
-_ADDRESS: Final = r"\b10\.(?:244|9[6-9]|10\d|11[01])\.\d+\.\d+"
-"""Those of pods and Services, which depend on the order of their creation."""
+_ADDRESS: Final = (
+    r"(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?!\d)"
+    r"|(?<!\d)\d{1,3}(?:-\d{1,3}){3}(?=\.)"  # in the DNS name of a pod
+    r"|(?<![\w:])[0-9a-f]{1,4}(?::[0-9a-f]{0,4}){2,7}"
+)
 _VARYING: Final = re.compile(
     f"(?P<uid>{_UID})|(?P<time>{_TIME})|(?P<address>{_ADDRESS})|(?<=kube-api-access-)(?P<random>\\w{{5}})"
 )
 _SUFFIX: Final = re.compile(r"[bcdfghjklmnpqrstvwxz2456789]{5}(?![a-z0-9])")
 SUFFIX_LENGTH: Final = 5
-
-
-def plain(text: str, suffixes: Collection[str]) -> str:
-    """The text with placeholders for uids, times and addresses, and with ``*`` for these suffixes of generated names."""
-    text = _VARYING.sub(lambda found: f"<{found.lastgroup}>", text)
-    return _SUFFIX.sub(lambda found: "*" if found[0] in suffixes else found[0], text)
 
 
 def spelled(path: Path) -> str:
@@ -53,11 +55,28 @@ def spelled(path: Path) -> str:
 
 class Masks:
     """``ignored`` has the user's patterns: ``KIND``, ``FIELD`` or ``KIND:FIELD``, where ``*`` stands for any text. A field
-    includes those below it. Raises ValueError.
+    includes those below it. ``ranges`` are the CIDRs from which the cluster assigns addresses. Raises ValueError.
     """
 
-    def __init__(self, ignored: Sequence[str] = ()) -> None:
+    def __init__(self, ignored: Sequence[str] = (), ranges: Collection[str] = ()) -> None:
         self._pattern = re.compile("|".join(map(_expression, (*_ALWAYS, *ignored))))
+        self._ranges = [ip_network(each, strict=False) for each in ranges]
+
+    def plain(self, text: str, suffixes: Collection[str]) -> str:
+        """The text with placeholders for uids, times and addresses, and with ``*`` for these suffixes of generated names."""
+        text = _VARYING.sub(self._placeholder, text)
+        return _SUFFIX.sub(lambda found: "*" if found[0] in suffixes else found[0], text)
+
+    def _placeholder(self, found: re.Match[str]) -> str:
+        is_kept = found.lastgroup == "address" and not self._is_assigned(found[0].replace("-", "."))
+        return found[0] if is_kept else f"<{found.lastgroup}>"
+
+    def _is_assigned(self, text: str) -> bool:
+        try:
+            address = ip_address(text)
+        except ValueError:
+            return False
+        return any(address in each for each in self._ranges)
 
     def hides(self, kind: str, path: Path = ()) -> bool:
         """Without a path, whether all objects of the kind are ignored."""
@@ -69,12 +88,12 @@ class Masks:
                 return
             if isinstance(value, dict):
                 for key, item in value.items():
-                    yield from walk(item, (*path, f".{plain(key, suffixes)}"))
+                    yield from walk(item, (*path, f".{self.plain(key, suffixes)}"))
             elif isinstance(value, list):
                 for item in value:
-                    yield from walk(item, (*path, f"[{plain(_key_of(item), suffixes)}]"))
+                    yield from walk(item, (*path, f"[{self.plain(_key_of(item), suffixes)}]"))
             else:
-                yield path, plain(msgspec.json.encode(value).decode(), suffixes)
+                yield path, self.plain(msgspec.json.encode(value).decode(), suffixes)
 
         found: Fields = {}
         for path, text in sorted(walk(msgspec.json.decode(encoded), ())):

@@ -9,6 +9,7 @@ from kube.shake.core.judge import differences
 from kube.shake.core.masks import Masks
 from kube.shake.core.records import Ref, Run, Write
 
+RANGES = ("192.168.0.0/16", "fd00:1::/56")
 UIDS = [f"{digit * 8}-0000-4000-8000-{digit * 12}" for digit in "abc"]
 
 
@@ -26,7 +27,7 @@ def judged(*runs: Run, ignore: tuple[str, ...] = ()) -> list[str]:
     """The last run is the trial."""
     return [
         f"{each.what}: {each.detail}".removesuffix(": ")
-        for each in differences(runs[:-1], runs[-1], Masks(ignore))
+        for each in differences(runs[:-1], runs[-1], Masks(ignore, RANGES))
     ]
 
 
@@ -57,15 +58,22 @@ def test_the_state_is_compared(trial: list[tuple[Ref, bytes]], expected: list[st
         ("x", "y", "z"),
         (f"owner {UIDS[0]}", f"owner {UIDS[0]}", f"owner {UIDS[1]}"),
         ("2030-01-01T00:00:00Z", "2030-01-01T00:00:00Z", "2030-01-01T00:00:09.5+01:00"),
-        ("10.244.0.2:80", "10.244.0.2:80", "10.244.0.3:80"),
+        ("192.168.0.2:80", "192.168.0.2:80", "192.168.0.3:80"),
+        ("[fd00:1::2]:80", "[fd00:1::2]:80", "[fd00:1::a]:80"),
+        ("db-0-192-168-0-2.default.pod", "db-0-192-168-0-2.default.pod", "db-0-192-168-0-3.default.pod"),
         ({"x": 1}, {"y": 1}, {"z": 1}),
         (["x", "y"], ["x", "y"], ["y", "x"]),
         ({"x": 1}, {}, {"x": 1}),
     ],
-    ids=["random", "uid", "time", "address", "random key", "order", "optional"],
+    ids=["random", "uid", "time", "address", "IPv6", "name of a pod", "random key", "order", "optional"],
 )
 def test_what_differs_anyway_is_masked(values: tuple[Any, ...]) -> None:
     assert judged(*(run(thing(value=each)) for each in values)) == []
+
+
+@pytest.mark.parametrize("other", ["10.244.0.3", "1192.168.0.3", "fd00:2::3", "12:30:00"])
+def test_addresses_that_the_cluster_does_not_assign_are_compared(other: str) -> None:
+    assert judged(*(run(thing(value=each)) for each in (other, other, other.replace("3", "4")))) != []
 
 
 def test_a_random_value_must_be_there() -> None:
