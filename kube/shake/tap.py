@@ -14,19 +14,20 @@ from kube.actors.cluster.cluster import Cluster
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Secret
-from kube.apimachinery.errors import ApiError, NotFoundError
+from kube.apimachinery.errors import ApiError, NotFoundError, timeout
 from kube.apiserver.authentication.interface import ALL_AUTHENTICATED, MASTERS
 from kube.apiserver.endpoints.resources import status_of
 from kube.apiserver.http.messages import ConnectionDroppedError
 from kube.apiserver.interception import Call, OpenWatch
 from kube.apiserver.registry.rest import ObjectResult
+from kube.apiserver.storage.interface import ListResult
 from kube.apiserver.testbench.injection import LateWatch
 from kube.apiserver.testbench.rules import RuleSpec
 from kube.client.interface import Patch, Request, WatchSink
 from kube.shake.core.injection import Injection
 from kube.shake.core.masks import SUFFIX_LENGTH, TOUCH, Fields, Masks, spelled
 from kube.shake.core.pace import PaceMeter
-from kube.shake.core.records import Ref, Write, Writer
+from kube.shake.core.records import Read, Ref, Write, Writer
 from kube.why.secrets import spellings
 
 T = TypeVar("T")
@@ -101,9 +102,38 @@ class Tap:
             await self._checkpoint()
         self.unanswered += 1
         try:
-            return await (self._write(call, by, send) if call.logged(0).is_write else send())
+            if call.logged(0).is_write:
+                return await self._write(call, by, send)
+            return await (self._read(call, send) if by == "operator" else send())
         finally:
             self.unanswered -= 1
+
+    # -- reads
+
+    async def _read(self, call: Call, send: Callable[[], Awaitable[T]]) -> T:
+        """The server is asked first, because what it finds decides whether this is the read to fail."""
+        try:
+            answer = await send()
+        except NotFoundError:
+            self._record_read(call, has_found=False)
+            raise
+        if (result := call.result) is not None:  # logs and proxied requests have no result
+            self._record_read(call, has_found=not isinstance(result, ListResult) or bool(result.entries))
+        return answer
+
+    def _record_read(self, call: Call, *, has_found: bool) -> None:
+        """Raises the error of the fault."""
+        request = call.request
+        if self._masks.hides(request.resource.kind):
+            return
+        ref = self.ref(
+            request.resource.kind, request.namespace if request.resource.namespaced else "", request.name
+        )
+        match self._injection.record_read(Read(request.verb, ref, has_found)):
+            case "fail-read":
+                raise RuleSpec(action="fail", status=500).error(call)
+            case "timeout-read":
+                raise timeout("request did not complete within the allotted timeout")
 
     # -- writes
 

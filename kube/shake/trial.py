@@ -297,6 +297,7 @@ class Trial:
         return Run(
             writes=tuple(self._injection.writes),
             times=tuple(self._injection.times),
+            reads=tuple(self._injection.reads),
             pace=self._meter.pace,
             objects=frozenset(objects),
             checkpoints=tuple(self._checkpoints),

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kube import AlreadyExistsError, ApiError, Client
+from kube import AlreadyExistsError, ApiError, Client, NotFoundError
 from kube.shake.core.report import exit_status, text
 from kube.testing import ShakeResult, ShakeSetupError, shake
 
@@ -242,6 +242,37 @@ def test_a_field_that_differs_after_unrelated_faults_is_named_with_its_flag() ->
     (note,) = shaken(operator, only=only).notes
     assert note.endswith("--ignore Namespace:metadata.labels.retries")
     assert exit_status(shaken(operator, only=only, ignore=note.split()[-1])) == 0
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("mistaken", "trials"),
+    [({404}, []), ({404, 504}, ["timeout-read"]), ({404, 500, 504}, ["fail-read", "timeout-read"])],
+    ids=["correct", "a timeout", "any error"],
+)
+@pytest.mark.parametrize("verb", ["get", "list"])
+def test_an_error_that_is_taken_for_not_found(verb: str, mistaken: set[int], trials: list[str]) -> None:
+    async def exists(client: Client) -> bool:
+        try:
+            return bool(await (client.get("cm", "data") if verb == "get" else client.list("cm")))
+        except ApiError as error:
+            if error.code in mistaken:
+                return False
+            raise
+
+    async def operator(client: Client) -> None:
+        while True:
+            with suppress(ApiError):
+                if not await exists(client):
+                    with suppress(NotFoundError):
+                        await client.delete("cm", "data")
+                    await put(client, "data")
+            await asyncio.sleep(0.1)
+
+    result = shaken(operator, only="*-read")
+    assert found(result) == ["ConfigMap default/data was deleted and created again"] * bool(trials)
+    assert [each.trial.partition(":")[0] for each in result.outcomes if each.verdict != "clean"] == trials
+    assert result.trials == 2
 
 
 def test_the_budget_ends_the_trials() -> None:

@@ -51,7 +51,8 @@ def _shard(_context: click.Context, _parameter: click.Parameter, text: str) -> t
     "--only",
     multiple=True,
     metavar="TRIAL",
-    help="Run only these trials: kill, lose-answer, fail, conflict, hold, hide, stale, or names with *. Can be repeated.",
+    help="Run only these trials: kill, lose-answer, fail, conflict, hold, hide, stale, fail-read, timeout-read, or names with *. "
+    "Can be repeated.",
 )
 @click.option("--replay", metavar="TRIAL", help="Run this trial, and leave its cluster running until Ctrl-C.")
 @click.option("--list", is_flag=True, help="Learn, and print the trials instead of running them.")
@@ -98,7 +99,7 @@ def _shard(_context: click.Context, _parameter: click.Parameter, text: str) -> t
 def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None:
     """Find an operator's bugs by running its test with one fault at a time.
 
-    The operator is killed after each of its writes, loses answers, is refused, and sees late, missed and old states.
+    The operator is killed after each of its writes, loses answers, gets errors, and sees late, missed and old states.
     Each trial must end as the runs without faults do. The operator and the test find their cluster through $KUBECONFIG.
 
     \b

@@ -3,8 +3,8 @@
 from enum import Enum, auto
 
 from kube.shake.core.names import Names, Points
-from kube.shake.core.plan import Action, Fault
-from kube.shake.core.records import Ref, Write
+from kube.shake.core.plan import READ_ACTIONS, Action, Fault
+from kube.shake.core.records import Read, Ref, Write
 
 
 class Stage(Enum):
@@ -25,6 +25,7 @@ class Injection:
         self.action = None if fault is None else fault.action
         self.stage = Stage.NOTHING
         self.writes: list[Write] = []
+        self.reads: dict[Read, None] = {}
         self.times: list[float] = []
         self.test_steps = 0
         """The number of the test's writes that have changed something."""
@@ -38,6 +39,7 @@ class Injection:
         self.lagging: set[str] = set()
         """The kinds whose events are held back."""
         self.was_killed = False
+        self._names = names
         self._points = Points(names)
 
     def action_at(self, write: Write) -> Action | None:
@@ -45,6 +47,17 @@ class Injection:
         if self.fault is None or self.began_at is not None or self.fault.target != self._points.next(write):
             return None
         return self.action
+
+    def record_read(self, read: Read) -> Action | None:
+        """Begins the fault and returns its action if this read is its target."""
+        self.reads[read] = None
+        fault = self.fault
+        if fault is None or fault.action not in READ_ACTIONS or self.began_at is not None:
+            return None
+        if fault.target != self._names.read(read):
+            return None
+        self.begin()
+        return fault.action
 
     def record(self, write: Write, now: float) -> None:
         self._points.count(write)

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Sequence
 
-from kube.shake.core.records import Ref, Run, Write
+from kube.shake.core.records import Read, Ref, Run, Write
 
 
 class Names:
@@ -36,6 +36,11 @@ class Names:
     def action(self, write: Write) -> str:
         """As in ``update Site default/blog/status``."""
         return f"{write.verb} {self.of(write.ref)}/{write.subresource}".rstrip("/")
+
+    def read(self, read: Read) -> str:
+        """As in ``get Site default/blog``, or ``list Pod default (empty)`` if it finds nothing."""
+        ref = self.of(read.ref) if read.ref.name else self._placed(read.ref)
+        return f"{read.verb} {ref}" + ("" if read.has_found else " (empty)")
 
 
 class Points:

@@ -11,9 +11,12 @@ from msgspec import Struct
 from kube.apimachinery.config_files import hint
 from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names, Points
-from kube.shake.core.records import Run, Write
+from kube.shake.core.records import Read, Run, Write
 
-Action = Literal["kill", "lose-answer", "fail", "conflict", "hold", "hide", "stale"]
+Action = Literal[
+    "kill", "lose-answer", "fail", "conflict", "hold", "hide", "stale", "fail-read", "timeout-read"
+]
+READ_ACTIONS: Final[tuple[Action, ...]] = ("fail-read", "timeout-read")
 
 _STORIES: Final[dict[Action, str]] = {
     "kill": "The operator is killed after its write {}, and started again.",
@@ -23,11 +26,13 @@ _STORIES: Final[dict[Action, str]] = {
     "hold": "The operator's watches of {} lag behind its other watches.",
     "hide": "The operator's watch misses the write {} and what follows, and then expires.",
     "stale": "The operator restarts later, and first sees the state before its write {}.",
+    "fail-read": "The operator's read {} is refused with 500.",
+    "timeout-read": "The operator's read {} times out with 504.",
 }
 
 
 class Fault(Struct, frozen=True):
-    """``target`` is a kind for ``hold``, and otherwise a point (see ``Points``)."""
+    """``target`` is a kind for ``hold``, a read (see ``Names.read``) for ``READ_ACTIONS``, and otherwise a point (see ``Points``)."""
 
     action: Action
     target: str
@@ -48,7 +53,7 @@ class Fault(Struct, frozen=True):
             return "no event came for the watch"
         if self.action == "stale":
             return "the write did not come, or no list after the restart allowed an old state"
-        return "the write did not come"
+        return f"the {'read' if self.action in READ_ACTIONS else 'write'} did not come"
 
 
 class Plan(Struct, frozen=True):
@@ -64,7 +69,7 @@ def plan(runs: Sequence[Run], names: Names, masks: Masks) -> Plan:
     ranks = [{fault: rank for fault, rank in each if isinstance(rank, int)} for each in candidates]
     faults = [fault for fault in ranks[0] if all(fault in each for each in ranks)]
     left_out = Counter(reason for _, reason in candidates[0] if isinstance(reason, str))
-    left_out["at writes that only some runs have"] = len(ranks[0]) - len(faults)
+    left_out["at requests that only some runs have"] = len(ranks[0]) - len(faults)
     # Among equals, a write that has not been disturbed yet comes before the repetition of one.
     faults.sort(key=lambda fault: (ranks[0][fault], int(fault.target.partition("#")[2] or 1)))
     return Plan(tuple(faults), dict(+left_out))
@@ -111,6 +116,7 @@ def _candidates(run: Run, names: Names, masks: Masks) -> Iterator[tuple[Fault, i
     for kind in sorted(run.watches):
         is_changed = any(write.changed and write.ref.kind == kind for write in run.writes)
         yield Fault("hold", kind), 1 if is_changed else "at watches that get no events"
+    yield from _at_reads(run, names)
     points, writes = Points(names), [write for write in run.writes if write.changed]
     position = 0
     for write in run.writes:
@@ -132,6 +138,15 @@ def _candidates(run: Run, names: Names, masks: Masks) -> Iterator[tuple[Fault, i
             )
             for action in _actions_at(write):
                 yield Fault(action, point), f"at {reason}"
+
+
+def _at_reads(run: Run, names: Names) -> Iterator[tuple[Fault, int]]:
+    """To take an error for "not found" does harm only if there is something to find, so that read is the one to fail."""
+    finding = {names.read(read) for read in run.reads if read.has_found}
+    for read in run.reads:
+        if read.has_found or names.read(Read(read.verb, read.ref, has_found=True)) not in finding:
+            for action in READ_ACTIONS:
+                yield Fault(action, names.read(read)), 2 if read.has_found else 4
 
 
 def _actions_at(write: Write) -> tuple[Action, ...]:

@@ -46,6 +46,14 @@ class Write(Struct, frozen=True, kw_only=True):
         return self.verb in ("delete", "deletecollection")
 
 
+class Read(Struct, frozen=True):
+    """A get or a list of the operator. The Ref of a list has no name."""
+
+    verb: str
+    ref: Ref
+    has_found: bool
+
+
 class Pace(Struct, frozen=True, kw_only=True):
     """The seconds for which an operator is silent although it has work to do."""
 
@@ -60,6 +68,8 @@ class Run(Struct, frozen=True, kw_only=True):
     """In the order of their answers. Those of the cluster's components are here only if they have changed something."""
     times: tuple[float, ...] = ()
     """The time of each write, without the time in which a program was busy."""
+    reads: tuple[Read, ...] = ()
+    """Each one once, in the order in which they first came."""
     pace: Pace = Pace()
     objects: frozenset[tuple[Ref, bytes]] = frozenset()
     """The state at the end, as JSON."""

@@ -5,7 +5,7 @@ from typing import Any
 from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names
 from kube.shake.core.plan import Fault, Plan, plan, select
-from kube.shake.core.records import Ref, Run, Write
+from kube.shake.core.records import Read, Ref, Run, Write
 
 
 def write(text: str, **more: Any) -> Write:
@@ -60,7 +60,7 @@ def test_trials_that_cannot_matter_are_counted() -> None:
         "at writes that change nothing": 3,
         "with old states, which its lists do not allow": 1,
         "at Events, Leases and ignored kinds": 3,
-        "at writes that only some runs have": 3,
+        "at requests that only some runs have": 3,
     }
 
 
@@ -69,3 +69,17 @@ def test_each_trial_is_in_one_shard_whatever_the_order_of_the_plan() -> None:
     shards = [select(Plan(faults[:: (-1) ** number], {}), (), (number, 4)) for number in (1, 2, 3, 4)]
     assert sorted(str(fault) for each in shards for fault in each.faults) == sorted(map(str, faults))
     assert all(0 < each.left_out["for other shards"] == 40 - len(each.faults) < 40 for each in shards)
+
+
+def test_each_read_fails_once_and_when_it_finds_something() -> None:
+    reads = (
+        Read("list", Ref("Pod", "default", ""), has_found=False),
+        Read("get", Ref("Site", "", "a"), has_found=False),
+        Read("get", Ref("Site", "", "a"), has_found=True),
+    )
+    assert planned(Run(reads=reads))[0] == [
+        "fail-read:get Site a",
+        "timeout-read:get Site a",
+        "fail-read:list Pod default (empty)",
+        "timeout-read:list Pod default (empty)",
+    ]
