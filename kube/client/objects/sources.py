@@ -81,6 +81,8 @@ def read(source: Any, name: str = "the manifest") -> Iterator[Item]:
         yield from _of_text(bytes(source), name)
     elif callable(getattr(source, "read", None)):  # a NamedTemporaryFile is no IOBase
         yield from _of_file(source, str(getattr(source, "name", name)))
+    elif isinstance(source, Item):
+        yield source
     elif isinstance(source, Mapping):
         yield from _of_tree(source, None)
     elif isinstance(source, ApiStruct) and hasattr(source, "kind"):

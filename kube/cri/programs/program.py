@@ -1,9 +1,9 @@
 """The log of a program, and the description of its pod that a coroutine gets."""
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Final, Literal
+from typing import Final, Literal, NamedTuple
 
 from kube.cri.interface import ContainerConfig, PodSandboxConfig
 from kube.cri.streaming import LogLine
@@ -60,6 +60,17 @@ class ProgramLog:
         self._changed.set()
 
 
+class Launch(NamedTuple):
+    """For a coroutine that starts the pod's process itself, as ``kube shake`` does in order to kill and restart it."""
+
+    command: Callable[[Sequence[str]], list[str]]
+    """Completes a command as that of a rule. Raises RuntimeServiceError."""
+    adopt: Callable[[int], None]
+    """Takes the id of the process, which leads a session."""
+    address: Callable[[int], Awaitable[tuple[str, int] | None]]
+    """Where the process listens for a port of the pod, or None."""
+
+
 class PodProgram:
     """The pod for which a coroutine runs: ``async def answer(pod: PodProgram)``."""
 
@@ -70,7 +81,11 @@ class PodProgram:
         environment: Mapping[str, str],
         port: Callable[[int], int],
         log: ProgramLog,
+        *,
+        launch: Launch | None = None,
     ) -> None:
+        self.launch = launch
+        """Not public: it may change."""
         self.name = pod.name
         self.namespace = pod.namespace
         self.container = container.name

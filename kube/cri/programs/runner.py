@@ -22,7 +22,7 @@ from kube.base.tasks import TaskOwner, ended
 from kube.cri.interface import ContainerConfig, PodSandboxConfig, RuntimeServiceError
 from kube.cri.programs import guard, launcher
 from kube.cri.programs.listeners import listens
-from kube.cri.programs.program import MAX_LINE, PodProgram, ProgramLog
+from kube.cri.programs.program import MAX_LINE, Launch, PodProgram, ProgramLog
 from kube.cri.programs.rewriting import Rewriting, is_safe
 from kube.cri.programs.rules import ImageRule, find_rule
 
@@ -47,13 +47,19 @@ class Program:
         self.task: asyncio.Task[None]
         self.pid = 0
         """The program's process and process group; 0 for a coroutine."""
+        self._adopted = 0
+
+    def adopt(self, session: int) -> None:
+        """Let a session that the coroutine has started answer at the pod's ports."""
+        self._adopted = session
 
     async def listens(self, port: int) -> bool:
         """Whether the program has opened this port of the host itself."""
-        if self.exit_code is not None or not self.pid:
+        session = self.pid or self._adopted
+        if self.exit_code is not None or not session:
             return False
         # The search scans all processes of the host, which would block all other requests.
-        if port not in self._open and await asyncio.to_thread(listens, self.pid, port):
+        if port not in self._open and await asyncio.to_thread(listens, session, port):
             self._open.add(port)
         return port in self._open
 
@@ -155,11 +161,10 @@ class HostPrograms:
             rewrite.variable(name): rewrite(value) for name, value in container.envs if is_safe(name)
         }
         variables |= {**self._access_variables(pod, container, folders), **rule.environment}
-        if rule.run is not None:
-            work = _run(rule.run, PodProgram(pod, container, variables, host_port, program.log), program)
-        else:
-            words = [*rule.words, *map(rewrite, (*container.command[1:], *container.args))]
-            environment = {**os.environ, **variables}
+        environment = {**os.environ, **variables}
+
+        def command(own: Sequence[str]) -> list[str]:
+            words = [*own, *map(rewrite, (*container.command[1:], *container.args))]
             if shutil.which(words[0], path=environment.get("PATH")) is None:
                 raise RuntimeServiceError(f'the program "{words[0]}" is not found on the host')
             account = folders.get(launcher.ACCOUNT_PATH)
@@ -167,7 +172,16 @@ class HostPrograms:
                 empty = self.folder(pod.uid) / f"{container.name}.run"
                 empty.mkdir(exist_ok=True)
                 words = [sys.executable, "-I", "-S", launcher.__file__, str(empty), account, *words]
-            process = await self._spawn(words, environment)
+            return words
+
+        if rule.run is not None:
+            launch = Launch(
+                command, program.adopt, lambda port: self.address(container.image, pod.uid, port, program)
+            )
+            answered = PodProgram(pod, container, variables, host_port, program.log, launch=launch)
+            work = _run(rule.run, answered, program)
+        else:
+            process = await self._spawn(command(rule.words), environment)
             program.pid = process.pid
             await self._tell_guard(f"+{process.pid}")
             work = self._follow(process, program)
