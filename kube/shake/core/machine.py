@@ -26,9 +26,12 @@ The operator's period is added.
 """
 _ALL_PAUSES: Final = 10.0
 """The seconds after which a watch stops lagging until the test's next write, because the test has timeouts of its own."""
+_TEST_TIMEOUTS: Final = 10
+"""A test is stopped when nothing has changed for one timeout, or after this many."""
 _RESTARTS: Final = 5
 _CHANGES: Final = 10_000
 """A run with more changes than this is in an endless loop."""
+_ENDLESS: Final = "the test does not end"
 UNSETTLED: Final = "the cluster never settles"
 TEST_FAILS: Final = "the test fails"
 
@@ -115,7 +118,7 @@ class TrialMachine:
         self._now = 0.0
         self._deadline = self._timeout
         """Of the present step: the operator's start, the test, or the settling."""
-        self._test_seconds_left = self._timeout
+        self._test_seconds_left = _TEST_TIMEOUTS * self._timeout
         self._ready_at = self._silent_since = limits.pace.start
         """Silence counts only after the pause at the operator's start."""
         self._timers = self._longest_timers = 0.0
@@ -149,8 +152,7 @@ class TrialMachine:
             return self._restart_after_crash(seen.operator_ending)
         if command := self._end_pause(seen) or self._follow_phase(seen):
             return command
-        if self._now >= self._deadline and self.phase in (Phase.CONNECTING, Phase.TESTING):
-            raise self._timeout_error()
+        self._check_timeouts()
         return Command.WAIT
 
     # -- the phases
@@ -201,13 +203,16 @@ class TrialMachine:
         self._enter(Phase.TESTING, self._test_seconds_left)
         return Command.CHECKPOINT
 
-    def _timeout_error(self) -> RunFailedError:
-        if self.phase is Phase.CONNECTING:
+    def _check_timeouts(self) -> None:
+        if self.phase is Phase.CONNECTING and self._now >= self._deadline:
             remedy = "it must use the kubeconfig that $KUBECONFIG names"
-            return RunFailedError(
+            raise RunFailedError(
                 "the operator does not connect", f"no request in {self._timeout:g} s; {remedy}"
             )
-        return RunFailedError("the test does not end", f"it was stopped after {self._timeout:g} s")
+        if self.phase is Phase.TESTING and self._silence >= self._timeout:
+            raise RunFailedError(_ENDLESS, f"nothing has changed for {self._timeout:.0f} s")
+        if self.phase is Phase.TESTING and self._now >= self._deadline:
+            raise RunFailedError(_ENDLESS, f"it was stopped after {_TEST_TIMEOUTS * self._timeout:.0f} s")
 
     @property
     def _silence(self) -> float:

@@ -79,6 +79,15 @@ def test_a_state_is_hidden_for_longer_than_it_usually_lasts(lifetime: int, secon
     assert wait(machine) == (Command.CATCH_UP, seconds)
 
 
+def test_a_test_may_take_ten_timeouts_while_the_cluster_changes() -> None:
+    machine, _ = in_test()
+    for tick in range(5990):
+        assert machine.advance(Observation()) is Command.WAIT
+        machine.tick(tick // 100, is_busy=False)
+    with pytest.raises(RunFailedError, match="stopped after 600 s"):
+        wait(machine)
+
+
 def test_an_operator_may_crash_five_times_after_the_fault() -> None:
     machine, injection = in_test(Fault("fail", "create Pod a"))
     injection.begin()
