@@ -60,6 +60,8 @@ class Tap:
         self.gate: asyncio.Event | None = None
         """While there is one, the test's deletions wait for it."""
         self._needs_checkpoint = False
+        self._test_writes = 0
+        """The number of the test's writes that the server is working on."""
         self._cluster = cluster
         self._injection = injection
         self._meter = meter
@@ -100,13 +102,16 @@ class Tap:
                 return cast("T", await self._stale_list(request))
         if by == "test" and request.verb.startswith("delete"):
             await self._checkpoint()
+        is_write = call.logged(0).is_write
         self.unanswered += 1
+        self._test_writes += is_write and by == "test"
         try:
-            if call.logged(0).is_write:
+            if is_write:
                 return await self._write(call, by, send)
             return await (self._read(call, send) if by == "operator" else send())
         finally:
             self.unanswered -= 1
+            self._test_writes -= is_write and by == "test"
 
     # -- reads
 
@@ -129,7 +134,9 @@ class Tap:
         ref = self.ref(
             request.resource.kind, request.namespace if request.resource.namespaced else "", request.name
         )
-        match self._injection.record_read(Read(request.verb, ref, has_found)):
+        # The operator may see the event of a write before the test has its response.
+        step = self._injection.test_steps + (self._test_writes > 0)
+        match self._injection.record_read(Read(request.verb, ref, has_found, step)):
             case "fail-read":
                 raise RuleSpec(action="fail", status=500).error(call)
             case "timeout-read":

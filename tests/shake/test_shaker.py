@@ -254,7 +254,9 @@ def test_a_field_that_differs_after_unrelated_faults_is_named_with_its_flag() ->
 def test_an_error_that_is_taken_for_not_found(verb: str, mistaken: set[int], trials: list[str]) -> None:
     async def exists(client: Client) -> bool:
         try:
-            return bool(await (client.get("cm", "data") if verb == "get" else client.list("cm")))
+            if verb == "list":
+                return bool(await client.list("cm", field_selector="metadata.name=data"))
+            return bool(await client.get("cm", "data"))
         except ApiError as error:
             if error.code in mistaken:
                 return False
@@ -273,6 +275,28 @@ def test_an_error_that_is_taken_for_not_found(verb: str, mistaken: set[int], tri
     assert found(result) == ["ConfigMap default/data was deleted and created again"] * bool(trials)
     assert [each.trial.partition(":")[0] for each in result.outcomes if each.verdict != "clean"] == trials
     assert result.trials == 2
+
+
+@pytest.mark.long
+def test_a_read_that_only_the_clean_up_mistakes() -> None:
+    async def operator(client: Client) -> None:
+        await client.wait_for("cm", "order", lambda _: True, timeout=None)
+        await put(client, "part")
+        with suppress(ApiError):
+            await client.get("cm", "part")
+        await client.wait_for("cm", "cancel", lambda _: True, timeout=None)
+        with suppress(ApiError):
+            await client.get("cm", "part")
+            await client.delete("cm", "part")
+        await forever()
+
+    async def test(client: Client) -> None:
+        await put(client, "order")
+        await asyncio.sleep(1)
+        await put(client, "cancel")
+
+    (finding,) = shaken(operator, test, only="fail-read:get *").findings
+    assert finding.trials == ["fail-read:get ConfigMap default/part after step 2"]
 
 
 def test_the_budget_ends_the_trials() -> None:

@@ -54,7 +54,8 @@ class Injection:
         fault = self.fault
         if fault is None or fault.action not in READ_ACTIONS or self.began_at is not None:
             return None
-        if fault.target != self._names.read(read):
+        # If the test is quicker than usual, the read comes after a later step.
+        if all(fault.target != self._names.read(read, step) for step in range(read.step + 1)):
             return None
         self.begin()
         return fault.action

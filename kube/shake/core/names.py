@@ -37,10 +37,10 @@ class Names:
         """As in ``update Site default/blog/status``."""
         return f"{write.verb} {self.of(write.ref)}/{write.subresource}".rstrip("/")
 
-    def read(self, read: Read) -> str:
-        """As in ``get Site default/blog``, or ``list Pod default (empty)`` if it finds nothing."""
+    def read(self, read: Read, step: int = 0) -> str:
+        """As in ``get Site default/blog after step 2``, or ``list Pod default (empty)`` if it finds nothing."""
         ref = self.of(read.ref) if read.ref.name else self._placed(read.ref)
-        return f"{read.verb} {ref}" + ("" if read.has_found else " (empty)")
+        return f"{read.verb} {ref}" + " (empty)" * (not read.has_found) + f" after step {step}" * (step > 0)
 
 
 class Points:

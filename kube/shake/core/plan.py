@@ -7,11 +7,12 @@ from typing import Final, Literal, get_args
 from zlib import crc32
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kube.apimachinery.config_files import hint
 from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names, Points
-from kube.shake.core.records import Read, Run, Write
+from kube.shake.core.records import Run, Write
 
 Action = Literal[
     "kill", "lose-answer", "fail", "conflict", "hold", "hide", "stale", "fail-read", "timeout-read"
@@ -141,12 +142,16 @@ def _candidates(run: Run, names: Names, masks: Masks) -> Iterator[tuple[Fault, i
 
 
 def _at_reads(run: Run, names: Names) -> Iterator[tuple[Fault, int]]:
-    """To take an error for "not found" does harm only if there is something to find, so that read is the one to fail."""
-    finding = {names.read(read) for read in run.reads if read.has_found}
-    for read in run.reads:
-        if read.has_found or names.read(Read(read.verb, read.ref, has_found=True)) not in finding:
-            for action in READ_ACTIONS:
-                yield Fault(action, names.read(read)), 2 if read.has_found else 4
+    """Taking an error for "not found" does harm if there is something to find, so those reads come first. They fail again
+    after each step of the test, because other code reads the same object for an update or a deletion.
+    """
+    ranks: dict[str, int] = {}
+    for read in sorted(run.reads, key=lambda each: not each.has_found):
+        if names.read(replace(read, has_found=True)) not in ranks:
+            ranks[names.read(read)] = 2 if read.has_found else 4
+        elif read.has_found:
+            ranks.setdefault(names.read(read, read.step), 3)
+    return ((Fault(action, target), rank) for target, rank in ranks.items() for action in READ_ACTIONS)
 
 
 def _actions_at(write: Write) -> tuple[Action, ...]:

@@ -52,6 +52,8 @@ class Read(Struct, frozen=True):
     verb: str
     ref: Ref
     has_found: bool
+    step: int = 0
+    """The number of the test's writes that have changed something before it."""
 
 
 class Pace(Struct, frozen=True, kw_only=True):

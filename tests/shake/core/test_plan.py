@@ -71,15 +71,19 @@ def test_each_trial_is_in_one_shard_whatever_the_order_of_the_plan() -> None:
     assert all(0 < each.left_out["for other shards"] == 40 - len(each.faults) < 40 for each in shards)
 
 
-def test_each_read_fails_once_and_when_it_finds_something() -> None:
+def test_a_read_fails_once_in_each_step_in_which_it_finds_something() -> None:
     reads = (
         Read("list", Ref("Pod", "default", ""), has_found=False),
         Read("get", Ref("Site", "", "a"), has_found=False),
-        Read("get", Ref("Site", "", "a"), has_found=True),
+        Read("get", Ref("Site", "", "a"), has_found=True, step=1),
+        Read("list", Ref("Pod", "default", ""), has_found=False, step=2),
+        Read("get", Ref("Site", "", "a"), has_found=True, step=2),
     )
     assert planned(Run(reads=reads))[0] == [
         "fail-read:get Site a",
         "timeout-read:get Site a",
+        "fail-read:get Site a after step 2",
+        "timeout-read:get Site a after step 2",
         "fail-read:list Pod default (empty)",
         "timeout-read:list Pod default (empty)",
     ]
