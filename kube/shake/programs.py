@@ -5,12 +5,13 @@ import os
 import subprocess
 import sys
 import traceback
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final, Protocol
 
 from kube.api.types.authentication_v1 import UserInfo
+from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.loopback import Loopback
 from kube.apiserver.request_log import WRITES
@@ -58,10 +59,16 @@ class Program(Protocol):
 class CommandProgram:
     """``folder`` does not exist yet. It gets the program's home directory, temporary files and output."""
 
-    def __init__(self, command: Command, folder: Path, config: kubeconfig.Kubeconfig) -> None:
+    def __init__(
+        self,
+        command: Command,
+        folder: Path,
+        config: kubeconfig.Kubeconfig,
+        variables: Mapping[str, str] = EMPTY_MAP,
+    ) -> None:
         shell = ("cmd", "/c") if sys.platform == "win32" else ("/bin/sh", "-c")
         self._words = (*shell, command) if isinstance(command, str) else tuple(map(str, command))
-        self._environment = _environment(folder, config)
+        self._environment = _environment(folder, config) | dict(variables)
         self._output = folder / "output"
         self._output.touch()
         self._process: Process | None = None

@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from kube.apiserver.testbench.spans import seconds_of
 from kube.sdk.client import Client
+from kube.shake.core.installation import Deployed
 from kube.shake.core.plan import check_action
 
 Command = str | Sequence[str | os.PathLike[str]]
@@ -27,7 +28,8 @@ class Settings(Struct, frozen=True, kw_only=True):
     """See ``kube.testing.shake``. Times are in seconds. Raises TypeError and ValueError."""
 
     operator: Code
-    test: Code
+    test: Code | None
+    """None until it has been derived from ``samples``."""
     replay: Callable[[str], str]
     """Says how the user can replay the trial with this name."""
     setup: Any
@@ -42,9 +44,16 @@ class Settings(Struct, frozen=True, kw_only=True):
     cluster: Mapping[str, Any]
     virtual_time: bool = False
     shard: tuple[int, int] = (1, 1)
+    samples: Any = None
+    image: str = ""
+    """That of the container in the set-up for which the operator runs."""
+    deployed: Deployed | None = None
+    """That container, once the set-up has been read."""
 
     def __post_init__(self) -> None:
-        given: dict[str, object] = {"operator": self.operator, "test": self.test}
+        given: dict[str, object] = {"operator": self.operator}
+        if self.test is not None or not self.samples:
+            given["test"] = self.test
         for name, code in given.items():
             if inspect.iscoroutine(code):
                 code.close()
@@ -55,6 +64,10 @@ class Settings(Struct, frozen=True, kw_only=True):
                 )
             if callable(code) and not _takes_one_argument(code):
                 raise TypeError(f"the {name}'s function takes one argument, a Client")
+        if self.image and callable(self.operator):
+            raise TypeError("only a command can run for a pod: give one as the operator, or leave out image")
+        if self.image and "programs" in self.cluster:
+            raise ValueError("the operator is the only program of a pod: leave out programs or image")
         for pattern in self.only:
             check_action(pattern)
         if self.runs < 2:
@@ -74,7 +87,7 @@ class Settings(Struct, frozen=True, kw_only=True):
 
     @property
     def has_commands(self) -> bool:
-        return not (callable(self.operator) and callable(self.test))
+        return not (callable(self.operator) and (self.test is None or callable(self.test)))
 
     @property
     def learning_quiet(self) -> float:

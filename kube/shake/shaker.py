@@ -3,22 +3,32 @@
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
-from contextlib import suppress
+from contextlib import AbstractAsyncContextManager, suppress
+from functools import partial
 from itertools import count
 from math import inf
 from typing import Any
 
+from msgspec.structs import replace
+
 from kube.actors.cluster.cluster import Cluster
 from kube.apimachinery.config_files import hint
-from kube.apimachinery.errors import ApiError
 from kube.base.tasks import TaskOwner
 from kube.sdk.client import Client
-from kube.shake.core.judge import Difference, differences, differences_after_fault, differences_before_fault
+from kube.shake import manifests
+from kube.shake.core.judge import (
+    Difference,
+    differences,
+    differences_after_fault,
+    differences_before_fault,
+    refusals,
+)
 from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names
 from kube.shake.core.noise import Noise
+from kube.shake.core.oracles import HISTORY, TAKEN_BACK, Experiment, Oracles, is_refused
 from kube.shake.core.pace import learned_pace
-from kube.shake.core.plan import Fault, plan, select
+from kube.shake.core.plan import Fault, Plan, plan, select
 from kube.shake.core.records import Run
 from kube.shake.core.report import (
     OUT_OF_BUDGET,
@@ -29,8 +39,9 @@ from kube.shake.core.report import (
     add_outcome,
     writes_around,
 )
-from kube.shake.settings import Settings, ShakeSetupError
-from kube.shake.trial import LOG_LINES, address_ranges, new_cluster, prepared_trial
+from kube.shake.samples import Edit, Samples, prepared_samples
+from kube.shake.settings import Code, Settings, ShakeSetupError
+from kube.shake.trial import LOG_LINES, Trial, address_ranges, new_cluster, prepared_trial
 
 
 class _LearnedTooEarlyError(Exception):
@@ -54,6 +65,10 @@ class Shaker:
         self._learned: list[Run] = []
         self._numbers = count()
         self._noise = Noise()
+        self._samples = Samples((), settings.timeout)
+        self._masks_of_changes = self._masks
+        self._refused: Run | None = None
+        """The latest run without faults in which RBAC has refused a request."""
 
     async def plan(self) -> Sequence[Fault]:
         """Learn, and return the faults that would get a trial."""
@@ -75,9 +90,20 @@ class Shaker:
                 self.result.notes.append(
                     f"The trials waited for the operator's pauses: {pace.start:.0f} s at its start, and {pace.period:.0f} s in its work."
                 )
+        except ShakeSetupError as error:
+            if self._refused is None or self.result.planned:
+                raise
+            self._report_refusals(self._refused, error)
         finally:
             self.result.notes += self._noise.notes()
             self.result.seconds = round(now() - begin, 1)
+
+    def _report_refusals(self, run: Run, error: ShakeSetupError) -> None:
+        """They are findings even if they keep the trials from beginning. Accepting them must not lead to the status 0."""
+        for fault in (Fault("rbac", each) for each in sorted(run.refusals)):
+            add_outcome(self.result, Outcome(str(fault), *self._judge_refusal(fault, run)))
+        add_outcome(self.result, Outcome("all faults", "not reached", str(error).splitlines()[0]))
+        self.result.planned = self.result.trials
 
     async def _shake_early(self, deadline: float) -> bool:
         """The patient run mostly waits, and most operators do nothing late. So the trials begin beside it, and get their
@@ -96,9 +122,7 @@ class Shaker:
 
     async def _check_learning(self) -> None:
         """Raises _LearnedTooEarlyError."""
-        async with prepared_trial(
-            self._settings, self._snapshot, self._learned, self._masks, None, is_patient=True
-        ) as trial:
+        async with self._trial(is_patient=True) as trial:
             run = await trial.run(next(self._numbers))
         known = learned_pace(self._learned)
         is_slower = max(run.pace.start - known.start, run.pace.period - known.period) > self._settings.quiet
@@ -107,9 +131,9 @@ class Shaker:
 
     async def _run_trials(self, faults: Sequence[Fault], deadline: float, *, is_early: bool) -> None:
         now = asyncio.get_running_loop().time
-        waiting, unjudged = deque(faults), deque[tuple[Fault, Run, float]]()
+        waiting, unjudged = deque(faults), deque[tuple[Fault, Run | Experiment, float]]()
         is_learned, reason = asyncio.Event(), "the trials were interrupted"
-        self.result.planned = len(faults)
+        self.result.planned, skipped = len(faults), set[str]()
         self._on_progress(self.result)
 
         async def check() -> None:
@@ -121,13 +145,19 @@ class Shaker:
             while unjudged and is_learned.is_set():
                 (fault, first, seconds), begin = unjudged.popleft(), now()
                 verdict, why = await self._judge(fault, first)
+                if verdict == "not run":  # only the trial can tell that a change is refused
+                    skipped.add(str(fault))
+                    self.result.planned -= 1
+                    self.result.left_out[why] = self.result.left_out.get(why, 0) + 1
+                    continue
                 add_outcome(self.result, Outcome(str(fault), verdict, why, round(seconds + now() - begin, 1)))
                 self._on_progress(self.result)
 
         async def work() -> None:
             while waiting and now() < deadline:
                 fault, begin = waiting.popleft(), now()
-                unjudged.append((fault, await self._run(fault), now() - begin))
+                first = await (self._experiment(fault) if fault.action == "change" else self._run(fault))
+                unjudged.append((fault, first, now() - begin))
                 await judge()
             await is_learned.wait()
             await judge()
@@ -144,7 +174,7 @@ class Shaker:
             reason = "an error has stopped the trials"
             raise
         finally:
-            decided = {each.trial for each in self.result.outcomes}
+            decided = {each.trial for each in self.result.outcomes} | skipped
             for name in map(str, faults):
                 if name not in decided:
                     add_outcome(self.result, Outcome(name, "not run", reason))
@@ -156,16 +186,24 @@ class Shaker:
         await self.plan()
         names = Names(self._learned)
         faults = {str(each): each for run in self._learned for each in plan([run], names, self._masks).faults}
+        faults |= {str(each): each for each in self._without_faults()[0]}
         if name not in faults:
             raise ShakeSetupError(f"there is no trial {name!r}: {hint(name, [*faults], 'trials')}")
-        async with prepared_trial(
-            self._settings, self._snapshot, self._learned, self._masks, faults[name]
-        ) as trial:
+        fault, test = faults[name], None
+        if fault.action == "change":
+            verdict = await self._judge(fault, await self._experiment(fault))
+            edit, is_back = Edit(self._samples.changes[fault.target]), verdict[1].startswith(TAKEN_BACK)
+            test = partial(self._samples.change, edit, takes_back=is_back)
+        async with self._trial(fault, test) as trial:
             run = await trial.run()
-            if run.fault_at is None:
-                verdict = _not_reached(faults[name], run)
+            if fault.action == "change":
+                pass  # this run only shows the state
+            elif fault.action == "rbac":
+                verdict = self._judge_refusal(fault, run)
+            elif run.fault_at is None:
+                verdict = _not_reached(fault, run)
             elif found := self._caused(run):
-                verdict = self._report(faults[name], run, found)
+                verdict = self._report(fault, run, found)
             else:
                 verdict = self._without_finding(run)
             add_outcome(self.result, Outcome(name, *verdict))
@@ -177,16 +215,17 @@ class Shaker:
         settings = self._settings
         async with new_cluster(settings) as cluster:
             self._masks = Masks(settings.ignore, address_ranges(cluster.config))
+            self._masks_of_changes = Masks([*settings.ignore, *HISTORY], address_ranges(cluster.config))
             if settings.has_commands:
                 # The first request over HTTP makes the server write the status of its FlowSchemas. Trials are spared that.
                 async with Client.from_kubeconfig(cluster.kubeconfig()) as client:
                     await client.list("namespaces")
-            if settings.setup:
-                try:
-                    await cluster.client.apply(settings.setup)
-                    await cluster.settled(settings.quiet, timeout=settings.timeout)
-                except (ApiError, OSError) as error:  # a TimeoutError is an OSError
-                    raise ShakeSetupError(f"the set-up has failed: {error}") from None
+            settings = replace(
+                settings, deployed=await manifests.install(cluster, settings, self.result.notes)
+            )
+            if settings.samples:
+                self._samples = await prepared_samples(cluster, settings, self.result.notes)
+            self._settings = replace(settings, test=settings.test or self._samples.test)
             self._snapshot = await cluster.snapshot()
 
     async def _learn(self, *, is_patient: bool) -> None:
@@ -207,10 +246,10 @@ class Shaker:
 
     async def _learn_once(self, *, is_patient: bool = False) -> None:
         """Run the test without faults."""
-        async with prepared_trial(
-            self._settings, self._snapshot, self._learned, self._masks, None, is_patient=is_patient
-        ) as trial:
+        async with self._trial(is_patient=is_patient) as trial:
             run = await trial.run(next(self._numbers))
+            if run.refusals:
+                self._refused = run
             if run.failure:
                 raise trial.setup_error(run)
             self._learned.append(run)
@@ -221,7 +260,18 @@ class Shaker:
                 "the operator has changed nothing, so there is nothing to disturb: let the test create what the operator "
                 "acts on, and wait for the result"
             )
-        whole = plan(self._learned, Names(self._learned), self._masks)
+        faults, (others, immutable) = (
+            plan(self._learned, Names(self._learned), self._masks),
+            self._without_faults(),
+        )
+        # The changes of fields that no sample has come last.
+        late = [
+            each for each in others if each.action == "change" and self._samples.changes[each.target].rank > 2
+        ]
+        whole = Plan(
+            (*(each for each in others if each not in late), *faults.faults, *late),
+            faults.left_out | {"with changes of immutable fields": immutable},
+        )
         try:
             chosen = select(whole, self._settings.only, self._settings.shard)
         except ValueError as error:
@@ -229,12 +279,65 @@ class Shaker:
         self.result.left_out = chosen.left_out
         return chosen.faults
 
-    async def _run(self, fault: Fault) -> Run:
-        async with prepared_trial(self._settings, self._snapshot, self._learned, self._masks, fault) as trial:
+    def _without_faults(self) -> tuple[list[Fault], int]:
+        """The trials that need no fault, and the number of changes that are left out."""
+        refused = sorted({each for run in self._learned for each in run.refusals})
+        changes = sorted(self._samples.changes.values(), key=lambda each: each.rank)
+        allowed = [Fault("change", str(each)) for each in changes if not each.is_immutable]
+        return [*(Fault("rbac", each) for each in refused), *allowed], len(changes) - len(allowed)
+
+    def _trial(
+        self, fault: Fault | None = None, test: Code | None = None, *, is_patient: bool = False
+    ) -> AbstractAsyncContextManager[Trial]:
+        settings = self._settings if test is None else replace(self._settings, test=test)
+        injected = None if fault is None or fault.action in ("rbac", "change") else fault
+        return prepared_trial(
+            settings, self._snapshot, self._learned, self._masks, injected, is_patient=is_patient
+        )
+
+    async def _run(self, fault: Fault | None, test: Code | None = None, *, is_patient: bool = False) -> Run:
+        async with self._trial(fault, test, is_patient=is_patient) as trial:
             return await trial.run()
 
-    async def _judge(self, fault: Fault, first: Run) -> tuple[Verdict, str]:
+    async def _experiment(self, fault: Fault, *, is_patient: bool = False) -> Experiment:
+        edit, fresh = Edit(self._samples.changes[fault.target]), None
+        changed = await self._run(None, partial(self._samples.change, edit), is_patient=is_patient)
+        if edit.after is not None and not changed.failure:
+            fresh = await self._run(None, partial(self._samples.create_changed, edit), is_patient=is_patient)
+        return Experiment(
+            sample=edit.change.sample.ref,
+            changed=changed,
+            fresh=fresh if edit.is_created else None,
+            is_accepted=edit.after is not None,
+            is_taken_back=edit.is_taken_back,
+        )
+
+    async def _judge_change(self, fault: Fault, first: Experiment) -> tuple[Verdict, str]:
+        """The second experiment waits for late work, and shows what differs between two fresh objects too."""
+        oracles = Oracles(self._learned, self._masks_of_changes)
+        if found := oracles.differences([first]):
+            if self._finding_with(found) is not None:
+                return self._report(fault, first.changed, found)
+            second = await self._experiment(fault, is_patient=True)
+            if repeated := oracles.differences([first, second]):
+                return self._report(fault, second.changed, repeated)
+            if unexplained := oracles.differences([second], beside=[first]):
+                return "not confirmed", f"only in one of two trials: {unexplained[0].what}"
+        if is_refused(first) or not first.is_taken_back:
+            return "not run", "with changes that are refused"
+        return "clean", ""
+
+    def _judge_refusal(self, fault: Fault, run: Run) -> tuple[Verdict, str]:
+        if fault.target not in run.refusals:
+            return "not confirmed", "RBAC refuses this request only in some runs"
+        return self._report(fault, run, refusals((), replace(run, refusals=frozenset([fault.target]))))
+
+    async def _judge(self, fault: Fault, first: Run | Experiment) -> tuple[Verdict, str]:
         """A new difference counts if it shows in a second trial, and not in one more run without faults."""
+        if isinstance(first, Experiment):
+            return await self._judge_change(fault, first)
+        if fault.action == "rbac":
+            return self._judge_refusal(fault, first)
         if first.fault_at is None:  # the operator's writes may depend on a race
             first = await self._run(fault)
         if first.fault_at is None:

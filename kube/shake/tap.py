@@ -20,6 +20,7 @@ from kube.apiserver.endpoints.resources import status_of
 from kube.apiserver.http.messages import ConnectionDroppedError
 from kube.apiserver.interception import Call, OpenWatch
 from kube.apiserver.registry.rest import ObjectResult
+from kube.apiserver.request_log import LoggedRequest
 from kube.apiserver.storage.interface import ListResult
 from kube.apiserver.testbench.injection import LateWatch
 from kube.apiserver.testbench.rules import RuleSpec
@@ -34,17 +35,29 @@ T = TypeVar("T")
 
 OPERATOR: Final = UserInfo(username="shake:operator", groups=(MASTERS, ALL_AUTHENTICATED))
 TEST: Final = UserInfo(username="shake:test", groups=(MASTERS, ALL_AUTHENTICATED))
-_WRITERS: Final[dict[str, Writer]] = {OPERATOR.username: "operator", TEST.username: "test"}
+CHECKPOINT: Final = "kube-shake-checkpoint"
+"""The test's request for an object with this name waits for a checkpoint, as its deletions do."""
 _NAMES_VERSION: Final = re.compile(rb'"resourceVersion"\s*:\s*"\d')
 _WEBHOOK_RETRY_SECONDS: Final = 0.2
 
 
 class Tap:
-    """Implements ``Disturber``. ``kill`` ends the operator at once."""
+    """Implements ``Disturber``. ``kill`` ends the operator at once, and ``user`` is the name under which it calls."""
 
     def __init__(
-        self, cluster: Cluster, injection: Injection, meter: PaceMeter, masks: Masks, kill: Callable[[], None]
+        self,
+        cluster: Cluster,
+        injection: Injection,
+        meter: PaceMeter,
+        masks: Masks,
+        kill: Callable[[], None],
+        *,
+        user: str = OPERATOR.username,
     ) -> None:
+        self._user = user
+        self._writers: dict[str, Writer] = {user: "operator", TEST.username: "test"}
+        self._forbidden: set[str] = set()
+        self._authorized: set[str] = set()
         self.suffixes: set[str] = set()
         self.secrets: set[str] = set()
         self.changes = 0
@@ -72,9 +85,16 @@ class Tap:
 
     def open_watches(self) -> list[OpenWatch]:
         """Those of the operator."""
-        return [
-            each for each in self._cluster.loopback.interceptor.watches if each.call.user == OPERATOR.username
-        ]
+        return [each for each in self._cluster.loopback.interceptor.watches if each.call.user == self._user]
+
+    def note_response(self, request: LoggedRequest) -> None:
+        """``disturb`` does not see the requests that authorization refuses."""
+        if request.status == 403 and request.user == self._user:
+            self._forbidden.add(_permission(request))
+
+    @property
+    def refusals(self) -> frozenset[str]:
+        return frozenset(self._forbidden - self._authorized)
 
     def ref(self, kind: str, namespace: str, name: str) -> Ref:
         return Ref(kind, self._masks.plain(namespace, self.suffixes), self._masks.plain(name, self.suffixes))
@@ -84,7 +104,7 @@ class Tap:
             self.secrets.update(spellings([obj]))
 
     async def disturb(self, call: Call, send: Callable[[], Awaitable[T]], watch: OpenWatch | None) -> T:
-        request, by = call.request, _WRITERS.get(call.user, "cluster")
+        request, by = call.request, self._writers.get(call.user, "cluster")
         if by == "operator":
             # The renewals of Leases and watches go on beside the operator's work.
             if not self.has_called or (watch is None and request.resource.kind not in ("Lease", "Event")):
@@ -100,7 +120,8 @@ class Tap:
             self.accepts_stale_lists = True
             if self._injection.serves_old_lists:
                 return cast("T", await self._stale_list(request))
-        if by == "test" and request.verb.startswith("delete"):
+        if by == "test" and (request.verb.startswith("delete") or request.name == CHECKPOINT):
+            self._needs_checkpoint |= request.name == CHECKPOINT
             await self._checkpoint()
         is_write = call.logged(0).is_write
         self.unanswered += 1
@@ -174,6 +195,9 @@ class Tap:
             await self._before(first_action, call, by)
             answer = await (self._past_webhooks(send) if by == "test" else send())
         except ApiError as error:
+            # Admission answers with 403 too. Of RBAC's refusals, only that of an escalation comes this far.
+            if by == "operator" and error.code == 403 and "not currently held" not in error.message:
+                self._authorized.add(_permission(call.logged(403)))
             self._record(replace(write, status=error.code, changed=False))
             raise
         write = self._carried_out(write, call, is_generated=is_generated)
@@ -293,6 +317,12 @@ class Tap:
                 late.fail(RuleSpec(action="expire-watches").error(cast("OpenWatch", late.handle).call))
             else:
                 late.flush(everything=True)
+
+
+def _permission(request: LoggedRequest) -> str:
+    plural, slash, part = request.resource.partition("/")
+    resource = ".".join(filter(None, (plural, request.group))) + slash + part
+    return f"{request.verb} {resource}" + f" in {request.namespace}" * bool(request.namespace)
 
 
 def _is_conditional(request: Request) -> bool:

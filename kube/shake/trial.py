@@ -37,6 +37,7 @@ from kube.shake.core.pace import PaceMeter, learned_pace, timer_seconds
 from kube.shake.core.plan import Fault, lifetime
 from kube.shake.core.records import Ref, Run
 from kube.shake.core.report import section
+from kube.shake.pod import OperatorPod
 from kube.shake.programs import CommandProgram, FunctionProgram, Program
 from kube.shake.settings import Code, Settings, ShakeSetupError
 from kube.shake.tap import OPERATOR, TEST, Tap, touch
@@ -97,11 +98,14 @@ async def prepared_trial(
     """
     tokens = {user.username: secrets.token_hex() for user in (OPERATOR, TEST)}
     users = {tokens[user.username]: user for user in (OPERATOR, TEST)}
-    access = {"tokens": users} if settings.has_commands else {}
+    access: dict[str, Any] = {"tokens": users} if settings.has_commands else {}
+    pod = settings.deployed and OperatorPod(settings.deployed, lambda: cluster)
+    if pod is not None:
+        access["programs"] = [pod.rule]
     async with AsyncExitStack() as parts:
         cluster = await parts.enter_async_context(new_cluster(settings, snapshot=snapshot, **access))
 
-        def program(code: Code, user: UserInfo) -> Program:
+        async def program(code: Code, user: UserInfo) -> Program:
             made: Program
             if callable(code):
                 made = FunctionProgram(code, cluster.loopback, user)
@@ -113,11 +117,15 @@ async def prepared_trial(
                 config = for_cluster(
                     "shake", cluster.url, ca=authority, token=tokens[user.username], user=user.username
                 )
-                made = CommandProgram(code, Path(folder), config)
+                if pod is not None and user is OPERATOR:
+                    made = await pod.program(code, Path(folder), settings.timeout)
+                else:
+                    made = CommandProgram(code, Path(folder), config)
             parts.push_async_callback(made.stop)
             return made
 
-        operator, test = program(settings.operator, OPERATOR), program(settings.test, TEST)
+        assert settings.test is not None
+        operator, test = await program(settings.operator, OPERATOR), await program(settings.test, TEST)
         yield Trial(
             settings,
             cluster,
@@ -153,7 +161,10 @@ class Trial:
         names, pace = Names(learned), learned_pace(learned)
         self._injection = Injection(fault, names)
         self._meter = PaceMeter(settings.quiet, pace if learned else None)
-        self._tap = Tap(cluster, self._injection, self._meter, masks, operator.kill)
+        user = settings.deployed.user if settings.deployed else OPERATOR.username
+        self._tap = Tap(cluster, self._injection, self._meter, masks, operator.kill, user=user)
+        if settings.deployed:
+            cluster.loopback.interceptor.listeners.append(self._tap.note_response)
         patience = settings.learning_quiet if fault is None else settings.patience
         limits = Limits(
             quiet=settings.quiet,
@@ -306,6 +317,7 @@ class Trial:
             secrets=frozenset(tap.secrets),
             first_watches=self._first_watches,
             watches=frozenset(tap.watches),
+            refusals=tap.refusals,
             accepts_stale_lists=tap.accepts_stale_lists,
             fault_at=self._injection.began_at,
             failure=failure,

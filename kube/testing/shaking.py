@@ -12,9 +12,11 @@ from kube.testing.blocking import LoopThread
 
 def shake(
     operator: Code,
-    test: Code,
+    test: Code | None = None,
     *,
     setup: Any = None,
+    samples: Any = None,
+    image: str = "",
     ignore: str | Sequence[str] = (),
     only: str | Sequence[str] = (),
     jobs: int | None = None,
@@ -30,8 +32,9 @@ def shake(
     """Run the test against the operator with one fault at a time, as ``kube shake`` does. This call blocks.
 
     Each of the two is a line for the shell, a list of a program and its arguments, or an async function that takes a
-    ``Client``. ``setup`` is applied as by ``Client.apply``. With ``virtual_time`` waiting costs nothing, but the functions
-    can reach only their client. Further keywords are those of ``Cluster``.
+    ``Client``. ``setup`` and ``samples`` are what ``Client.apply`` takes, kustomize folders or Helm charts. Without a test, one
+    is derived from the samples. With ``image``, the operator runs for the pod in the set-up that has this image. With ``virtual_time``
+    waiting costs nothing, but the functions can reach only their client. Further keywords are those of ``Cluster``.
 
     Raises AssertionError with the report if there are findings, or trials that were not reached or not confirmed, unless
     ``check`` is False. Raises ShakeSetupError if the test does not pass without faults.
@@ -42,6 +45,8 @@ def shake(
         test=test,
         replay=lambda trial: f"shake(..., only={trial!r})",
         setup=setup,
+        samples=samples,
+        image=image,
         ignore=ignore,
         only=only,
         jobs=jobs,

@@ -11,7 +11,19 @@ import click
 from kube.base import logging
 from kube.cli.flags.options import controllers_option, is_given, log_level, output_option
 
-_REPLAYED: Final = ("setup", "test", "ignore", "runs", "quiet", "patience", "timeout", "nodes", "controllers")
+_REPLAYED: Final = (
+    "setup",
+    "samples",
+    "program",
+    "test",
+    "ignore",
+    "runs",
+    "quiet",
+    "patience",
+    "timeout",
+    "nodes",
+    "controllers",
+)
 """The flags that a replay needs."""
 _EXCLUSIVE: Final = {
     "replay": ("only", "shard", "list", "accept"),
@@ -28,10 +40,9 @@ def _shard(_context: click.Context, _parameter: click.Parameter, text: str) -> t
 
 
 @click.command(context_settings={"allow_interspersed_args": False})
-@click.argument("operator", metavar="-- OPERATOR...", nargs=-1, required=True, type=click.UNPROCESSED)
+@click.argument("operator", metavar="[-- OPERATOR...]", nargs=-1, type=click.UNPROCESSED)
 @click.option(
     "--test",
-    required=True,
     metavar="COMMAND",
     help="A line for the shell that changes objects and waits for the operator's work.",
 )
@@ -39,7 +50,19 @@ def _shard(_context: click.Context, _parameter: click.Parameter, text: str) -> t
     "--setup",
     multiple=True,
     type=click.Path(path_type=Path, exists=True),
-    help="A file or folder of manifests to apply before the operator starts. Can be repeated.",
+    help="Manifests to apply before the operator starts: a file, a folder, a kustomize folder or a Helm chart. "
+    "Can be repeated.",
+)
+@click.option(
+    "--samples",
+    multiple=True,
+    type=click.Path(path_type=Path, exists=True),
+    help="Custom resources to change field by field. Without --test, they are also the test. Can be repeated.",
+)
+@click.option(
+    "--program",
+    metavar="IMAGE=COMMAND",
+    help="The operator, in place of the words after --. It runs as the pod of the Deployment in --setup with this image.",
 )
 @click.option(
     "--ignore",
@@ -51,8 +74,8 @@ def _shard(_context: click.Context, _parameter: click.Parameter, text: str) -> t
     "--only",
     multiple=True,
     metavar="TRIAL",
-    help="Run only these trials: kill, lose-answer, fail, conflict, hold, hide, stale, fail-read, timeout-read, or names with *. "
-    "Can be repeated.",
+    help="Run only these trials: kill, lose-answer, fail, conflict, hold, hide, stale, fail-read, timeout-read, "
+    "change, rbac, or names with *. Can be repeated.",
 )
 @click.option("--replay", metavar="TRIAL", help="Run this trial, and leave its cluster running until Ctrl-C.")
 @click.option("--list", is_flag=True, help="Learn, and print the trials instead of running them.")
@@ -103,15 +126,18 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
     Each trial must end as the runs without faults do. The operator and the test find their cluster through $KUBECONFIG.
 
     \b
+      kube shake -- ./bin/manager    # in a kubebuilder project
+      kube shake --setup chart --program 'example.com/operator=./operator' --samples site.yaml
       kube shake --setup config/crd --test ./create-and-scale.sh -- python operator.py
 
     The exit status is 1 if there are new findings, 2 if the test can't pass even without faults, and 3 if a trial was not
     reached or not confirmed.
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
-    from kube.cli.shake.process import ShakeProcess  # noqa: PLC0415  # help comes without the cluster
+    from kube.cli.shake import project  # noqa: PLC0415  # help comes without the cluster
+    from kube.cli.shake.process import ShakeProcess  # noqa: PLC0415  # as above
     from kube.cli.shake.reports import Reports  # noqa: PLC0415  # as above
     from kube.shake.core.plan import check_action  # noqa: PLC0415  # as above
-    from kube.shake.settings import settings_of  # noqa: PLC0415  # as above
+    from kube.shake.settings import ShakeSetupError, settings_of  # noqa: PLC0415  # as above
 
     for name, others in _EXCLUSIVE.items():
         for other in filter(is_given, others if is_given(name) else ()):
@@ -123,14 +149,29 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
     )
     cluster = {name: flags.pop(name) for name in ("nodes", "controllers")}
     try:
+        flags["image"], flags["operator"] = _operator(flags.pop("program"), flags["operator"])
         if replay is not None:
             check_action(replay)
+        if flags["test"] is None:
+            project.complete(flags)
         settings = settings_of(**flags, cluster=cluster, replay=command)
         process = ShakeProcess(settings, Reports(as_json=output == "json", **files))
-    except ValueError as error:
+    except (ValueError, ShakeSetupError) as error:
         raise click.UsageError(str(error)) from None
     logging.configure(level=log_level.upper())
     process.run(replay, is_listing=is_listing)
+
+
+def _operator(program: str | None, words: tuple[str, ...]) -> tuple[str, tuple[str, ...]]:
+    """The image, or "", and the command. Raises ValueError."""
+    if (program is None) == (not words):
+        raise ValueError("give the operator's command once: after --, or with --program IMAGE=COMMAND")
+    if program is None:
+        return "", words
+    image, _, command = program.partition("=")
+    if not image or not command.strip():
+        raise ValueError(f"--program takes IMAGE=COMMAND, as in controller=./bin/manager, not {program!r}")
+    return image, tuple(shlex.split(command))
 
 
 def _words(name: str, value: Any) -> list[str]:
@@ -142,4 +183,4 @@ def _words(name: str, value: Any) -> list[str]:
 
 
 def _replay_command(flags: list[str], operator: tuple[str, ...], trial: str) -> str:
-    return shlex.join(["kube", "shake", *flags, "--replay", trial, "--", *operator])
+    return shlex.join(["kube", "shake", *flags, "--replay", trial, *(["--", *operator] if operator else [])])

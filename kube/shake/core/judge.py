@@ -35,7 +35,14 @@ class Difference(Struct, frozen=True):
 
 def differences(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Difference]:
     failure = [Difference(trial.failure, trial.failure_detail)] if trial.failure else []
-    return [*failure, *state_differences(learned, trial, masks), *_needless_deletions(learned, trial)]
+    states = state_differences(learned, trial, masks)
+    return [*refusals(learned, trial), *failure, *states, *_needless_deletions(learned, trial)]
+
+
+def refusals(learned: Sequence[Run], trial: Run) -> list[Difference]:
+    """Those that the runs without faults have too are findings of their own."""
+    new = trial.refusals.difference(*(run.refusals for run in learned))
+    return [Difference(f"RBAC refuses to let the operator {each}") for each in sorted(new)]
 
 
 def differences_before_fault(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Difference]:

@@ -15,7 +15,17 @@ from kube.shake.core.names import Names, Points
 from kube.shake.core.records import Run, Write
 
 Action = Literal[
-    "kill", "lose-answer", "fail", "conflict", "hold", "hide", "stale", "fail-read", "timeout-read"
+    "kill",
+    "lose-answer",
+    "fail",
+    "conflict",
+    "hold",
+    "hide",
+    "stale",
+    "fail-read",
+    "timeout-read",
+    "rbac",
+    "change",
 ]
 READ_ACTIONS: Final[tuple[Action, ...]] = ("fail-read", "timeout-read")
 
@@ -29,11 +39,15 @@ _STORIES: Final[dict[Action, str]] = {
     "stale": "The operator restarts later, and first sees the state before its write {}.",
     "fail-read": "The operator's read {} is refused with 500.",
     "timeout-read": "The operator's read {} times out with 504.",
+    "rbac": "Without any fault, the operator lacks the permission {}.",
+    "change": "Without any fault, a sample is changed and the change is taken back: {}.",
 }
 
 
 class Fault(Struct, frozen=True):
-    """``target`` is a kind for ``hold``, a read (see ``Names.read``) for ``READ_ACTIONS``, and otherwise a point (see ``Points``)."""
+    """``target`` is a kind for ``hold``, a read (see ``Names.read``) for ``READ_ACTIONS``, a permission for ``rbac``,
+    a ``Change`` for ``change``, and otherwise a point (see ``Points``).
+    """
 
     action: Action
     target: str

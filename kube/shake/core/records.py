@@ -87,6 +87,8 @@ class Run(Struct, frozen=True, kw_only=True):
     """The kinds that the operator watched when the test began."""
     watches: frozenset[str] = frozenset()
     """All kinds that it has watched."""
+    refusals: frozenset[str] = frozenset()
+    """The operator's requests that RBAC has refused, as in ``create deployments.apps in default``."""
     accepts_stale_lists: bool = False
     """Whether it has listed with ``resourceVersion=0``."""
     fault_at: int | None = None

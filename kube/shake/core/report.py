@@ -87,6 +87,8 @@ def writes_around(run: Run) -> list[str]:
         # A retry that fails in the same way adds no line.
         return [*{each if not each.changed else at: _line(each) for at, each in enumerate(shown)}.values()]
 
+    if run.fault_at is None:  # a trial that needs no fault
+        return lines(run.writes)[-_BEFORE - _AFTER :]
     before, after = lines(run.writes[: run.fault_at]), lines(run.writes[run.fault_at :])
     return [*before[-_BEFORE:], "-- the fault --", *_first(after, _AFTER)]
 

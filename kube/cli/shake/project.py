@@ -1,0 +1,38 @@
+"""Finds the folders of a project of kubebuilder or operator-sdk, which both write the file PROJECT."""
+
+import shlex
+from pathlib import Path
+from typing import Any
+
+import click
+
+from kube.shake import manifests
+from kube.shake.core.installation import manager_image
+
+
+def complete(flags: dict[str, Any]) -> None:
+    """Fill in what the user has left out, and say so. Raises UsageError and ShakeSetupError."""
+    default, crds, samples = (Path("config", name) for name in ("default", "crd", "samples"))
+    is_project = Path("PROJECT").is_file() and default.is_dir()
+    taken = []
+    if not flags["samples"]:
+        if not (is_project and samples.is_dir()):
+            raise click.UsageError(
+                "give --test or --samples, or run this in a kubebuilder project with config/default and config/samples"
+            )
+        flags["samples"] = (samples,)
+        taken += ["--samples", str(samples)]
+    if is_project and not flags["setup"]:
+        objects = manifests.trees(manifests.read(default))
+        has_crds = any(each["kind"] == "CustomResourceDefinition" for each in objects)
+        flags["setup"] = (default,) if has_crds or not crds.is_dir() else (crds, default)
+        taken += [word for each in flags["setup"] for word in ("--setup", str(each))]
+        if not flags["image"]:
+            if (image := manager_image(objects)) is None:
+                raise click.UsageError(
+                    f"no single container in {default} is the operator: give --program IMAGE=COMMAND"
+                )
+            flags["image"] = image
+            taken += ["--program", f"{image}={shlex.join(flags['operator'])}"]
+    if taken:
+        click.echo(f"This is a kubebuilder project, so these flags are added: {shlex.join(taken)}", err=True)

@@ -1,0 +1,214 @@
+"""Derives changes of a custom resource from its CRD's schema, as Acto does (Gu et al., SOSP 2023)."""
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+import msgspec
+from msgspec import Struct
+
+from kube.apimachinery.patch.merge import diff, merge
+from kube.shake.core.installation import Json
+from kube.shake.core.records import Ref
+
+_WORD: Final = "shake"
+_NOT_CONTENT: Final = ("apiVersion", "kind", "metadata", "status")
+_SAME_AS_BEFORE: Final = re.compile(r"\s*(?:self\s*==\s*oldSelf|oldSelf\s*==\s*self)\s*")
+_SAID_IMMUTABLE: Final = re.compile(
+    r"(?:^|[.\n] ?|\bis |\bare )immutable\b|\b(?:cannot|can't|may not|must not) be (?:changed|updated|modified)",
+    re.IGNORECASE,
+)
+_AMOUNT: Final = re.compile(r"([0-9]+)((?:[a-zA-Z]{1,2}|%)?)")
+_SIZE: Final = re.compile(r"replicas|size|count|instances|members", re.IGNORECASE)
+_DEPTH: Final = 8
+
+Steps = tuple[str | int, ...]
+
+
+class Sample(Struct, frozen=True):
+    """``schema`` is that of the version in which ``manifest`` is written."""
+
+    ref: Ref
+    manifest: Json
+    schema: Json
+
+
+class Change(Struct, frozen=True, kw_only=True):
+    """``patch`` is a merge patch. The most promising changes have the ``rank`` 0."""
+
+    sample: Sample
+    words: str
+    """As in ``set spec.size to 2``."""
+    patch: Json
+    rank: int
+    is_immutable: bool
+
+    def __str__(self) -> str:
+        return f"{self.sample.ref} {self.words}"
+
+
+def content(obj: Json) -> Json:
+    """The fields that users write."""
+    return {key: value for key, value in obj.items() if key not in _NOT_CONTENT}
+
+
+def samples_of(
+    objects: Sequence[Json], crds: Sequence[Json], namespace: str
+) -> tuple[list[Sample], list[Json]]:
+    """The custom resources, and the other objects. Those without a namespace get this one. Raises ValueError."""
+    schemas = {
+        (f"{spec['group']}/{version['name']}", spec["names"]["kind"]): (spec["scope"], version)
+        for spec in (each["spec"] for each in crds)
+        for version in spec["versions"]
+    }
+    samples, others = [], []
+    for obj in objects:
+        if (found := schemas.get((obj["apiVersion"], obj["kind"]))) is None:
+            others.append(obj)
+            continue
+        manifest = merge({}, obj)  # without the nulls of a scaffolded "spec:"
+        if not isinstance(metadata := manifest.get("metadata"), dict) or not metadata.get("name"):
+            raise ValueError(f"a sample of the kind {obj['kind']} has no metadata.name")
+        if found[0] == "Namespaced":
+            metadata.setdefault("namespace", namespace)
+        ref = Ref(obj["kind"], metadata["namespace"] if found[0] == "Namespaced" else "", metadata["name"])
+        samples.append(Sample(ref, manifest, found[1]["schema"]["openAPIV3Schema"]))
+    if not samples:
+        raise ValueError(
+            "no sample is a custom resource whose CRD is in the set-up: give the CRDs with --setup"
+        )
+    return samples, others
+
+
+def changes_of(sample: Sample) -> list[Change]:
+    """Each one changes one field."""
+    old = {"spec": {}, **content(sample.manifest)}
+    schema = {"properties": content(sample.schema.get("properties", {})), "required": ["spec"]}
+    changes = []
+    for steps, value, is_immutable in _variants(old, schema, ()):
+        field, before = ".".join(map(str, steps)), _at(old, steps)
+        if value is None:
+            words, rank = f"remove {field}", 2
+        elif before is None:
+            words, rank = f"add {field}", 3 if len(steps) == 2 else 4
+        else:
+            words, rank = f"set {field} to {msgspec.json.encode(value).decode()}", 1
+        if type(value) is int and value > (before or 0) and _SIZE.search(str(steps[-1])):
+            rank = 0
+        patch = diff(old, _replaced(old, steps, value))
+        changes.append(Change(sample=sample, words=words, patch=patch, rank=rank, is_immutable=is_immutable))
+    return sorted(changes, key=lambda each: each.rank)
+
+
+def _at(value: Any, steps: Steps) -> Any:
+    try:
+        return _at(value[steps[0]], steps[1:]) if steps else value
+    except LookupError:
+        return None
+
+
+def _replaced(whole: Any, steps: Steps, value: Any) -> Any:
+    """None removes the field or the item."""
+    step = steps[0]
+    inner = _replaced(whole[step], steps[1:], value) if steps[1:] else value
+    if isinstance(step, int):
+        return [*whole[:step], *([] if inner is None else [inner]), *whole[step + 1 :]]
+    return {key: each for key, each in {**whole, step: inner}.items() if each is not None}
+
+
+def _variants(value: Any, schema: Json, steps: Steps) -> Iterator[tuple[Steps, Any, bool]]:
+    """Each field with a new value, or with None to remove it, and whether the schema declares it immutable."""
+    if not isinstance(value, dict | list):
+        yield from ((steps, each, False) for each in _other_values(value, schema, str(steps[-1])))
+        return
+    for step, inner, is_optional in _parts(value, schema):
+        place, present, is_fixed = (*steps, step), _at(value, (step,)), _is_immutable(inner)
+        if present is not None:
+            yield from ((at, new, is_fixed or fixed) for at, new, fixed in _variants(present, inner, place))
+            if is_optional and present != inner.get("default"):
+                yield place, None, is_fixed
+        elif (
+            added := _new_item(value, inner) if isinstance(value, list) else _example(inner, str(step))
+        ) is not None:
+            yield place, added, is_fixed
+
+
+def _parts(value: Json | list[Any], schema: Json) -> Iterator[tuple[str | int, Json, bool]]:
+    """The fields or items to change, present or not, each with its schema and whether it may be absent.
+
+    The last item of a list or a map stands for all.
+    """
+    if isinstance(value, list):
+        if value:
+            yield len(value) - 1, schema.get("items", {}), len(value) > schema.get("minItems", 0)
+        if len(value) < schema.get("maxItems", len(value) + 1):
+            yield len(value), schema.get("items", {}), True
+    elif isinstance(inner := schema.get("additionalProperties"), dict):
+        for key in dict.fromkeys([*[*value][-1:], _key(inner)]):
+            yield key, inner, True
+    else:
+        free = {key: {} for key in value} if schema.get("x-kubernetes-preserve-unknown-fields") else {}
+        for key, inner in {**free, **schema.get("properties", {})}.items():
+            yield key, inner, key not in schema.get("required", ())
+
+
+def _is_immutable(schema: Json) -> bool:
+    rules = (each.get("rule", "") for each in schema.get("x-kubernetes-validations", ()))
+    # The description of an object may speak of one of its fields.
+    is_said = "properties" not in schema and _SAID_IMMUTABLE.search(schema.get("description", ""))
+    return bool(is_said) or any(map(_SAME_AS_BEFORE.fullmatch, rules))
+
+
+def _other_values(value: Any, schema: Json, name: str) -> list[Any]:
+    if "enum" in schema:
+        return [each for each in schema["enum"] if each not in (value, None)]
+    if isinstance(value, bool):
+        return [not value]
+    if isinstance(value, int | float):
+        near = (value + schema.get("multipleOf", 1), value - schema.get("multipleOf", 1))
+        lowest = schema.get("minimum", min(value, 0))
+        return [each for each in near if lowest <= each <= schema.get("maximum", each)]
+    if amount := _AMOUNT.fullmatch(value):  # a quantity, a duration or a percentage
+        number = int(amount[1])
+        return [f"{each}{amount[2]}" for each in (2 * number or 1, number // 2) if each]
+    # No pod can start with the second image, so that is a bad change for every operator.
+    return [f"{value}-{_WORD}", *(["Invalid/Image"] if name.lower().endswith("image") else [])]
+
+
+def _key(schema: Json) -> str:
+    """For a map with such values. Those with quantities are lists of resources."""
+    return "memory" if schema.get("x-kubernetes-int-or-string") else _WORD
+
+
+def _new_item(items: Sequence[Any], schema: Json) -> Any:
+    """A variation of the last item is more likely to be valid than an example."""
+    last = items[-1] if items else None
+    if isinstance(last, dict) and isinstance(last.get("name"), str):
+        return {**last, "name": f"{last['name']}-{_WORD}"}
+    if last is None or isinstance(last, dict | list):
+        return _example(schema, "")
+    return next((each for each in _other_values(last, schema, "") if each not in items), None)
+
+
+def _example(schema: Json, name: str, depth: int = _DEPTH) -> Any:
+    """A small value that differs from the default, or None."""
+    kind, default = schema.get("type"), schema.get("default")
+    if default is not None and not isinstance(default, dict | list):
+        return next(iter(_other_values(default, schema, name)), None)
+    if schema.get("enum"):
+        return schema["enum"][-1]
+    if schema.get("x-kubernetes-int-or-string"):
+        return "1Gi" if name in ("memory", "storage") else 1
+    if kind in ("integer", "number"):
+        return min(max(2, schema.get("minimum", 2)), schema.get("maximum", 2**31))
+    if kind not in ("array", "object") or not depth:
+        return {"boolean": True, "string": _WORD}.get(kind or "")
+    if kind == "array":
+        item = _example(schema.get("items", {}), name, depth - 1)
+        return None if item is None else [item]
+    inner, fields = schema.get("additionalProperties"), schema.get("properties", {})
+    if isinstance(inner, dict):
+        fields = {_key(inner): inner}
+    wanted = [key for key in fields if key in schema.get("required", ()) or key in ("enable", "enabled")]
+    examples = {key: _example(fields[key], key, depth - 1) for key in wanted or [*fields][-1:]}
+    return {key: each for key, each in examples.items() if each is not None} or None

@@ -1,0 +1,154 @@
+"""Adapts a project's manifests to a cluster that has no cert-manager, and in which the operator is a program of the host.
+
+The functions change the objects that they get.
+"""
+
+import re
+from base64 import b64encode
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Final
+
+from msgspec import Struct
+
+from kube.cri.programs.rules import image_names
+from kube.cri.wildcard import fits
+
+Json = dict[str, Any]
+
+WEBHOOKS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
+ADD_ONS: Final = ("cert-manager.io", "monitoring.coreos.com")
+"""The groups of add-ons that the manifests of kubebuilder and operator-sdk expect in the cluster."""
+_INJECT: Final = "cert-manager.io/inject-ca-from"
+_LISTEN_ADDRESS: Final = re.compile(r"(?:^|=)(?:0\.0\.0\.0|\[::\])?:([1-9][0-9]{3,4})$")
+
+
+class Deployed(Struct, frozen=True, kw_only=True):
+    """The operator's container. ``container`` is as in the manifests, with its probes."""
+
+    namespace: str
+    workload: str
+    account: str
+    container: Json
+
+    @property
+    def user(self) -> str:
+        return f"system:serviceaccount:{self.namespace}:{self.account}"
+
+    @property
+    def watched_namespace(self) -> str:
+        """The first one in $WATCH_NAMESPACE, by which both scaffolds restrict an operator, or "" for all."""
+        for variable in self.container.get("env") or ():
+            if variable.get("name") == "WATCH_NAMESPACE":
+                path = variable.get("valueFrom", {}).get("fieldRef", {}).get("fieldPath")
+                named: str = variable.get("value") or ""
+                return self.namespace if path == "metadata.namespace" else named.partition(",")[0]
+        return ""
+
+
+def _below(value: Any, *path: str) -> Any:
+    """None if it is absent. The objects have not been validated yet."""
+    for key in path:
+        value = value.get(key) if isinstance(value, dict) else None
+    return value
+
+
+def _namespace(obj: Json) -> str:
+    return _below(obj, "metadata", "namespace") or "default"
+
+
+def _containers(objects: Sequence[Json]) -> Iterator[tuple[Json, Json]]:
+    for obj in objects:
+        if obj["apiVersion"] == "apps/v1" and obj["kind"] in ("Deployment", "StatefulSet"):
+            for container in _below(obj, "spec", "template", "spec", "containers") or ():
+                if isinstance(_below(container, "image"), str) and _below(obj, "metadata", "name"):
+                    yield obj, container
+
+
+def manager_image(objects: Sequence[Json]) -> str | None:
+    """That of the only container, or of the one with the scaffolds' name."""
+    containers = [container for _, container in _containers(objects)]
+    named = [each for each in containers if each.get("name") == "manager"] or containers
+    return named[0]["image"] if len(named) == 1 else None
+
+
+def deploy(objects: Sequence[Json], image: str) -> Deployed:
+    """Prepare the container with this image for a program that is killed and restarted. Raises ValueError."""
+    containers = list(_containers(objects))
+    found = [each for each in containers if any(fits(image, name) for name in image_names(each[1]["image"]))]
+    if len(found) != 1:
+        listed = ", ".join(f"{each['image']} in {obj['metadata']['name']}" for obj, each in containers)
+        raise ValueError(
+            f"the operator must be one container of a Deployment in the set-up, but {len(found)} have the image {image}"
+            + (f"; the images are {listed}" if listed else ": give its manifests with --setup")
+        )
+    workload, container = found[0]
+    pod, original = workload["spec"]["template"]["spec"], dict(container)
+    workload["spec"]["replicas"] = 1
+    # The kubelet would restart an operator that a fault has killed, and each trial would wait for the probes' delays.
+    for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
+        container.pop(probe, None)
+    # Only declared ports are replaced by free ones, and the scaffolds don't declare that of the metrics.
+    words = [*(container.get("command") or ()), *(container.get("args") or ())]
+    named = {int(address[1]) for word in words if (address := _LISTEN_ADDRESS.search(str(word)))}
+    ports = list(container.get("ports") or ())
+    undeclared = sorted(named - {_below(each, "containerPort") for each in ports})
+    container["ports"] = [*ports, *({"containerPort": each} for each in undeclared)]
+    return Deployed(
+        namespace=_namespace(workload),
+        workload=workload["metadata"]["name"],
+        account=pod.get("serviceAccountName") or pod.get("serviceAccount") or "default",
+        container=original,
+    )
+
+
+def group_of(obj: Json) -> str:
+    return str(obj["apiVersion"]).rpartition("/")[0]
+
+
+def missing_add_ons(objects: Sequence[Json]) -> set[str]:
+    """The groups of ``ADD_ONS`` whose CRDs are not among the objects."""
+    crds = (each for each in objects if each["kind"] == "CustomResourceDefinition")
+    return {*ADD_ONS} - {_below(each, "spec", "group") for each in crds}
+
+
+def issue_certificates(
+    objects: Sequence[Json], issue: Callable[[Sequence[str]], dict[str, bytes]]
+) -> list[Json]:
+    """Do the work of cert-manager and its CA injector, and return the Secrets.
+
+    ``issue`` takes host names and returns the data of a Secret. Raises ValueError.
+    """
+    secrets, bundles = [], {}
+    for obj in objects:
+        if (group_of(obj), obj["kind"]) == ("cert-manager.io", "Certificate"):
+            name = f"{_namespace(obj)}/{_below(obj, 'metadata', 'name')}"
+            if not (secret := _below(obj, "spec", "secretName")):
+                raise ValueError(f"the Certificate {name} has no spec.secretName")
+            hosts = [*(obj["spec"].get("dnsNames") or ()), *(obj["spec"].get("ipAddresses") or ())]
+            data = {key: b64encode(value).decode() for key, value in issue(hosts).items()}
+            metadata = {"name": secret, "namespace": _namespace(obj)}
+            head = {"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls"}
+            secrets.append({**head, "metadata": metadata, "data": data})
+            bundles[_INJECT, name] = bundles[f"{_INJECT}-secret", f"{_namespace(obj)}/{secret}"] = data[
+                "ca.crt"
+            ]
+    for obj in objects:
+        for key in (_INJECT, f"{_INJECT}-secret"):
+            source = _below(obj, "metadata", "annotations", key)
+            for client in _clients(obj) if source else ():
+                if (key, source) in bundles:
+                    client["caBundle"] = bundles[key, source]
+                elif not client.get("caBundle"):
+                    raise ValueError(
+                        f"the {obj['kind']} {_below(obj, 'metadata', 'name')} asks for the CA of {source} in its annotation "
+                        f"{key}, but the set-up has no such Certificate: add it"
+                    )
+    return secrets
+
+
+def _clients(obj: Json) -> list[Json]:
+    """The parts of an object that have a ``caBundle``."""
+    parts = [_below(each, "clientConfig") for each in obj.get("webhooks") or ()]
+    parts.append(_below(obj, "spec", "conversion", "webhook", "clientConfig"))
+    parts.append(obj.get("spec") if obj["kind"] == "APIService" else None)
+    return [each for each in parts if isinstance(each, dict)]

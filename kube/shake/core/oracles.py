@@ -1,0 +1,154 @@
+"""Acto's two oracles, which need no fault: the history of an object must not show in the cluster."""
+
+import re
+from collections.abc import Collection, Iterator, Sequence
+from typing import Final
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kube.shake.core.installation import Json
+from kube.shake.core.judge import Difference, refusals, state_differences
+from kube.shake.core.masks import Masks
+from kube.shake.core.names import Names
+from kube.shake.core.records import Ref, Run
+
+HISTORY: Final = (
+    "ControllerRevision",
+    "*deployment.kubernetes.io/revision",
+    "*deprecated.daemonset.template.generation",
+    "status.conditions[*].reason",
+    "status.conditions[*].message",
+)
+"""What records history on purpose, as patterns of ``Masks``."""
+TAKEN_BACK: Final = "after taking it back: "
+_REFUSAL: Final = re.compile(
+    rb"immutable|invalid|forbidden|refus|reject|unsupported|not (?:supported|allowed)|can(?:not|'t) ",
+    re.IGNORECASE,
+)
+_CONDITION: Final = re.compile(r" differs in status\.conditions\[")
+
+
+class Experiment(Struct, frozen=True, kw_only=True):
+    """``changed`` is the run that changes the sample and takes the change back, with a checkpoint before each of the two.
+    ``fresh`` creates the changed sample. It is None if the server has refused the change or that object.
+    """
+
+    sample: Ref
+    changed: Run
+    fresh: Run | None
+    is_accepted: bool
+    is_taken_back: bool
+
+
+class Oracles:
+    """``learned`` are the runs without faults, and ``masks`` include ``HISTORY``."""
+
+    def __init__(self, learned: Sequence[Run], masks: Masks) -> None:
+        self._learned = learned
+        self._masks = masks
+        self._names = Names(learned)
+        first, *others = learned
+        self._noise = {each.what for run in others for each in self._compared([first], run, ())}
+
+    def differences(
+        self, experiments: Sequence[Experiment], beside: Sequence[Experiment] = ()
+    ) -> list[Difference]:
+        """Those that all of these experiments with one change show. Those ``beside`` them only add expected states."""
+        found = [list(self._of(each, [*experiments, *beside])) for each in experiments]
+        return [
+            each for each in found[-1] if all(each.what in {one.what for one in other} for other in found)
+        ]
+
+    def _of(self, experiment: Experiment, every: Sequence[Experiment]) -> Iterator[Difference]:
+        changed, fresh = experiment.changed, experiment.fresh
+        for run in (changed, fresh):
+            if run is not None:
+                yield from refusals(self._learned, run)
+                if run.failure:
+                    yield Difference(run.failure, run.failure_detail)
+                    return
+        if (
+            fresh is not None
+            and not is_refused(experiment)
+            and not _is_bad(experiment.sample, changed, fresh)
+        ):
+            expected = [each.fresh for each in every if each.fresh is not None]
+            for each in self._compared(expected, changed.checkpoints[1], self._noise):
+                yield Difference(f"unlike a fresh object: {each.what}", each.detail)
+        if experiment.is_taken_back:
+            before = [run for each in every for run in each.changed.checkpoints[:1]]
+            for each in self._compared(before, changed, self._noise):
+                yield Difference(TAKEN_BACK + each.what, each.detail)
+
+    def _compared(
+        self, expected: Sequence[Run], reached: Run, noise: Collection[str]
+    ) -> Iterator[Difference]:
+        """Kubernetes' own controllers keep old ReplicaSets, PVCs and the like on purpose. So only objects count that
+        the operator or the test has written. The status of a workload stands for its pods.
+        """
+        name = self._names.of
+        own = {name(each.ref) for run in (*expected, reached) for each in run.writes if each.by != "cluster"}
+
+        def narrowed(run: Run) -> Run:
+            objects = frozenset((name(ref), encoded) for ref, encoded in run.objects if name(ref) in own)
+            return replace(run, objects=objects, writes=(), is_complete=True)
+
+        for each in state_differences([*map(narrowed, expected)], narrowed(reached), self._masks):
+            # A condition stays once it has been set.
+            is_history = _CONDITION.search(each.what) and each.detail.endswith(" instead of nothing")
+            if not is_history and each.what not in noise:
+                yield each
+
+
+def _objects(run: Run, kind: str = "") -> Iterator[Json]:
+    return (msgspec.json.decode(encoded) for ref, encoded in run.objects if kind in ("", ref.kind))
+
+
+def _complaints(sample: Ref, run: Run) -> int:
+    """How often the sample's status and its warnings speak of a refusal."""
+    texts = [
+        each.get("status") for each in _objects(run, sample.kind) if each["metadata"]["name"] == sample.name
+    ]
+    for event in _objects(run, "Event"):
+        about = event.get("involvedObject", {})
+        if event.get("type") == "Warning" and (about.get("kind"), about.get("name")) == (
+            sample.kind,
+            sample.name,
+        ):
+            texts += [event.get("reason"), event.get("message")]
+    return len(_REFUSAL.findall(msgspec.json.encode(texts)))
+
+
+def is_refused(experiment: Experiment) -> bool:
+    """Whether the server has refused the change, or the operator has told the user that it does not carry it out."""
+    if not experiment.is_accepted:
+        return True
+    before, after = experiment.changed.checkpoints[:2]
+    return _complaints(experiment.sample, after) > _complaints(experiment.sample, before)
+
+
+def _is_bad(sample: Ref, changed: Run, fresh: Run) -> bool:
+    """Whether even a fresh object does not work. Then the changed one may well keep what it had."""
+
+    def has_children(run: Run) -> bool:
+        owners = (owner for each in _objects(run) for owner in each["metadata"].get("ownerReferences", ()))
+        return any((each["kind"], each["name"]) == (sample.kind, sample.name) for each in owners)
+
+    def troubles(run: Run) -> tuple[int, ...]:
+        conditions = (each.get("status", {}).get("conditions", ()) for each in _objects(run, "Pod"))
+        return (
+            sum(
+                not any((one["type"], one["status"]) == ("Ready", "True") for one in each)
+                for each in conditions
+            ),
+            any(each.status in (400, 403, 422) for each in run.writes),
+            any(each.get("reason") == "FailedCreate" for each in _objects(run, "Event")),
+            _complaints(sample, run),
+            not has_children(run),
+        )
+
+    return any(
+        now > usual for now, usual in zip(troubles(fresh), troubles(changed.checkpoints[0]), strict=True)
+    )

@@ -1,0 +1,95 @@
+"""Reads and installs a project's manifests. Kustomize folders and Helm charts are rendered by the user's own tools."""
+
+import os
+import subprocess
+from collections.abc import Sequence
+from copy import deepcopy
+from pathlib import Path
+from typing import Any, Final, cast
+
+from kube.actors.cluster.cluster import Cluster
+from kube.apimachinery.errors import ApiError
+from kube.apiserver.pki import CertificateAuthority
+from kube.base.chance import Chance
+from kube.base.clock import SystemClock
+from kube.base.version import KUBERNETES_GIT_VERSION
+from kube.client.objects import sources
+from kube.shake.core import installation
+from kube.shake.core.installation import Deployed, Json
+from kube.shake.settings import Settings, ShakeSetupError
+
+_KUSTOMIZATIONS: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
+_HELM: Final = (
+    *("helm", "template", "shake", "--namespace=default", "--include-crds", "--no-hooks", "--skip-tests"),
+    *(f"--kube-version={KUBERNETES_GIT_VERSION}", "--api-versions=cert-manager.io/v1"),
+)
+
+
+def read(source: Any) -> list[sources.Item]:
+    """Takes what ``Client.apply`` takes, kustomize folders and Helm charts. Raises ShakeSetupError."""
+    if isinstance(source, list | tuple) and not isinstance(source, sources.Item):
+        return [item for each in source for item in read(each)]
+    try:
+        if command := _renderer(source):
+            return list(sources.read(_output(command), f"the output of {' '.join(command[:2])} for {source}"))
+        return [each._replace(tree=deepcopy(dict(each.tree))) for each in sources.read(source)]
+    except (ApiError, OSError) as error:
+        raise ShakeSetupError(f"the set-up has failed: {error}") from None
+
+
+def trees(items: Sequence[sources.Item]) -> list[Json]:
+    return [cast("Json", each.tree) for each in items]
+
+
+def _renderer(source: Any) -> Sequence[str]:
+    # Unlike that of Path, this test is false for the text of a manifest, however long it is.
+    if not isinstance(source, str | os.PathLike) or not os.path.exists(source):  # noqa: PTH110
+        return ()
+    path = Path(source).absolute()
+    if any((path / name).is_file() for name in _KUSTOMIZATIONS):
+        return ("kubectl", "kustomize", str(path))
+    return (*_HELM, str(path)) if (path / "Chart.yaml").is_file() or path.suffix == ".tgz" else ()
+
+
+def _output(command: Sequence[str]) -> bytes:
+    try:
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)  # noqa: S603  # the user's tool
+    except FileNotFoundError:
+        raise OSError(
+            f"{command[-1]} needs {command[0]}: install it, or give the rendered manifests"
+        ) from None
+    if done.returncode:
+        raise OSError(
+            f"{' '.join(command[:2])} {command[-1]}: {done.stderr.decode(errors='replace').strip()}"
+        )
+    return done.stdout
+
+
+async def install(cluster: Cluster, settings: Settings, notes: list[str]) -> Deployed | None:
+    """Apply the set-up, and return the container for which the operator runs, if any. Raises ShakeSetupError."""
+    items = read(settings.setup or ())
+    objects = trees(items)
+    missing = installation.missing_add_ons(objects)
+    left_out = {each["kind"] for each in objects if installation.group_of(each) in missing}
+    if left_out := left_out - {"Certificate", "Issuer", "ClusterIssuer"}:
+        notes.append(f"Not installed, because the set-up has no CRD for them: {', '.join(sorted(left_out))}.")
+    items = [each for each in items if installation.group_of(cast("Json", each.tree)) not in missing]
+    try:
+        secrets = installation.issue_certificates(objects, _issue)
+        deployed = installation.deploy(objects, settings.image) if settings.image else None
+        # The operator does not run yet, so its webhooks would refuse the other objects, and its own pod.
+        late = [each for each in items if deployed and each.tree["kind"] in installation.WEBHOOKS]
+        for stage in ([*secrets, *(each for each in items if each not in late)], late):
+            if stage:
+                await cluster.client.apply(cast("Any", stage))
+                await cluster.settled(settings.quiet, timeout=settings.timeout)
+    except (ApiError, OSError, ValueError) as error:  # a TimeoutError is an OSError
+        raise ShakeSetupError(f"the set-up has failed: {error}") from None
+    return deployed
+
+
+def _issue(hosts: Sequence[str]) -> dict[str, bytes]:
+    now = SystemClock().now()
+    authority = CertificateAuthority.create(now, Chance.system(), "kube shake")
+    pair = authority.server(now, hosts)
+    return {"tls.crt": pair.certificate, "tls.key": pair.key, "ca.crt": authority.certificate}

@@ -1,0 +1,113 @@
+"""The operator as the program of its Deployment's pod.
+
+For the kubelet, the container is a coroutine that runs as long as the pod. So the pod has its files, variables and ports,
+while the trial starts and kills the process.
+"""
+
+import asyncio
+import shlex
+from collections.abc import Callable
+from pathlib import Path, PurePosixPath
+from typing import Final
+
+import msgspec
+
+from kube.actors.cluster.cluster import Cluster
+from kube.api.types.core_v1 import Container, Pod
+from kube.client.kubeconfig import kubeconfig
+from kube.cri.interface import RuntimeServiceError
+from kube.cri.probes import Streams, probe_port
+from kube.cri.programs.program import PodProgram
+from kube.cri.programs.rules import ImageRule
+from kube.kubelet.containers.prober import resolved
+from kube.shake.core.installation import Deployed
+from kube.shake.core.report import section
+from kube.shake.programs import CommandProgram
+from kube.shake.settings import Command, ShakeSetupError
+
+_PROBE_SECONDS: Final = 0.05
+
+
+class OperatorPod:
+    """One for each trial, whose cluster needs ``rule``. ``cluster`` returns that cluster."""
+
+    def __init__(self, deployed: Deployed, cluster: Callable[[], Cluster]) -> None:
+        self.rule = ImageRule(image=deployed.container["image"], run=self._hold)
+        self._deployed = deployed
+        self._cluster = cluster
+        self._pod: asyncio.Future[PodProgram] = asyncio.get_running_loop().create_future()
+
+    async def _hold(self, pod: PodProgram) -> None:
+        deployed = self._deployed
+        is_own = (pod.namespace, pod.container) == (deployed.namespace, deployed.container["name"])
+        if is_own and not self._pod.done():
+            self._pod.set_result(pod)
+        else:  # operators give their image to the init containers of other pods too
+            spec = (await self._cluster().reader.get(Pod, pod.name, namespace=pod.namespace)).spec
+            if any(each.name == pod.container and not each.restart_policy for each in spec.init_containers):
+                return
+        await asyncio.Event().wait()
+
+    async def program(self, command: Command, folder: Path, seconds: float) -> CommandProgram:
+        """Wait until the pod is ready. Raises ShakeSetupError."""
+        deployed, client = self._deployed, self._cluster().client
+        try:
+            pod = await asyncio.wait_for(self._pod, seconds)
+            await client.wait_for(Pod, pod.name, _runs_again, namespace=pod.namespace, timeout=seconds)
+            return _PodProcess(command, folder, pod, msgspec.convert(deployed.container, Container), seconds)
+        except (TimeoutError, RuntimeServiceError) as error:
+            why = str(error) or f"the pod of {deployed.workload} does not run"
+            raise ShakeSetupError(f"cannot start the operator: {why}") from None
+
+
+def _runs_again(pod: Pod) -> bool:
+    """The copy of a cluster restarts the containers of a pod that has a program."""
+    return all(each.ready and each.restart_count for each in pod.status.container_statuses)
+
+
+class _PodProcess(CommandProgram):
+    def __init__(
+        self, command: Command, folder: Path, pod: PodProgram, container: Container, seconds: float
+    ) -> None:
+        assert pod.launch is not None
+        self._launch = pod.launch
+        words = shlex.split(command) if isinstance(command, str) else [*map(str, command)]
+        super().__init__(
+            self._launch.command(words),
+            folder,
+            kubeconfig.load(pod.environment["KUBECONFIG"]),
+            pod.environment,
+        )
+        probe = container.readiness_probe
+        self._probe = probe and resolved(probe, container)
+        self._seconds = seconds
+        # controller-runtime looks for its certificate below the temporary directory, unless an argument names the place.
+        for mount in container.volume_mounts:
+            if (path := PurePosixPath(mount.mount_path)).parts[1:2] == ("tmp",) and len(path.parts) > 2:
+                link = folder / path.relative_to("/")
+                link.parent.mkdir(parents=True, exist_ok=True)
+                link.symlink_to(pod.path(mount.mount_path))
+
+    async def start(self) -> None:
+        """The first start waits for the readiness probe, as a user does before using the operator's webhooks."""
+        await super().start()
+        for pid in self.pids()[:1]:
+            self._launch.adopt(pid)
+        probe, self._probe = self._probe, None
+        now = asyncio.get_running_loop().time
+        deadline = now() + self._seconds
+        while probe is not None and self.ending() is None:
+            is_ready, output = await probe_port(probe, "127.0.0.1", self._dial)
+            if is_ready:
+                return
+            if now() > deadline:
+                log = section("The operator's log", self.log().splitlines()[-8:])
+                raise ShakeSetupError(
+                    f"the operator's readiness probe fails for {self._seconds:g} s: {output}{log}"
+                )
+            await asyncio.sleep(_PROBE_SECONDS)
+
+    async def _dial(self, _host: str, port: int) -> Streams:
+        if (address := await self._launch.address(port)) is None:
+            raise RuntimeServiceError(f"the operator does not listen at the port {port}")
+        return await asyncio.open_connection(*address)
