@@ -159,8 +159,10 @@ def test_a_program_that_does_not_exist() -> None:
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        ("-- operator", "Missing option '--test'"),
-        ("--test true", "Missing argument"),
+        ("-- operator", "give --test or --samples"),
+        ("--test true", "give the operator's command once"),
+        ("--test true --program a=b operator", "give the operator's command once"),
+        ("--test true --program operator", "--program takes IMAGE=COMMAND"),
         ("--test true --budget soon operator", "budget is a positive number"),
         ("--test true --ignore Site: operator", "give a kind, a field or both"),
         ("--test true --setup missing operator", "does not exist"),

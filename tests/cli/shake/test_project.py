@@ -1,0 +1,228 @@
+"""``kube shake`` runs an operator as its project deploys it: with RBAC, a webhook, and a certificate of cert-manager."""
+
+import json
+import os
+import shlex
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+
+from kube.shake import manifests
+from kube.testing import ShakeSetupError, shake
+from tests.cli.shake.test_command import running
+from tests.e2e.harness import first_kubectl, missing
+from tests.shake.planted import CRD
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
+
+MANAGER = """
+import base64, http.client, http.server, json, os, socket, ssl, sys, threading
+
+open("pids", "a").write(f"{os.getpid()}\\n")
+flags = dict(each.split("=") for each in sys.argv[1:])
+metrics = socket.create_server(("127.0.0.1", int(flags["--metrics"].lstrip(":"))))
+assert flags["--metrics"] != ":8443" and flags["--webhook-port"] != "9443"
+
+class Webhook(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        request = asked.pop("request")
+        asked["response"] = {"uid": request["uid"], "allowed": request["object"]["spec"]["pages"] > 0}
+        self.send_response(200)
+        self.send_header("Content-Type", "application/json")
+        self.end_headers()
+        self.wfile.write(json.dumps(asked).encode())
+
+tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+tls.load_cert_chain(*(f"{os.environ['TMPDIR']}/serving-certs/tls.{each}" for each in ("crt", "key")))
+hook = http.server.HTTPServer(("127.0.0.1", int(flags["--webhook-port"])), Webhook)
+hook.socket = tls.wrap_socket(hook.socket, server_side=True)
+threading.Thread(target=hook.serve_forever).start()
+
+config = json.load(open(os.environ["KUBECONFIG"]))
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+context.load_verify_locations(cadata=base64.b64decode(config["clusters"][0]["cluster"]["certificate-authority-data"]).decode())
+token = open(config["users"][0]["user"]["tokenFile"]).read()
+
+def call(method, path, body=None):
+    server = http.client.HTTPSConnection(os.environ["KUBERNETES_SERVICE_HOST"], os.environ["KUBERNETES_SERVICE_PORT"], context=context)
+    server.request(method, path, body and json.dumps(body), {"Authorization": f"Bearer {token}", "Content-Type": "application/json"})
+    return server.getresponse()
+
+namespace = os.environ["WATCH_NAMESPACE"]
+for line in call("GET", f"/apis/example.com/v1/namespaces/{namespace}/sites?watch=true"):
+    name = json.loads(line)["object"]["metadata"]["name"]
+    call("POST", f"/api/v1/namespaces/{namespace}/configmaps", {"metadata": {"name": name}}).read()
+"""
+INSTALLATION = """
+apiVersion: v1
+kind: Namespace
+metadata: {name: sites}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: manager}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: manager}
+rules:
+- {apiGroups: [example.com], resources: [sites], verbs: [watch]}
+- {apiGroups: [""], resources: [configmaps], verbs: [create]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: manager}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: manager}
+subjects: [{kind: ServiceAccount, name: manager, namespace: sites}]
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata: {name: serving}
+spec: {secretName: serving, dnsNames: [hook.sites.svc], issuerRef: {kind: Issuer, name: own}}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: hook}
+spec: {selector: {app: manager}, ports: [{port: 443, targetPort: 9443}]}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata: {name: sites, annotations: {cert-manager.io/inject-ca-from: sites/serving}}
+webhooks:
+- name: sites.example.com
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  timeoutSeconds: 30
+  clientConfig: {service: {name: hook, namespace: sites}}
+  rules: [{apiGroups: [example.com], apiVersions: [v1], resources: [sites], operations: [CREATE, UPDATE]}]
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: manager}
+spec:
+  replicas: 2
+  selector: {matchLabels: {app: manager}}
+  template:
+    metadata: {labels: {app: manager}}
+    spec:
+      serviceAccountName: manager
+      containers:
+      - name: manager
+        image: controller:latest
+        command: [/manager]
+        args: ["--metrics=:8443", --webhook-port=9443]
+        ports: [{name: hook, containerPort: 9443}]
+        env: [{name: WATCH_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}]
+        readinessProbe: {tcpSocket: {port: hook}, initialDelaySeconds: 600}
+        volumeMounts: [{name: serving, mountPath: /tmp/serving-certs}]
+      volumes: [{name: serving, secret: {secretName: serving}}]
+"""
+OPERATOR = (sys.executable, "-IS", "manager.py")
+ONE_NODE = "--nodes=1"
+
+
+def write(folder: Path, files: dict[str, str]) -> None:
+    for name, content in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(content)
+
+
+def use(program: str, name: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (folder / "bin").mkdir()
+    (folder / "bin" / name).symlink_to(program)
+    monkeypatch.setenv("PATH", f"{folder / 'bin'}:{os.environ['PATH']}")
+
+
+@pytest.fixture
+def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    use(first_kubectl(), "kubectl", tmp_path, monkeypatch)
+    sample = "{apiVersion: example.com/v1, kind: Site, metadata: {name: blog}, spec: {pages: 1}}"
+    files = {
+        "PROJECT": "",
+        "manager.py": MANAGER,
+        "config/default/kustomization.yaml": "{namespace: sites, resources: [all.yaml, crd.yaml]}",
+        "config/default/all.yaml": INSTALLATION,
+        "config/default/crd.yaml": CRD.read_text(),
+        "config/samples/site.yaml": sample,
+    }
+    write(tmp_path, files)
+    return tmp_path
+
+
+@pytest.mark.long
+def test_one_command_shakes_a_kubebuilder_project(project: Path) -> None:
+    only = ("--only=change", "--only=kill:create *")
+    with running(project, ONE_NODE, *only, "-o", "json", "--", *OPERATOR) as process:
+        output, errors = process.communicate()
+    assert process.returncode == 0, output + errors
+    program = shlex.quote(f"controller:latest={shlex.join(OPERATOR)}")
+    assert f"--samples config/samples --setup config/default --program {program}\n" in errors
+    result = json.loads(output)
+    assert [each["trial"] for each in result["outcomes"]] == [
+        "change:Site sites/blog set spec.pages to 2",
+        "kill:create ConfigMap sites/blog",
+    ]
+    assert result["leftOut"]["with changes that are refused"] == 1  # the webhook allows no site without pages
+
+
+@pytest.mark.long
+def test_a_request_that_rbac_refuses_is_a_finding(project: Path) -> None:
+    write(project, {"config/default/all.yaml": INSTALLATION.replace("verbs: [create]", "verbs: [get]")})
+    flags = (
+        "--setup=config/default",
+        "--samples=config/samples",
+        f"--program=controller={shlex.join(OPERATOR)}",
+    )
+    with running(project, ONE_NODE, *flags) as process:
+        output, errors = process.communicate()
+    assert process.returncode == 1, output + errors
+    assert "RBAC refuses to let the operator create configmaps in sites" in output
+    assert "Not reached:\n  all faults (the operator has changed nothing" in output
+
+
+def test_a_helm_chart_is_rendered_with_its_crds(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    helm = os.environ.get("KUBE_TEST_HELM") or shutil.which("helm") or ""
+    if not helm:
+        missing("helm", "not installed, and KUBE_TEST_HELM names none")
+    use(helm, "helm", tmp_path, monkeypatch)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("KUBECONFIG", os.devnull)
+    files = {
+        "Chart.yaml": "{apiVersion: v2, name: sites, version: 1.0.0}",
+        "crds/crd.yaml": CRD.read_text(),
+        "templates/map.yaml": "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: {{ .Release.Name }} }",
+    }
+    write(tmp_path / "chart", files)
+    objects = manifests.trees(manifests.read([tmp_path / "chart"]))
+    assert [each["metadata"]["name"] for each in objects] == ["sites.example.com", "shake"]
+
+
+def test_a_missing_tool_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    write(tmp_path, {"kustomization.yaml": "resources: []"})
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(ShakeSetupError, match="needs kubectl: install it"):
+        manifests.read(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("setup", "image", "message"),
+    [
+        (
+            INSTALLATION,
+            "controller",
+            "asks for the CA of sites/serving",
+        ),  # without kustomize it is in default
+        (
+            INSTALLATION.replace("sites/serving", "default/serving"),
+            "other",
+            "the images are controller:latest",
+        ),
+    ],
+    ids=["certificate", "image"],
+)
+def test_a_wrong_setup_is_explained(setup: str, image: str, message: str) -> None:
+    with pytest.raises(ShakeSetupError, match=message):
+        shake("true", "true", setup=setup, image=image)

@@ -1,0 +1,187 @@
+"""The changes that ``samples`` derives find bugs that need no fault. The operator runs in virtual time."""
+
+import asyncio
+from contextlib import suppress
+from typing import Any
+
+import pytest
+
+from kube import ApiError, Client, Informer, NotFoundError
+from kube.shake.core.report import text
+from kube.testing import ShakeResult, ShakeSetupError, shake
+from tests.shake import planted
+
+CRD = """
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: shops.example.com}
+spec:
+  group: example.com
+  scope: Namespaced
+  names: {kind: Shop, plural: shops}
+  versions:
+  - name: v1
+    served: true
+    storage: true
+    subresources: {status: {}}
+    schema:
+      openAPIV3Schema:
+        type: object
+        properties:
+          spec:
+            type: object
+            required: [replicas, image, public, region, currency, tier]
+            x-kubernetes-validations: [{rule: self.tier == oldSelf.tier}]
+            properties:
+              replicas: {type: integer, minimum: 1}
+              image: {type: string}
+              public: {type: boolean}
+              hosts: {type: array, items: {type: string}}
+              region: {type: string, x-kubernetes-validations: [{rule: self == oldSelf}]}
+              tier: {type: string}
+              currency: {type: string}
+              banner: {type: string}
+          status: {type: object, x-kubernetes-preserve-unknown-fields: true}
+"""
+SAMPLE = """
+apiVersion: example.com/v1
+kind: Shop
+metadata: {name: shop}
+spec: {replicas: 1, image: "shop:v1", public: true, hosts: [a], region: eu, currency: euro, tier: gold}
+"""
+
+
+class Shops:
+    """A shop has a Deployment, a ConfigMap, and a Secret if it is public. It keeps its first currency, and says so."""
+
+    def __init__(self, bug: str) -> None:
+        self.bug = bug
+
+    async def __call__(self, client: Client) -> None:
+        changed = asyncio.Event()
+        async with (
+            Informer[Any](client, "shops") as shops,
+            Informer[Any](client, "deployments") as deployments,
+        ):
+            for informer in (shops, deployments):
+                informer.listen(lambda *_: changed.set())
+            while await changed.wait():
+                changed.clear()
+                try:
+                    for shop in (await client.list("shops")).items:
+                        await self.reconcile(client, shop)
+                except ApiError:
+                    asyncio.get_running_loop().call_later(0.1, changed.set)
+
+    async def reconcile(self, client: Client, shop: Any) -> None:
+        spec, name = shop.spec, shop.metadata.name
+        owner = {"apiVersion": shop.api_version, "kind": shop.kind, "name": name, "uid": shop.metadata.uid}
+
+        async def apply(version: str, kind: str, **fields: Any) -> None:
+            metadata = {"name": name, "ownerReferences": [owner]}
+            await client.apply({"apiVersion": version, "kind": kind, "metadata": metadata, **fields})
+
+        if self.bug == "waits for a healthy state":
+            with suppress(NotFoundError):
+                if (await client.get("deployment", name)).status.unavailable_replicas:
+                    return
+        currency = (shop.status or {}).get("currency", spec["currency"])
+        hosts = spec["hosts"] if self.bug == "needs an optional field" else spec.get("hosts", [])
+        data = {"currency": currency, "banner": spec.get("banner", ""), **dict.fromkeys(hosts, "served")}
+        if self.bug == "only adds":
+            with suppress(NotFoundError):
+                data = {**(await client.get("configmap", name)).data, **data}
+        await apply("v1", "ConfigMap", data=data)
+        pod = {
+            "metadata": {"labels": {"app": name}},
+            "spec": {"containers": [{"name": "a", "image": spec["image"]}]},
+        }
+        selector = {"matchLabels": {"app": name}}
+        await apply(
+            "apps/v1",
+            "Deployment",
+            spec={"replicas": spec["replicas"], "selector": selector, "template": pod},
+        )
+        if spec["public"]:
+            await apply("v1", "Secret")
+        elif self.bug != "never switches off":
+            with suppress(NotFoundError):
+                await client.delete("secret", name)
+        error = "" if currency == spec["currency"] else "the currency cannot be changed"
+        await client.patch(shop, {"status": {"currency": currency, "error": error}}, subresource="status")
+
+
+def shaken(bug: str = "", samples: str = SAMPLE, **options: Any) -> ShakeResult:
+    return shake(
+        Shops(bug), setup=CRD, samples=samples, virtual_time=True, check=False, runs=2, jobs=1, **options
+    )
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("bug", "change", "difference"),
+    [
+        (
+            "never switches off",
+            "set spec.public to false",
+            "unlike a fresh object: Secret default/shop is left over",
+        ),
+        (
+            "only adds",
+            "remove spec.hosts.0",
+            "unlike a fresh object: ConfigMap default/shop differs in data.a",
+        ),
+        (
+            "only adds",
+            "add spec.hosts.1",
+            "after taking it back: ConfigMap default/shop differs in data.a-shake",
+        ),
+        (
+            "waits for a healthy state",
+            'set spec.image to "Invalid/Image"',
+            "after taking it back: Deployment default/shop differs in spec.template.spec.containers[a].image",
+        ),
+        ("needs an optional field", "remove spec.hosts", "the operator ends"),
+    ],
+)
+def test_a_bug_is_found_by_a_change(bug: str, change: str, difference: str) -> None:
+    (finding,) = shaken(bug, only=f"change:Shop default/shop {change}").findings
+    assert difference in [each.what for each in finding.differences]
+
+
+@pytest.mark.long
+def test_the_correct_operator_passes_all_changes_and_its_refusals_are_counted() -> None:
+    result = shaken(only="change")
+    assert [each.verdict for each in result.outcomes] == ["clean"] * 8, text(result)
+    assert result.planned == 8
+    assert result.left_out["with changes of immutable fields"] == 1  # the region
+    assert (
+        result.left_out["with changes that are refused"] == 2
+    )  # the tier by the server, the currency by the operator
+
+
+SITE = {"apiVersion": "example.com/v1", "kind": "Site", "metadata": {"name": "blog"}, "spec": {"pages": 1}}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_planted", [True, False])
+def test_the_derived_test_deletes_so_that_faults_show(is_planted: bool) -> None:
+    bug = planted.BUGS["the finalizer removed before the clean-up"]
+    operator = planted.operator(*bug.edits * is_planted)
+    options = {"setup": planted.CRD, "only": bug.trial, "runs": 2, "jobs": 1, **planted.SMALL_CLUSTER}
+    result = shake(operator, samples=SITE, virtual_time=True, check=False, **options)
+    assert [(each.verdict, each.reason) for each in result.outcomes] == [
+        ("finding", bug.difference) if is_planted else ("clean", "")
+    ]
+
+
+@pytest.mark.parametrize(
+    ("samples", "message"),
+    [
+        ("{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}", "no sample is a custom resource"),
+        ("{apiVersion: example.com/v1, kind: Shop}", "has no metadata.name"),
+    ],
+)
+def test_unusable_samples_are_explained(samples: str, message: str) -> None:
+    with pytest.raises(ShakeSetupError, match=message):
+        shaken(samples=samples, **planted.SMALL_CLUSTER)
