@@ -23,11 +23,12 @@ from kube.shake.core.judge import (
     differences_before_fault,
     refusals,
 )
+from kube.shake.core.machine import GAVE_UP
 from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names
 from kube.shake.core.noise import Noise
 from kube.shake.core.oracles import HISTORY, TAKEN_BACK, Experiment, Oracles, is_refused
-from kube.shake.core.pace import learned_pace
+from kube.shake.core.pace import is_slower_than, learned_pace
 from kube.shake.core.plan import Fault, Plan, plan, select
 from kube.shake.core.records import Run
 from kube.shake.core.report import (
@@ -124,8 +125,7 @@ class Shaker:
         """Raises _LearnedTooEarlyError."""
         async with self._trial(is_patient=True) as trial:
             run = await trial.run(next(self._numbers))
-        known = learned_pace(self._learned)
-        is_slower = max(run.pace.start - known.start, run.pace.period - known.period) > self._settings.quiet
+        is_slower = is_slower_than(run.pace, learned_pace(self._learned), self._settings.quiet)
         if is_slower or differences(self._learned, run, self._masks):
             raise _LearnedTooEarlyError
 
@@ -194,6 +194,9 @@ class Shaker:
             verdict = await self._judge(fault, await self._experiment(fault))
             edit, is_back = Edit(self._samples.changes[fault.target]), verdict[1].startswith(TAKEN_BACK)
             test = partial(self._samples.change, edit, takes_back=is_back)
+        elif fault.action == "hide":
+            async with self._trial(fault) as trial:
+                fault = replace(fault, is_brief=(await trial.run()).failure == GAVE_UP)
         async with self._trial(fault, test) as trial:
             run = await trial.run()
             if fault.action == "change":
@@ -297,7 +300,8 @@ class Shaker:
 
     async def _run(self, fault: Fault | None, test: Code | None = None, *, is_patient: bool = False) -> Run:
         async with self._trial(fault, test, is_patient=is_patient) as trial:
-            return await trial.run()
+            run = await trial.run()
+        return await self._run(replace(fault, is_brief=True)) if fault and run.failure == GAVE_UP else run
 
     async def _experiment(self, fault: Fault, *, is_patient: bool = False) -> Experiment:
         edit, fresh = Edit(self._samples.changes[fault.target]), None

@@ -89,7 +89,8 @@ def test_work_after_a_readiness_delay_is_learned(forgets: bool) -> None:
     )
 
 
-def test_a_state_is_hidden_for_as_long_as_the_test_keeps_it() -> None:
+@pytest.mark.parametrize("goes_on", [False, True])
+def test_a_state_is_hidden_until_the_test_stops_waiting_for_the_operator(goes_on: bool) -> None:
     async def operator(client: Client) -> None:
         async with Informer[Any](client, "configmaps", field_selector="metadata.name=order") as orders:
             is_paused = asyncio.Event()
@@ -100,7 +101,13 @@ def test_a_state_is_hidden_for_as_long_as_the_test_keeps_it() -> None:
 
     async def test(client: Client) -> None:
         await put(client, "order", paused="yes")
-        await asyncio.sleep(8)
+        await asyncio.sleep(5)
+        with suppress(*[TimeoutError] * goes_on):
+            await client.wait_for("cm", "backup", lambda _: True, timeout=30)
         await client.patch("cm", "order", {"data": {"paused": ""}})
 
-    assert found(shaken(operator, test, only="hide")) == ["ConfigMap default/backup is missing"]
+    result = shaken(operator, test, only="hide")
+    assert (found(result), exit_status(result)) == (
+        ["ConfigMap default/backup is missing"] * goes_on,
+        goes_on,
+    )

@@ -23,6 +23,7 @@ class Injection:
     def __init__(self, fault: Fault | None, names: Names) -> None:
         self.fault = fault
         self.action = None if fault is None else fault.action
+        self.is_brief = fault is not None and fault.is_brief
         self.stage = Stage.NOTHING
         self.writes: list[Write] = []
         self.reads: dict[Read, None] = {}

@@ -26,6 +26,10 @@ The operator's period is added.
 """
 _ALL_PAUSES: Final = 10.0
 """The seconds after which a watch stops lagging until the test's next write, because the test has timeouts of its own."""
+_LIFETIMES: Final = 10.0
+"""A state is hidden for at most this many of its usual lifetimes, because a test may go on after a wait has timed out."""
+_FEW_LIFETIMES: Final = 1.5
+"""The same for a test that fails instead, or that does not run."""
 _TEST_TIMEOUTS: Final = 10
 """A test is stopped when nothing has changed for one timeout, or after this many."""
 _RESTARTS: Final = 5
@@ -34,6 +38,8 @@ _CHANGES: Final = 10_000
 _ENDLESS: Final = "the test does not end"
 UNSETTLED: Final = "the cluster never settles"
 TEST_FAILS: Final = "the test fails"
+GAVE_UP: Final = "the test gives up while a state is hidden"
+"""This is no finding. The trial is repeated with ``Fault.is_brief``."""
 
 
 class Phase(Enum):
@@ -125,6 +131,8 @@ class TrialMachine:
         self._paused_since: float | None = None
         self._lag_seconds_left = _ALL_PAUSES
         self._changes = self._restarts = self._test_steps = 0
+        self._has_hidden_long = False
+        """Whether the fault ``hide`` has used up more of the test's timeouts than a test must allow for."""
         self._is_rewound = False
         """Whether the fault ``stale`` has happened in this settling."""
 
@@ -185,7 +193,7 @@ class TrialMachine:
 
     def _leave_test(self, seen: Observation) -> Command | None:
         if seen.test_ending and not seen.is_at_checkpoint:
-            raise RunFailedError(TEST_FAILS, seen.test_ending)
+            raise RunFailedError(GAVE_UP if self._has_hidden_long else TEST_FAILS, seen.test_ending)
         self._test_seconds_left = self._deadline - self._now
         self._enter(Phase.SETTLING, self._timeout)
         self.has_passed = not seen.is_at_checkpoint
@@ -209,7 +217,7 @@ class TrialMachine:
             raise RunFailedError(
                 "the operator does not connect", f"no request in {self._timeout:g} s; {remedy}"
             )
-        if self.phase is Phase.TESTING and self._silence >= self._timeout:
+        if self.phase is Phase.TESTING and self._silence >= self._timeout and self._paused_since is None:
             raise RunFailedError(_ENDLESS, f"nothing has changed for {self._timeout:.0f} s")
         if self.phase is Phase.TESTING and self._now >= self._deadline:
             raise RunFailedError(_ENDLESS, f"it was stopped after {_TEST_TIMEOUTS * self._timeout:.0f} s")
@@ -249,11 +257,14 @@ class TrialMachine:
             self._paused_since = self._silent_since
         was_down = injection.stage is Stage.DOWN
         pause, period = self._now - self._paused_since, 0.0 if was_down else self._period
-        # A test that waits for the operator never ends the hidden state, so that has a limit too.
-        longest = max(_LONGEST_PAUSE, 1.5 * self._limits.lifetime + self._limits.quiet) + period
+        longest = max(_LONGEST_PAUSE, _FEW_LIFETIMES * self._limits.lifetime + self._limits.quiet) + period
+        if injection.hidden and self.phase is Phase.TESTING and not injection.is_brief:
+            self._has_hidden_long |= longest <= pause < _LIFETIMES * self._limits.lifetime
+            longest = max(longest, _LIFETIMES * self._limits.lifetime)
         if (self._silence < self._limits.quiet / 2 + period or injection.hidden) and pause < longest:
             return None
         self._paused_since = None
+        self._has_hidden_long &= injection.hidden is not None
         self._break_silence()
         self._deadline += pause
         if injection.test_steps > self._test_steps:

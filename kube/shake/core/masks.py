@@ -29,6 +29,7 @@ _ALWAYS: Final = (
     "*.nodeName",
     f"*.{SELECTED_NODE}",
     "PersistentVolume:spec.nodeAffinity.*.values",
+    "apiVersion",
     "metadata.managedFields",
     "metadata.generation",
     "*.observedGeneration",

@@ -20,6 +20,11 @@ def learned_pace(runs: Sequence[Run]) -> Pace:
     )
 
 
+def is_slower_than(pace: Pace, known: Pace, quiet: float) -> bool:
+    """Whether the difference is more than the measurements of one operator vary."""
+    return pace.start > 1.5 * known.start + quiet or pace.period > 1.5 * known.period + quiet
+
+
 class PaceMeter:
     """A pause ends with a request of the operator that no recent change explains. ``known`` is None in the first run."""
 

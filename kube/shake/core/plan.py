@@ -51,6 +51,8 @@ class Fault(Struct, frozen=True):
 
     action: Action
     target: str
+    is_brief: bool = False
+    """For ``hide``: the test has turned out to fail unless the operator sees the state."""
 
     def __str__(self) -> str:
         return f"{self.action}:{self.target}"

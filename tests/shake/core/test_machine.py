@@ -71,9 +71,15 @@ def test_pauses_and_timers_are_waited_for() -> None:
     assert wait(machine) == (Command.CHECKPOINT, 100 + 3 * 5 - 1)
 
 
-@pytest.mark.parametrize(("lifetime", "seconds"), [(0, 3), (10, 16)])
-def test_a_state_is_hidden_for_longer_than_it_usually_lasts(lifetime: int, seconds: int) -> None:
-    machine, injection = in_test(Fault("hide", "test create Pod a"), replace(LIMITS, lifetime=lifetime))
+@pytest.mark.parametrize(
+    ("lifetime", "is_brief", "seconds"), [(0, False, 3), (10, False, 100), (10, True, 16)]
+)
+def test_a_state_is_hidden_for_longer_than_it_usually_lasts(
+    lifetime: int, is_brief: bool, seconds: int
+) -> None:
+    machine, injection = in_test(
+        Fault("hide", "test create Pod a", is_brief), replace(LIMITS, lifetime=lifetime)
+    )
     injection.hold("Pod")
     injection.hidden = Ref("Pod", "", "a")
     assert wait(machine) == (Command.CATCH_UP, seconds)
