@@ -125,7 +125,7 @@ class Shaker:
         """Raises _LearnedTooEarlyError."""
         async with self._trial(is_patient=True) as trial:
             run = await trial.run(next(self._numbers))
-        is_slower = is_slower_than(run.pace, learned_pace(self._learned), self._settings.quiet)
+        is_slower = is_slower_than(run.pace, learned_pace(self._learned), self._settings.learning_quiet)
         if is_slower or differences(self._learned, run, self._masks):
             raise _LearnedTooEarlyError
 

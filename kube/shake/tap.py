@@ -198,7 +198,10 @@ class Tap:
             # Admission answers with 403 too. Of RBAC's refusals, only that of an escalation comes this far.
             if by == "operator" and error.code == 403 and "not currently held" not in error.message:
                 self._authorized.add(_permission(call.logged(403)))
-            self._record(replace(write, status=error.code, changed=False))
+            self._record(refused := replace(write, status=error.code, changed=False))
+            if self._injection.catches_up_after(refused):
+                self.changes += 1  # so the operator gets time for its next attempt
+                self.catch_up(write.ref.kind)
             raise
         write = self._carried_out(write, call, is_generated=is_generated)
         action = self._injection.action_at(write) if write.changed else None
@@ -310,11 +313,14 @@ class Tap:
         assert instance is not None
         return await instance.local.call(replace(request, options=options), OPERATOR, [])
 
-    def catch_up(self) -> None:
-        """Deliver the events that were held back. For the fault ``hide`` they are lost, and the watches expire."""
+    def catch_up(self, kind: str = "") -> None:
+        """Deliver the held events of one kind or all. For the fault ``hide`` they are lost, and the watches expire."""
         for late in [each for each in self._late if not each.over]:
+            call = cast("OpenWatch", late.handle).call
+            if kind not in ("", call.request.resource.kind):
+                continue
             if self._injection.action == "hide":
-                late.fail(RuleSpec(action="expire-watches").error(cast("OpenWatch", late.handle).call))
+                late.fail(RuleSpec(action="expire-watches").error(call))
             else:
                 late.flush(everything=True)
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kube import AlreadyExistsError, ApiError, Client, NotFoundError
+from kube import AlreadyExistsError, ApiError, Client, Informer, NotFoundError
 from kube.shake.core.report import exit_status, text
 from kube.testing import ShakeResult, ShakeSetupError, shake
 
@@ -297,6 +297,35 @@ def test_a_read_that_only_the_clean_up_mistakes() -> None:
 
     (finding,) = shaken(operator, test, only="fail-read:get *").findings
     assert finding.trials == ["fail-read:get ConfigMap default/part after step 2"]
+
+
+@pytest.mark.long
+def test_a_conflict_with_another_kind_does_not_hide_the_harm_of_an_old_spec() -> None:
+    async def operator(client: Client) -> None:
+        async with Informer[Any](client, "secrets") as orders, Informer[Any](client, "configmaps") as parts:
+            await orders.wait_synced()
+            await parts.wait_synced()
+            await put(client, "state")
+            while True:
+                await asyncio.sleep(0.1)
+                order, state = orders.lister.get("default", "order"), parts.lister.get("default", "state")
+                if order and state:
+                    version = {"resourceVersion": state.metadata.resource_version}
+                    with suppress(ApiError):
+                        await client.patch(
+                            "cm", "state", {"metadata": version, "data": order.metadata.labels}
+                        )
+                        is_wanted = order.metadata.labels["part"] == "yes"
+                        await (put(client, "part") if is_wanted else client.delete("cm", "part"))
+
+    async def test(client: Client) -> None:
+        for wanted in ("yes", "no", "yes"):
+            metadata = {"name": "order", "labels": {"part": wanted}}
+            await client.apply({"apiVersion": "v1", "kind": "Secret", "metadata": metadata})
+            await asyncio.sleep(1)
+
+    result = shaken(operator, test, only="stale:delete *")
+    assert found(result) == ["ConfigMap default/part was deleted and created again"]
 
 
 def test_the_budget_ends_the_trials() -> None:

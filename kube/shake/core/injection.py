@@ -87,6 +87,19 @@ class Injection:
         """From now on, lists that allow it get the state of ``old_revision``, and the watches after them lag."""
         self.serves_old_lists = self.was_killed = True
 
+    def catches_up_after(self, write: Write) -> bool:
+        """Ends the old state of a kind whose update has got a conflict, because the operator would get no further. Real
+        caches catch up one by one too. The kinds that the test writes stay old, because an outdated spec does the harm.
+        """
+        kind = write.ref.kind
+        is_conflict = write.by == "operator" and write.status == 409 and write.is_conditional
+        if not (self.serves_old_lists and is_conflict and kind in self.lagging):
+            return False
+        if any(each.by == "test" and each.ref.kind == kind for each in self.writes):
+            return False
+        self.lagging.remove(kind)
+        return True
+
     def release(self, *, lags_again: bool = False) -> None:
         """Let the operator work again."""
         self.stage, self.serves_old_lists, self.hidden = Stage.NOTHING, False, None

@@ -20,9 +20,9 @@ def learned_pace(runs: Sequence[Run]) -> Pace:
     )
 
 
-def is_slower_than(pace: Pace, known: Pace, quiet: float) -> bool:
-    """Whether the difference is more than the measurements of one operator vary."""
-    return pace.start > 1.5 * known.start + quiet or pace.period > 1.5 * known.period + quiet
+def is_slower_than(pace: Pace, known: Pace, seen: float) -> bool:
+    """Whether it differs by more than measurements vary. Every run sees the pauses of up to ``seen`` seconds."""
+    return pace.start > 1.5 * known.start + seen or pace.period > 1.5 * known.period + seen
 
 
 class PaceMeter:
