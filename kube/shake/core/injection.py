@@ -23,6 +23,7 @@ class Injection:
     def __init__(self, fault: Fault | None, names: Names) -> None:
         self.fault = fault
         self.action = None if fault is None else fault.action
+        self.is_brief = fault is not None and fault.is_brief
         self.stage = Stage.NOTHING
         self.writes: list[Write] = []
         self.reads: dict[Read, None] = {}
@@ -85,6 +86,19 @@ class Injection:
     def rewind(self) -> None:
         """From now on, lists that allow it get the state of ``old_revision``, and the watches after them lag."""
         self.serves_old_lists = self.was_killed = True
+
+    def catches_up_after(self, write: Write) -> bool:
+        """Ends the old state of a kind whose update has got a conflict, because the operator would get no further. Real
+        caches catch up one by one too. The kinds that the test writes stay old, because an outdated spec does the harm.
+        """
+        kind = write.ref.kind
+        is_conflict = write.by == "operator" and write.status == 409 and write.is_conditional
+        if not (self.serves_old_lists and is_conflict and kind in self.lagging):
+            return False
+        if any(each.by == "test" and each.ref.kind == kind for each in self.writes):
+            return False
+        self.lagging.remove(kind)
+        return True
 
     def release(self, *, lags_again: bool = False) -> None:
         """Let the operator work again."""
