@@ -26,7 +26,7 @@ from kube.apiserver.testbench.injection import LateWatch
 from kube.apiserver.testbench.rules import RuleSpec
 from kube.client.interface import Patch, Request, WatchSink
 from kube.shake.core.injection import Injection
-from kube.shake.core.masks import SUFFIX_LENGTH, TOUCH, Fields, Masks, spelled
+from kube.shake.core.masks import LEADER, SUFFIX_LENGTH, TOUCH, Fields, Masks, spelled
 from kube.shake.core.pace import PaceMeter
 from kube.shake.core.records import Read, Ref, Write, Writer
 from kube.why.secrets import spellings
@@ -68,8 +68,8 @@ class Tap:
         """Whether the operator has sent a request since its last start."""
         self.watches: set[str] = set()
         self.accepts_stale_lists = False
-        self.leases: set[tuple[str, str]] = set()
-        """The namespaces and names of the Leases that the operator has written."""
+        self.locks: set[tuple[str, str, str]] = set()
+        """The resources, namespaces and names of the objects that the operator has written for leader election."""
         self.gate: asyncio.Event | None = None
         """While there is one, the test's deletions wait for it."""
         self._needs_checkpoint = False
@@ -107,7 +107,8 @@ class Tap:
         request, by = call.request, self._writers.get(call.user, "cluster")
         if by == "operator":
             # The renewals of Leases and watches go on beside the operator's work.
-            if not self.has_called or (watch is None and request.resource.kind not in ("Lease", "Event")):
+            is_work = watch is None and request.resource.kind != "Event" and not self._is_lock(call)
+            if is_work or not self.has_called:
                 self._meter.record_request()
             self.has_called = True
         if watch is not None:
@@ -134,6 +135,14 @@ class Tap:
             self.unanswered -= 1
             self._test_writes -= is_write and by == "test"
 
+    def _is_lock(self, call: Call) -> bool:
+        resource, metadata = call.request.resource, getattr(call.request.body, "metadata", None)
+        return (
+            resource.kind == "Lease"
+            or LEADER in (getattr(metadata, "annotations", None) or ())
+            or (resource.plural, call.request.namespace, call.name) in self.locks
+        )
+
     # -- reads
 
     async def _read(self, call: Call, send: Callable[[], Awaitable[T]]) -> T:
@@ -150,7 +159,7 @@ class Tap:
     def _record_read(self, call: Call, *, has_found: bool) -> None:
         """Raises the error of the fault."""
         request = call.request
-        if self._masks.hides(request.resource.kind):
+        if self._masks.hides(request.resource.kind) or self._is_lock(call):
             return
         ref = self.ref(
             request.resource.kind, request.namespace if request.resource.namespaced else "", request.name
@@ -187,8 +196,8 @@ class Tap:
             subresource=request.subresource,
             is_conditional=_is_conditional(request),
         )
-        if by == "operator" and request.resource.kind == "Lease":
-            self.leases.add((namespace, call.name))
+        if by == "operator" and self._is_lock(call):
+            self.locks.add((request.resource.plural, namespace, call.name))
         self.note_secret(request.body)  # the writer may log it even if the write fails
         first_action = self._injection.action_at(write)
         try:
@@ -258,7 +267,7 @@ class Tap:
         logged = call.logged(status)
         if isinstance(result, ObjectResult):
             self.note_secret(result.object)
-        if not logged.changed or self._masks.hides(kind):
+        if not logged.changed or self._masks.hides(kind) or self._is_lock(call):
             return replace(write, status=status, changed=False)
         if is_generated:
             self.suffixes.add(logged.name[-SUFFIX_LENGTH:])

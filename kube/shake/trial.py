@@ -292,9 +292,9 @@ class Trial:
         # The server may not have noticed yet that their client is gone.
         for watch in self._tap.open_watches():
             watch.cancel()
-        for namespace, name in sorted(self._tap.leases):
+        for resource, namespace, name in sorted(self._tap.locks):
             with suppress(NotFoundError):
-                await self.cluster.reader.delete("leases", name, namespace=namespace)
+                await self.cluster.reader.delete(resource, name, namespace=namespace)
         self._tap.has_called = False
         await self._operator.start()
 

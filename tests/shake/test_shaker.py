@@ -166,6 +166,8 @@ def test_random_values_versions_heartbeats_and_a_lease_give_no_false_alarm() -> 
     async def operator(client: Client) -> None:
         lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "leader"}}
         await client.create(lease)  # the successor would end here if the Lease of its predecessor stayed
+        older = {"name": "leader", "annotations": {"control-plane.alpha.kubernetes.io/leader": "{}"}}
+        await client.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": older})
         await put(client, "first", password=secrets.token_hex())
         await put(client, "second", seen=(await client.list("cm")).resource_version)
         for second in itertools.count():

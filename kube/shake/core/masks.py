@@ -16,6 +16,8 @@ Fields = dict[Path, list[str]]
 
 TOUCH: Final = "kube-actors.dev/shaken"
 """The annotation that is added and removed again to give an object a new resourceVersion."""
+LEADER: Final = "control-plane.alpha.kubernetes.io/leader"
+"""With this annotation, older clients use a ConfigMap or Endpoints like a Lease."""
 
 _ALWAYS: Final = (
     "Event",
@@ -35,6 +37,7 @@ _ALWAYS: Final = (
     "*.observedGeneration",
     "*.resourceVersion",
     f"*.{TOUCH}",
+    f"*.{LEADER}",
 )
 _UID: Final = r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 _TIME: Final = r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?"
