@@ -94,15 +94,23 @@ def state_differences(learned: Sequence[Run], trial: Run, masks: Masks) -> list[
         elif len(found) > most:
             of_objects.append(Difference(f"{ref} is left over", counts))
         elif fewest == most:
-            of_fields += _field_differences(
-                ref, [_merged(each) for each in expected], _merged(found), secrets
-            )
+            histories = {path for each in (*expected, found) for one in each for path in _histories(one)}
+            *usual, actual = (_merged(each, histories) for each in (*expected, found))
+            of_fields += _field_differences(ref, usual, actual, secrets)
     return of_objects + of_fields
 
 
-def _merged(objects: Sequence[Fields]) -> Fields:
+def _histories(fields: Fields) -> Iterator[Path]:
+    """Lists of conditions that have a type twice. They tell what has happened, and a fault rightly changes that."""
+    for path, values in fields.items():
+        if len(values) > 1 and path[-3:-2] == (".conditions",) and path[-1] == ".type":
+            yield path[:-2]
+
+
+def _merged(objects: Sequence[Fields], left_out: Collection[Path]) -> Fields:
     """Objects with generated names can't be matched one by one, so their values are compared together."""
     paths = {path for fields in objects for path in fields}
+    paths -= {path for path in paths for each in left_out if path[: len(each)] == each}
     return {path: sorted(value for fields in objects for value in fields.get(path, ())) for path in paths}
 
 

@@ -19,7 +19,7 @@ class Ref(Struct, frozen=True, order=True):
 
     @property
     def is_generated(self) -> bool:
-        return "*" in self.name
+        return "*" in self.name or self.name == "pvc-<uid>"
 
 
 class Write(Struct, frozen=True, kw_only=True):

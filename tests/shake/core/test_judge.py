@@ -156,3 +156,11 @@ def test_a_trial_that_ends_early_is_compared_with_the_next_checkpoint() -> None:
         "the test fails",
         f"{A} is missing",
     ]
+
+
+def test_a_history_of_conditions_is_not_compared() -> None:
+    def after(*types: str) -> Run:
+        return run(thing(status={"conditions": [{"type": each} for each in types]}))
+
+    assert judged(after("Ready"), after("Ready", "Error", "Ready")) == []
+    assert judged(after("Ready"), after("Error")) != []
