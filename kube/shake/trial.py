@@ -255,8 +255,10 @@ class Trial:
         if can_compare and not state_differences(self._learned, run, self._masks):
             self._machine.compared(is_usual=True)
         else:
-            period = run.pace.period if self._injection.fault is None else 0.0
-            self._machine.compared(is_usual=False, timers=timer_seconds(run.objects), period=period)
+            timers, period = timer_seconds(run.objects), run.pace.period
+            if self._injection.fault is not None:  # the next pause of a back-off is twice as long
+                timers, period = max(timers, 2 * max(self._meter.pauses, default=0.0)), 0.0
+            self._machine.compared(is_usual=False, timers=timers, period=period)
 
     async def _pass_checkpoint(self) -> Run | None:
         run = await self._record()

@@ -1,6 +1,7 @@
 """Measures how long an operator pauses, and estimates how long the cluster's own timers may still run."""
 
 from collections.abc import Iterable, Sequence
+from math import isclose
 from typing import Any, Final
 
 import msgspec
@@ -26,12 +27,19 @@ def is_slower_than(pace: Pace, known: Pace, seen: float) -> bool:
 
 
 class PaceMeter:
-    """A pause ends with a request of the operator that no recent change explains. ``known`` is None in the first run."""
+    """A pause ends with a request of the operator that no recent change explains. ``known`` is None in the first run.
+
+    A pause is a period if work follows it, or if it recurs. The back-off of an operator whose database never responds is
+    neither, and would grow for as long as it is waited for.
+    """
 
     def __init__(self, quiet: float, known: Pace | None) -> None:
         self.pace = Pace()
         self.elapsed = 0.0
         """The seconds since the operator's start in which no program was busy."""
+        self.pauses: list[float] = []
+        self._last_pause = 0.0
+        """The pause before the operator's present activity, or 0 if a change by others may have caused that."""
         self._quiet = quiet
         self._known = known
         self._active_at = 0.0
@@ -47,6 +55,12 @@ class PaceMeter:
     def record_change(self, *, by_operator: bool) -> None:
         self._active_at, self._idle_ticks = self.elapsed, 0.0
         self._has_begun |= by_operator
+        if by_operator:
+            self._add_period(self._last_pause)
+        self._last_pause = 0.0
+
+    def _add_period(self, seconds: float) -> None:
+        self.pace = Pace(start=self.pace.start, period=max(self.pace.period, seconds))
 
     def record_request(self) -> None:
         if self._idle_ticks >= self._quiet / 2:
@@ -55,11 +69,15 @@ class PaceMeter:
             if not self._has_called or (may_be_start and not self._has_begun):
                 self.pace = Pace(start=self.elapsed, period=self.pace.period)
             else:
-                period = max(self.pace.period, self.elapsed - self._active_at)
-                self.pace = Pace(start=self.pace.start, period=period)
+                pause = self._last_pause = self.elapsed - self._active_at
+                # One round may have a second pause, such as a connection's timeout.
+                for earlier in self.pauses[-2:]:
+                    if isclose(pause, earlier, rel_tol=0.2):
+                        self._add_period(max(pause, earlier))
+                self.pauses.append(pause)
             self._has_begun |= self._has_called
         self._has_called = True
-        self.record_change(by_operator=False)
+        self._active_at, self._idle_ticks = self.elapsed, 0.0
 
 
 def timer_seconds(objects: Iterable[tuple[Ref, bytes]]) -> float:

@@ -30,6 +30,8 @@ def measured(course: str, known: Pace | None = None) -> tuple[float, float]:
         ("....rw", (4, 0)),
         ("..r...w", (5, 0)),
         ("r..c...w.....r....r", (5, 5)),
+        ("rw..r....r........rcw", (0, 0)),
+        ("rw..r....r........w", (0, 8)),
     ],
 )
 def test_pauses_are_measured(course: str, expected: tuple[int, int]) -> None:
