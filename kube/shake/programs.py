@@ -23,10 +23,13 @@ from kube.client.interface import Request, WatchHandle, WatchSink
 from kube.client.isolation import IsolatedTransport
 from kube.client.kubeconfig import kubeconfig
 from kube.sdk.client import Client
+from kube.shake.core.report import without_stack_traces
 from kube.shake.settings import Command, ShakeSetupError
 
 RESTARTED: Final = "-- started again --"
 _TAIL_BYTES: Final = 16 * 1024
+_TRACE_BYTES: Final = 512 * 1024
+"""A Go program that crashes prints the stacks of all its goroutines."""
 _CANCEL_SECONDS: Final = 5.0
 _WRITE_SECONDS: Final = 0.005
 """A function's write takes about as long as over a network. Otherwise an endless loop of writes would stop virtual time."""
@@ -126,8 +129,8 @@ class CommandProgram:
 
     def log(self) -> str:
         with self._output.open("rb") as output:
-            output.seek(max(output.seek(0, os.SEEK_END) - _TAIL_BYTES, 0))
-            return output.read(_TAIL_BYTES).decode(errors="replace")
+            output.seek(max(output.seek(0, os.SEEK_END) - _TRACE_BYTES, 0))
+            return without_stack_traces(output.read(_TRACE_BYTES).decode(errors="replace"))[-_TAIL_BYTES:]
 
 
 def _environment(folder: Path, config: kubeconfig.Kubeconfig) -> dict[str, str]:

@@ -1,5 +1,6 @@
 """The result of all trials, and its text."""
 
+import re
 from collections.abc import Iterable, Sequence
 from typing import Final, Literal
 
@@ -11,6 +12,8 @@ from kube.shake.core.records import Run, Write
 _BEFORE: Final = 4
 _AFTER: Final = 6
 _DIFFERENCES: Final = 6
+_GO_FRAME: Final = r"\S.*\n\t\S+\.(?:go|s):\d+.*\n"
+_GO_TRACE: Final = re.compile(rf"^({_GO_FRAME})(?:{_GO_FRAME}|goroutine \d+ .*\n|\n)+", re.MULTILINE)
 OUT_OF_BUDGET: Final = "the time budget has ended"
 
 Verdict = Literal["clean", "finding", "not confirmed", "not reached", "not run"]
@@ -102,6 +105,11 @@ def _line(write: Write) -> str:
 
 def _first(lines: Sequence[str], count: int) -> list[str]:
     return [*lines] if len(lines) <= count + 1 else [*lines[:count], f"and {len(lines) - count} more"]
+
+
+def without_stack_traces(log: str) -> str:
+    """Go prints them after the error, which the last lines of a log would then not show. The first frame stays."""
+    return _GO_TRACE.sub(r"\1", log)
 
 
 def section(heading: str, lines: Iterable[str]) -> str:

@@ -7,7 +7,15 @@ import pytest
 from kube.shake.core import known
 from kube.shake.core.judge import Difference
 from kube.shake.core.junit import junit
-from kube.shake.core.report import Finding, Outcome, ShakeResult, add_outcome, exit_status, text
+from kube.shake.core.report import (
+    Finding,
+    Outcome,
+    ShakeResult,
+    add_outcome,
+    exit_status,
+    text,
+    without_stack_traces,
+)
 
 LONG_LINE = f'\x1b[31m{{"controller": "{"x" * 400}", "error": "no luck"}}'
 
@@ -82,3 +90,10 @@ def test_accepting_forgets_only_the_trials_that_are_clean() -> None:
     old = {"kill:a": ["x"], "fail:d": ["y"], "hold:Other": ["z"]}
     new = known.parse(known.with_findings(old, result_of(CLEAN, FOUND, *UNDECIDED)))
     assert new == {"kill:b": ["the test fails"], "fail:d": ["y"], "hold:Other": ["z"]}
+
+
+def test_the_stack_traces_of_go_do_not_push_the_error_out_of_a_log() -> None:
+    frame = "main.main()\n\t/src/main.go:12 +0x1c\n"
+    error = f"panic: no luck\n\ngoroutine 1 [running]:\n{frame}"
+    others = f"{frame}\ngoroutine 2 [select]:\n{frame * 3}"
+    assert without_stack_traces(f"{error}{others * 9}started\n") == f"{error}started\n"
