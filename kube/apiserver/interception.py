@@ -16,6 +16,7 @@ from kube.apiserver.http.messages import Answer, ConnectionDroppedError, HttpUpg
 from kube.apiserver.registry.rest import ObjectResult, Result
 from kube.apiserver.request_log import IN_PROCESS, WRITES, LoggedRequest, RequestLog
 from kube.apiserver.storage.interface import EventSink, ListResult, StoredEvent
+from kube.apiserver.http.deadlines import Deadline
 from kube.client.interface import Request, WatchHandle
 
 T = TypeVar("T")
@@ -124,10 +125,12 @@ class Interceptor:
         """None while there is no rule."""
         self.listeners: list[Callable[[LoggedRequest], None]] = []
         """They get every request before its client gets the answer, including those of components."""
+        self.deadline: Deadline | None = None
+        """That of HTTP requests, once one has come. ``faults`` may suspend it to hold a request for longer."""
 
     async def filter(self, inner: Inner, exchange: Exchange) -> Answer:
         """An HTTP filter. It drops connections, and logs the requests that don't reach the backend."""
-        observation = exchange.observation
+        observation, self.deadline = exchange.observation, exchange.deadline
         observation.agent = exchange.request.header("User-Agent").partition("/")[0][:_LONGEST]
         try:
             answer = await inner(exchange)

@@ -28,7 +28,7 @@ from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names
 from kube.shake.core.noise import Noise
 from kube.shake.core.oracles import HISTORY, TAKEN_BACK, Experiment, Oracles, is_refused
-from kube.shake.core.pace import is_slower_than, learned_pace
+from kube.shake.core.pace import learned_pace
 from kube.shake.core.plan import Fault, Plan, plan, select
 from kube.shake.core.records import Run
 from kube.shake.core.report import (
@@ -125,7 +125,8 @@ class Shaker:
         """Raises _LearnedTooEarlyError."""
         async with self._trial(is_patient=True) as trial:
             run = await trial.run(next(self._numbers))
-        is_slower = is_slower_than(run.pace, learned_pace(self._learned), self._settings.learning_quiet)
+        # Measurements vary, and those of the start by seconds on a busy machine. Every run sees the short pauses.
+        is_slower = run.pace.period > 1.5 * learned_pace(self._learned).period + self._settings.learning_quiet
         if is_slower or differences(self._learned, run, self._masks):
             raise _LearnedTooEarlyError
 

@@ -3,7 +3,7 @@
 import asyncio
 import re
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from math import inf
 from typing import Any, Final, TypeVar, cast
@@ -178,7 +178,9 @@ class Tap:
         if self._needs_checkpoint:
             self._needs_checkpoint, self.gate = False, asyncio.Event()
         if self.gate is not None:
-            await self.gate.wait()
+            deadline = self._cluster.loopback.interceptor.deadline
+            with deadline.suspended() if deadline else nullcontext():  # settling may take minutes
+                await self.gate.wait()
 
     def open_gate(self) -> None:
         gate, self.gate = self.gate, None

@@ -1,13 +1,16 @@
 """Slow operators and slow clusters, with the default settings: planted bugs are found, and correct operators pass."""
 
 import asyncio
+import sys
 from contextlib import suppress
 from typing import Any
 
 import pytest
 
 from kube import AlreadyExistsError, ApiError, Client, Informer
+from kube.apiserver.endpoints import filters
 from kube.shake.core.report import exit_status
+from kube.testing import shake
 from tests.shake.test_shaker import forever, found, put, shaken
 
 pytestmark = pytest.mark.long
@@ -111,3 +114,31 @@ def test_a_state_is_hidden_until_the_test_stops_waiting_for_the_operator(goes_on
         ["ConfigMap default/backup is missing"] * goes_on,
         goes_on,
     )
+
+
+DELETING_TEST = """
+import asyncio, kube
+
+async def main():
+    async with kube.Client.from_kubeconfig() as client:
+        await client.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "order"}})
+        await client.delete("cm", "order")
+
+asyncio.run(main())
+"""
+
+
+def test_a_deletion_waits_for_longer_than_the_server_allows_a_request(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async def operator(client: Client) -> None:
+        await put(client, "part")
+        await forever()
+
+    monkeypatch.setattr(filters, "REQUEST_TIMEOUT", 4.0)
+    test = [sys.executable, "-c", DELETING_TEST]
+    # The budget leaves only the runs without faults. The first one waits for the patience at the deletion.
+    result = shake(
+        operator, test, patience=6, quiet=0.1, budget=0.001, jobs=1, runs=2, nodes=0, controllers=()
+    )
+    assert result.planned

@@ -35,6 +35,7 @@ _ALWAYS: Final = (
     "metadata.managedFields",
     "metadata.generation",
     "*.observedGeneration",
+    "*.endpoints.kubernetes.io/last-change-trigger-time",
     "*.resourceVersion",
     f"*.{TOUCH}",
     f"*.{LEADER}",

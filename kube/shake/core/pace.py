@@ -21,11 +21,6 @@ def learned_pace(runs: Sequence[Run]) -> Pace:
     )
 
 
-def is_slower_than(pace: Pace, known: Pace, seen: float) -> bool:
-    """Whether it differs by more than measurements vary. Every run sees the pauses of up to ``seen`` seconds."""
-    return pace.start > 1.5 * known.start + seen or pace.period > 1.5 * known.period + seen
-
-
 class PaceMeter:
     """A pause ends with a request of the operator that no recent change explains. ``known`` is None in the first run.
 
