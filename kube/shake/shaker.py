@@ -42,7 +42,7 @@ from kube.shake.core.report import (
 )
 from kube.shake.samples import Edit, Samples, prepared_samples
 from kube.shake.settings import Code, Settings, ShakeSetupError
-from kube.shake.trial import LOG_LINES, Trial, address_ranges, new_cluster, prepared_trial
+from kube.shake.trial import LOG_LINES, Trial, address_ranges, new_cluster, prepared_trial, running
 
 
 class _LearnedTooEarlyError(Exception):
@@ -216,7 +216,7 @@ class Shaker:
 
     async def _prepare(self) -> None:
         settings = self._settings
-        async with new_cluster(settings) as cluster:
+        async with running(new_cluster(settings)) as cluster:
             self._masks = Masks(settings.ignore, address_ranges(cluster.config))
             self._masks_of_changes = Masks([*settings.ignore, *HISTORY], address_ranges(cluster.config))
             if settings.has_commands:

@@ -14,6 +14,7 @@ import msgspec
 
 from kube.actors.cluster.cluster import Cluster, ClusterConfig
 from kube.actors.network.load_balancers import REAL_RANGE, SIMULATED_RANGE
+from kube.actors.runtime.errors import StopTimeoutError
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Secret
 from kube.apimachinery.errors import NotFoundError
@@ -72,6 +73,17 @@ def new_cluster(settings: Settings, **more: Any) -> Cluster:
     return Cluster(**{**defaults, **settings.cluster, **more})
 
 
+@asynccontextmanager
+async def running(cluster: Cluster) -> AsyncIterator[Cluster]:
+    """On a busy machine, cancelled tasks may take longer to end than a cluster allows. That must not end the trials."""
+    await cluster.start()
+    try:
+        yield cluster
+    finally:
+        with suppress(StopTimeoutError):
+            await cluster.stop()
+
+
 def address_ranges(config: ClusterConfig) -> list[str]:
     """Those of the nodes, the pods, the Services and the load balancers."""
     nodes = config.node_configs()
@@ -103,7 +115,7 @@ async def prepared_trial(
     if pod is not None:
         access["programs"] = [pod.rule]
     async with AsyncExitStack() as parts:
-        cluster = await parts.enter_async_context(new_cluster(settings, snapshot=snapshot, **access))
+        cluster = await parts.enter_async_context(running(new_cluster(settings, snapshot=snapshot, **access)))
 
         async def program(code: Code, user: UserInfo) -> Program:
             made: Program
