@@ -4,6 +4,7 @@ import os
 import subprocess
 from collections.abc import Sequence
 from copy import deepcopy
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, cast
 
@@ -14,6 +15,8 @@ from kube.base.chance import Chance
 from kube.base.clock import SystemClock
 from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.client.objects import sources
+from kube.cri.programs.rules import image_names
+from kube.cri.wildcard import fits
 from kube.shake.core import installation
 from kube.shake.core.installation import Deployed, Json
 from kube.shake.settings import Settings, ShakeSetupError
@@ -68,24 +71,37 @@ def _output(command: Sequence[str]) -> bytes:
 async def install(cluster: Cluster, settings: Settings, notes: list[str]) -> Deployed | None:
     """Apply the set-up, and return the container for which the operator runs, if any. Raises ShakeSetupError."""
     items = read(settings.setup or ())
-    objects = trees(items)
+    objects, image = trees(items), settings.image
     missing = installation.missing_add_ons(objects)
     left_out = {each["kind"] for each in objects if installation.group_of(each) in missing}
     if left_out := left_out - {"Certificate", "Issuer", "ClusterIssuer"}:
         notes.append(f"Not installed, because the set-up has no CRD for them: {', '.join(sorted(left_out))}.")
     items = [each for each in items if installation.group_of(cast("Json", each.tree)) not in missing]
     try:
-        secrets = installation.issue_certificates(objects, _issue)
-        deployed = installation.deploy(objects, settings.image) if settings.image else None
+        secrets, problems = installation.issue_certificates(objects, _issue)
+        deployed = installation.deploy(objects, image, partial(_fits, image)) if image else None
+        if problems and deployed:  # otherwise no pod answers for a webhook, with or without a CA
+            raise ShakeSetupError(f"the set-up has failed: {problems[0]}")
         # The operator does not run yet, so its webhooks would refuse the other objects, and its own pod.
         late = [each for each in items if deployed and each.tree["kind"] in installation.WEBHOOKS]
         for stage in ([*secrets, *(each for each in items if each not in late)], late):
             if stage:
                 await cluster.client.apply(cast("Any", stage))
                 await cluster.settled(settings.quiet, timeout=settings.timeout)
+            if deployed:
+                await cluster.client.wait_for(
+                    deployed.workload,
+                    lambda found: found.status.ready_replicas,
+                    namespace=deployed.namespace,
+                    timeout=settings.timeout,
+                )
     except (ApiError, OSError, ValueError) as error:  # a TimeoutError is an OSError
         raise ShakeSetupError(f"the set-up has failed: {error}") from None
     return deployed
+
+
+def _fits(pattern: str, image: str) -> bool:
+    return any(fits(pattern, name) for name in image_names(image))
 
 
 def _issue(hosts: Sequence[str]) -> dict[str, bytes]:

@@ -200,6 +200,8 @@ class FunctionProgram:
             await self._function(Client(IsolatedTransport(connection), resources=self._loopback.resources))
         except (asyncio.CancelledError, KeyboardInterrupt):
             raise
+        except ShakeSetupError as error:  # of a derived test, whose traceback would not help the user
+            return str(error)
         except BaseException as error:  # noqa: BLE001  # pytest.fail and sys.exit raise no Exception
             if not connection.is_cut:
                 self._log += "".join(traceback.format_exception(error))

@@ -1,7 +1,8 @@
 """The tests that ``--samples`` derives. They check nothing themselves, because all objects are compared."""
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 import msgspec
@@ -15,7 +16,9 @@ from kube.sdk.client import Client
 from kube.shake import manifests
 from kube.shake.core.changes import Change, Sample, changes_of, content, samples_of
 from kube.shake.core.installation import Json
-from kube.shake.settings import Settings, ShakeSetupError
+from kube.shake.core.oracles import Experiment
+from kube.shake.core.records import Run
+from kube.shake.settings import Code, Settings, ShakeSetupError
 from kube.shake.tap import CHECKPOINT
 
 _REFUSALS: Final = (400, 403, 422)
@@ -71,13 +74,19 @@ class Samples:
         for sample in reversed(self._samples):
             await client.delete(sample.manifest)
         for sample in self._samples:
-            await client.wait_for_deletion(sample.manifest, timeout=self._timeout / 2)
+            try:
+                await client.wait_for_deletion(sample.manifest, timeout=self._timeout / 2)
+            except TimeoutError as error:
+                raise ShakeSetupError(f"the sample {sample.ref} is not deleted: {error}") from None
         await _settle(client)
         await self.create(client)
 
     async def create(self, client: Client) -> None:
         for sample in self._samples:
-            await client.create(sample.manifest)
+            try:
+                await client.create(sample.manifest)
+            except ApiError as error:
+                raise ShakeSetupError(f"the sample {sample.ref} is refused: {error}") from None
 
     async def change(self, edit: "Edit", client: Client, *, takes_back: bool = True) -> None:
         await self.create(client)
@@ -86,7 +95,21 @@ class Samples:
             await _settle(client)
             await edit.take_back(client)
 
-    async def create_changed(self, edit: "Edit", client: Client) -> None:
+    async def experiment(self, name: str, run: Callable[[Code], Awaitable[Run]]) -> Experiment:
+        """``run`` runs a test on a cluster of its own."""
+        edit, fresh = Edit(self.changes[name]), None
+        changed = await run(partial(self.change, edit))
+        if edit.after is not None and not changed.failure:
+            fresh = await run(partial(self._create_changed, edit))
+        return Experiment(
+            sample=edit.change.sample.ref,
+            changed=changed,
+            fresh=fresh if edit.is_created else None,
+            is_accepted=edit.after is not None,
+            is_taken_back=edit.is_taken_back,
+        )
+
+    async def _create_changed(self, edit: "Edit", client: Client) -> None:
         for sample in self._samples:
             if sample is not edit.change.sample:
                 await client.create(sample.manifest)
@@ -119,7 +142,7 @@ class Edit:
         return content(_tree(await client.get(manifest)))
 
 
-async def _accepted(write: Any) -> Json | None:
+async def _accepted(write: Awaitable[Any]) -> Json | None:
     """The content of the written object, or None if validation or a webhook has refused it."""
     try:
         return content(_tree(await write))

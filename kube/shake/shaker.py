@@ -183,13 +183,7 @@ class Shaker:
         """Run one trial, and keep its cluster and its operator until ``then`` returns."""
         now = asyncio.get_running_loop().time
         begin = now()
-        await self.plan()
-        names = Names(self._learned)
-        faults = {str(each): each for run in self._learned for each in plan([run], names, self._masks).faults}
-        faults |= {str(each): each for each in self._without_faults()[0]}
-        if name not in faults:
-            raise ShakeSetupError(f"there is no trial {name!r}: {hint(name, [*faults], 'trials')}")
-        fault, test = faults[name], None
+        fault, test = await self._named_fault(name), None
         if fault.action == "change":
             verdict = await self._judge(fault, await self._experiment(fault))
             edit, is_back = Edit(self._samples.changes[fault.target]), verdict[1].startswith(TAKEN_BACK)
@@ -213,6 +207,18 @@ class Shaker:
             self.result.planned, self.result.left_out = 1, {}
             self.result.seconds = round(now() - begin, 1)
             await then(trial.cluster)
+
+    async def _named_fault(self, name: str) -> Fault:
+        if name.startswith("rbac:"):  # learning may fail for lack of this permission
+            await self._prepare()
+            return Fault("rbac", name.removeprefix("rbac:"))
+        await self.plan()
+        names = Names(self._learned)
+        faults = {str(each): each for run in self._learned for each in plan([run], names, self._masks).faults}
+        faults |= {str(each): each for each in self._without_faults()[0]}
+        if name not in faults:
+            raise ShakeSetupError(f"there is no trial {name!r}: {hint(name, [*faults], 'trials')}")
+        return faults[name]
 
     async def _prepare(self) -> None:
         settings = self._settings
@@ -304,17 +310,7 @@ class Shaker:
         return await self._run(replace(fault, is_brief=True)) if fault and run.failure == GAVE_UP else run
 
     async def _experiment(self, fault: Fault, *, is_patient: bool = False) -> Experiment:
-        edit, fresh = Edit(self._samples.changes[fault.target]), None
-        changed = await self._run(None, partial(self._samples.change, edit), is_patient=is_patient)
-        if edit.after is not None and not changed.failure:
-            fresh = await self._run(None, partial(self._samples.create_changed, edit), is_patient=is_patient)
-        return Experiment(
-            sample=edit.change.sample.ref,
-            changed=changed,
-            fresh=fresh if edit.is_created else None,
-            is_accepted=edit.after is not None,
-            is_taken_back=edit.is_taken_back,
-        )
+        return await self._samples.experiment(fault.target, partial(self._run, None, is_patient=is_patient))
 
     async def _judge_change(self, fault: Fault, first: Experiment) -> tuple[Verdict, str]:
         """The second experiment waits for late work, and shows what differs between two fresh objects too."""
@@ -325,7 +321,7 @@ class Shaker:
             second = await self._experiment(fault, is_patient=True)
             if repeated := oracles.differences([first, second]):
                 return self._report(fault, second.changed, repeated)
-            if unexplained := oracles.differences([second], beside=[first]):
+            if unexplained := oracles.differences([first], [second]) + oracles.differences([second], [first]):
                 return "not confirmed", f"only in one of two trials: {unexplained[0].what}"
         if is_refused(first) or not first.is_taken_back:
             return "not run", "with changes that are refused"
@@ -333,7 +329,7 @@ class Shaker:
 
     def _judge_refusal(self, fault: Fault, run: Run) -> tuple[Verdict, str]:
         if fault.target not in run.refusals:
-            return "not confirmed", "RBAC refuses this request only in some runs"
+            return "not confirmed", "RBAC has not refused this request again"
         return self._report(fault, run, refusals((), replace(run, refusals=frozenset([fault.target]))))
 
     async def _judge(self, fault: Fault, first: Run | Experiment) -> tuple[Verdict, str]:

@@ -112,6 +112,7 @@ class Shops:
 
 
 def shaken(bug: str = "", samples: str = SAMPLE, **options: Any) -> ShakeResult:
+    options = {"controllers": ["deployment", "replicaset", "garbagecollector"], "patience": 3, **options}
     return shake(
         Shops(bug), setup=CRD, samples=samples, virtual_time=True, check=False, runs=2, jobs=1, **options
     )

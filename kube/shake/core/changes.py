@@ -66,7 +66,8 @@ def samples_of(
         if (found := schemas.get((obj["apiVersion"], obj["kind"]))) is None:
             others.append(obj)
             continue
-        manifest = merge({}, obj)  # without the nulls of a scaffolded "spec:"
+        # A scaffolded sample ends with "spec:", which is null. Merging removes the other nulls.
+        manifest = merge({}, obj | {"spec": {}} if obj.get("spec", {}) is None else obj)
         if not isinstance(metadata := manifest.get("metadata"), dict) or not metadata.get("name"):
             raise ValueError(f"a sample of the kind {obj['kind']} has no metadata.name")
         if found[0] == "Namespaced":

@@ -10,9 +10,6 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kube.cri.programs.rules import image_names
-from kube.cri.wildcard import fits
-
 Json = dict[str, Any]
 
 WEBHOOKS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
@@ -23,7 +20,7 @@ _LISTEN_ADDRESS: Final = re.compile(r"(?:^|=)(?:0\.0\.0\.0|\[::\])?:([1-9][0-9]{
 
 
 class Deployed(Struct, frozen=True, kw_only=True):
-    """The operator's container. ``container`` is as in the manifests, with its probes."""
+    """The operator's container. ``workload`` is as in ``deployment/web``, and ``container`` as in the manifests, with its probes."""
 
     namespace: str
     workload: str
@@ -71,10 +68,10 @@ def manager_image(objects: Sequence[Json]) -> str | None:
     return named[0]["image"] if len(named) == 1 else None
 
 
-def deploy(objects: Sequence[Json], image: str) -> Deployed:
-    """Prepare the container with this image for a program that is killed and restarted. Raises ValueError."""
+def deploy(objects: Sequence[Json], image: str, fits: Callable[[str], bool]) -> Deployed:
+    """Prepare the container whose image ``fits`` for a program that is killed and restarted. Raises ValueError."""
     containers = list(_containers(objects))
-    found = [each for each in containers if any(fits(image, name) for name in image_names(each[1]["image"]))]
+    found = [each for each in containers if fits(each[1]["image"])]
     if len(found) != 1:
         listed = ", ".join(f"{each['image']} in {obj['metadata']['name']}" for obj, each in containers)
         raise ValueError(
@@ -95,7 +92,7 @@ def deploy(objects: Sequence[Json], image: str) -> Deployed:
     container["ports"] = [*ports, *({"containerPort": each} for each in undeclared)]
     return Deployed(
         namespace=_namespace(workload),
-        workload=workload["metadata"]["name"],
+        workload=f"{workload['kind'].lower()}/{workload['metadata']['name']}",
         account=pod.get("serviceAccountName") or pod.get("serviceAccount") or "default",
         container=original,
     )
@@ -113,17 +110,22 @@ def missing_add_ons(objects: Sequence[Json]) -> set[str]:
 
 def issue_certificates(
     objects: Sequence[Json], issue: Callable[[Sequence[str]], dict[str, bytes]]
-) -> list[Json]:
-    """Do the work of cert-manager and its CA injector, and return the Secrets.
+) -> tuple[list[Json], list[str]]:
+    """Do the work of cert-manager and its CA injector. Returns the Secrets, and a sentence for each CA that is missing.
 
     ``issue`` takes host names and returns the data of a Secret. Raises ValueError.
     """
-    secrets, bundles = [], {}
+    secrets, bundles, problems = [], {}, []
+    given = {
+        (_namespace(each), _below(each, "metadata", "name")) for each in objects if each["kind"] == "Secret"
+    }
     for obj in objects:
         if (group_of(obj), obj["kind"]) == ("cert-manager.io", "Certificate"):
             name = f"{_namespace(obj)}/{_below(obj, 'metadata', 'name')}"
             if not (secret := _below(obj, "spec", "secretName")):
                 raise ValueError(f"the Certificate {name} has no spec.secretName")
+            if (_namespace(obj), secret) in given:
+                continue
             hosts = [*(obj["spec"].get("dnsNames") or ()), *(obj["spec"].get("ipAddresses") or ())]
             data = {key: b64encode(value).decode() for key, value in issue(hosts).items()}
             metadata = {"name": secret, "namespace": _namespace(obj)}
@@ -139,11 +141,11 @@ def issue_certificates(
                 if (key, source) in bundles:
                     client["caBundle"] = bundles[key, source]
                 elif not client.get("caBundle"):
-                    raise ValueError(
+                    problems.append(
                         f"the {obj['kind']} {_below(obj, 'metadata', 'name')} asks for the CA of {source} in its annotation "
                         f"{key}, but the set-up has no such Certificate: add it"
                     )
-    return secrets
+    return secrets, problems
 
 
 def _clients(obj: Json) -> list[Json]:
