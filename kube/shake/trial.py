@@ -79,6 +79,17 @@ def new_cluster(settings: Settings, **more: Any) -> Cluster:
     return _DisposableCluster(**{**defaults, **settings.cluster, **more})
 
 
+@asynccontextmanager
+async def running(cluster: Cluster) -> AsyncIterator[Cluster]:
+    """On a busy machine, cancelled tasks may take longer to end than a cluster allows. That must not end the trials."""
+    await cluster.start()
+    try:
+        yield cluster
+    finally:
+        with suppress(StopTimeoutError):
+            await cluster.stop()
+
+
 def address_ranges(config: ClusterConfig) -> list[str]:
     """Those of the nodes, the pods, the Services and the load balancers."""
     nodes = config.node_configs()
@@ -110,7 +121,7 @@ async def prepared_trial(
     if pod is not None:
         access["programs"] = [pod.rule]
     async with AsyncExitStack() as parts:
-        cluster = await parts.enter_async_context(new_cluster(settings, snapshot=snapshot, **access))
+        cluster = await parts.enter_async_context(running(new_cluster(settings, snapshot=snapshot, **access)))
 
         async def program(code: Code, user: UserInfo) -> Program:
             made: Program
