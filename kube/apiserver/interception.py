@@ -12,11 +12,11 @@ from kube.apimachinery.errors import ApiError
 from kube.apiserver.endpoints.filters import Exchange, Inner
 from kube.apiserver.endpoints.resources import status_of
 from kube.apiserver.further_permissions import CHECKED_GROUPS, rules_for_path, rules_for_write
+from kube.apiserver.http.deadlines import Deadline
 from kube.apiserver.http.messages import Answer, ConnectionDroppedError, HttpUpgrade, Upgradable
 from kube.apiserver.registry.rest import ObjectResult, Result
 from kube.apiserver.request_log import IN_PROCESS, WRITES, LoggedRequest, RequestLog
 from kube.apiserver.storage.interface import EventSink, ListResult, StoredEvent
-from kube.apiserver.http.deadlines import Deadline
 from kube.client.interface import Request, WatchHandle
 
 T = TypeVar("T")
