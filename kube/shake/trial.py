@@ -62,12 +62,6 @@ class _Head(msgspec.Struct):
 _HEAD: Final = msgspec.json.Decoder(_Head)
 
 
-class _DisposableCluster(Cluster):
-    async def stop(self) -> None:
-        with suppress(StopTimeoutError):  # on a busy machine it is only late, which changes no result
-            await super().stop()
-
-
 def new_cluster(settings: Settings, **more: Any) -> Cluster:
     """Raises the errors of ``Cluster``."""
     defaults = {"leader_election": False, "namespace_deletion_delay": 0.0}
@@ -76,7 +70,7 @@ def new_cluster(settings: Settings, **more: Any) -> Cluster:
         more["listen"] = ("127.0.0.1", 0)
     if settings.virtual_time:
         more["clock"] = LoopClock(SystemClock().now() + asyncio.get_running_loop().time())
-    return _DisposableCluster(**{**defaults, **settings.cluster, **more})
+    return Cluster(**{**defaults, **settings.cluster, **more})
 
 
 @asynccontextmanager

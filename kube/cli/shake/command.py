@@ -113,7 +113,7 @@ def _shard(_context: click.Context, _parameter: click.Parameter, text: str) -> t
     metavar="DURATION",
     default="60s",
     show_default=True,
-    help="The limit for the operator's start, for the test, and for the cluster to settle.",
+    help="The limit for the operator's start, for settling, and for the test while nothing changes.",
 )
 @click.option("--nodes", type=click.IntRange(min=0), default=1, show_default=True, help="Simulated nodes.")
 @controllers_option
