@@ -1,13 +1,14 @@
 """The steps of ``kube shake``: prepare a cluster, learn, disturb, judge."""
 
 import asyncio
+import re
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 from functools import partial
 from itertools import count
 from math import inf
-from typing import Any
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -43,6 +44,10 @@ from kube.shake.core.report import (
 from kube.shake.samples import Edit, Samples, prepared_samples
 from kube.shake.settings import Code, Settings, ShakeSetupError
 from kube.shake.trial import LOG_LINES, Trial, address_ranges, new_cluster, prepared_trial, running
+
+_ATTEMPTS: Final = 5
+_LOST_LEASE: Final = re.compile(r"leader ?election lost")
+"""The last words of controller-runtime's manager, and of Kubernetes' own controllers."""
 
 
 class _LearnedTooEarlyError(Exception):
@@ -123,8 +128,7 @@ class Shaker:
 
     async def _check_learning(self) -> None:
         """Raises _LearnedTooEarlyError."""
-        async with self._trial(is_patient=True) as trial:
-            run = await trial.run(next(self._numbers))
+        _, run = await self._attempt(None, is_patient=True, number=next(self._numbers))
         # Measurements vary, and those of the start by seconds on a busy machine. Every run sees the short pauses.
         is_slower = run.pace.period > 1.5 * learned_pace(self._learned).period + self._settings.learning_quiet
         if is_slower or differences(self._learned, run, self._masks):
@@ -256,13 +260,12 @@ class Shaker:
 
     async def _learn_once(self, *, is_patient: bool = False) -> None:
         """Run the test without faults."""
-        async with self._trial(is_patient=is_patient) as trial:
-            run = await trial.run(next(self._numbers))
-            if run.refusals:
-                self._refused = run
-            if run.failure:
-                raise trial.setup_error(run)
-            self._learned.append(run)
+        error, run = await self._attempt(None, is_patient=is_patient, number=next(self._numbers))
+        if run.refusals:
+            self._refused = run
+        if run.failure:
+            raise error
+        self._learned.append(run)
 
     def _chosen_faults(self) -> Sequence[Fault]:
         if not any(write.by == "operator" and write.changed for run in self._learned for write in run.writes):
@@ -306,9 +309,24 @@ class Shaker:
         )
 
     async def _run(self, fault: Fault | None, test: Code | None = None, *, is_patient: bool = False) -> Run:
-        async with self._trial(fault, test, is_patient=is_patient) as trial:
-            run = await trial.run()
+        _, run = await self._attempt(fault, test, is_patient=is_patient)
         return await self._run(replace(fault, is_brief=True)) if fault and run.failure == GAVE_UP else run
+
+    async def _attempt(
+        self, fault: Fault | None, test: Code | None = None, *, is_patient: bool, number: int = 0
+    ) -> tuple[ShakeSetupError, Run]:
+        """The error to raise if the run must not fail, and the run. An operator renews its Lease in real time, so a stall of
+        the machine can end it. Such a run is repeated.
+        """
+        for _ in range(_ATTEMPTS):
+            async with self._trial(fault, test, is_patient=is_patient) as trial:
+                run = await trial.run(number)
+                is_refused_lease = any(" leases." in each for each in run.refusals)
+                if not (run.failure and _LOST_LEASE.search(run.log)) or is_refused_lease:
+                    return trial.setup_error(run), run
+        raise ShakeSetupError(
+            f"the operator has lost its Lease in {_ATTEMPTS} runs in a row: if the machine is overloaded, give fewer --jobs"
+        )
 
     async def _experiment(self, fault: Fault, *, is_patient: bool = False) -> Experiment:
         return await self._samples.experiment(fault.target, partial(self._run, None, is_patient=is_patient))

@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import suppress
+from itertools import count
 from typing import Any
 
 import pytest
@@ -112,7 +113,11 @@ class Shops:
 
 
 def shaken(bug: str = "", samples: str = SAMPLE, **options: Any) -> ShakeResult:
-    options = {"controllers": ["deployment", "replicaset", "garbagecollector"], "patience": 3, **options}
+    has_pods = "Invalid/Image" in options.get("only", "")
+    cluster = (
+        {"controllers": ["deployment", "replicaset", "serviceaccount"]} if has_pods else planted.SMALL_CLUSTER
+    )
+    options = {"patience": 2, **cluster, **options}
     return shake(
         Shops(bug), setup=CRD, samples=samples, virtual_time=True, check=False, runs=2, jobs=1, **options
     )
@@ -153,12 +158,31 @@ def test_a_bug_is_found_by_a_change(bug: str, change: str, difference: str) -> N
 @pytest.mark.long
 def test_the_correct_operator_passes_all_changes_and_its_refusals_are_counted() -> None:
     result = shaken(only="change")
-    assert [each.verdict for each in result.outcomes] == ["clean"] * 8, text(result)
-    assert result.planned == 8
+    assert [each.verdict for each in result.outcomes] == ["clean"] * 10, text(result)
+    assert result.planned == 10
     assert result.left_out["with changes of immutable fields"] == 1  # the region
     assert (
         result.left_out["with changes that are refused"] == 2
     )  # the tier by the server, the currency by the operator
+
+
+@pytest.mark.long
+def test_the_correct_operator_recovers_from_a_bad_change() -> None:
+    result = shaken(only='change:* to "Invalid/Image"')
+    assert [each.verdict for each in result.outcomes] == ["clean"], text(result)
+
+
+@pytest.mark.long
+def test_a_run_is_repeated_if_the_operator_has_lost_its_lease() -> None:
+    starts = count()
+
+    async def stalled(client: Client) -> None:
+        if next(starts) in (0, 3, 4):  # in learning, and in the trial
+            raise SystemExit("leader election lost")
+        await planted.operator()(client)
+
+    options = {"setup": planted.CRD, "only": "change:* to 2", "runs": 2, "jobs": 1, **planted.SMALL_CLUSTER}
+    assert shake(stalled, samples=SITE, virtual_time=True, **options).trials == 1
 
 
 SITE = {"apiVersion": "example.com/v1", "kind": "Site", "metadata": {"name": "blog"}, "spec": {"pages": 1}}
@@ -185,4 +209,4 @@ def test_the_derived_test_deletes_so_that_faults_show(is_planted: bool) -> None:
 )
 def test_unusable_samples_are_explained(samples: str, message: str) -> None:
     with pytest.raises(ShakeSetupError, match=message):
-        shaken(samples=samples, **planted.SMALL_CLUSTER)
+        shaken(samples=samples)

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Collection, Iterator, Sequence
+from functools import lru_cache
 from ipaddress import ip_address, ip_network
 from typing import Any, Final
 
@@ -66,6 +67,8 @@ class Masks:
     def __init__(self, ignored: Sequence[str] = (), ranges: Collection[str] = ()) -> None:
         self._pattern = re.compile("|".join(map(_expression, (*_ALWAYS, *ignored))))
         self._ranges = [ip_network(each, strict=False) for each in ranges]
+        # Each comparison needs the learned objects again.
+        self._remembered = lru_cache(1024)(self._fields)
 
     def plain(self, text: str, suffixes: Collection[str]) -> str:
         """The text with placeholders for uids, times and addresses, and with ``*`` for these suffixes of generated names."""
@@ -88,6 +91,10 @@ class Masks:
         return self._pattern.fullmatch(f"{kind}:{spelled(path)}") is not None
 
     def fields(self, kind: str, encoded: bytes, suffixes: Collection[str]) -> Fields:
+        """The result is shared, and must not be changed."""
+        return self._remembered(kind, encoded, frozenset(suffixes))
+
+    def _fields(self, kind: str, encoded: bytes, suffixes: Collection[str]) -> Fields:
         def walk(value: Any, path: Path) -> Iterator[tuple[Path, str]]:
             if value is None or self.hides(kind, path):
                 return
