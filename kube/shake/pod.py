@@ -52,7 +52,8 @@ class OperatorPod:
         """Wait until the pod is ready. Raises ShakeSetupError."""
         deployed, client = self._deployed, self._cluster().client
         try:
-            pod = await asyncio.wait_for(self._pod, seconds)
+            async with asyncio.timeout(seconds):  # wait_for of Python 3.11 can swallow a Ctrl-C
+                pod = await self._pod
             await client.wait_for(Pod, pod.name, _runs_again, namespace=pod.namespace, timeout=seconds)
             return _PodProcess(command, folder, pod, msgspec.convert(deployed.container, Container), seconds)
         except (TimeoutError, RuntimeServiceError) as error:

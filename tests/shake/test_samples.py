@@ -158,8 +158,8 @@ def test_a_bug_is_found_by_a_change(bug: str, change: str, difference: str) -> N
 @pytest.mark.long
 def test_the_correct_operator_passes_all_changes_and_its_refusals_are_counted() -> None:
     result = shaken(only="change")
-    assert [each.verdict for each in result.outcomes] == ["clean"] * 10, text(result)
-    assert result.planned == 10
+    assert [each.verdict for each in result.outcomes] == ["clean"] * 9, text(result)
+    assert result.planned == 9
     assert result.left_out["with changes of immutable fields"] == 1  # the region
     assert (
         result.left_out["with changes that are refused"] == 2

@@ -2,13 +2,13 @@
 
 import re
 from collections.abc import Collection, Iterator, Sequence
-from functools import lru_cache
 from ipaddress import ip_address, ip_network
 from typing import Any, Final
 
 import msgspec
 
 from kube.api.helpers.volumes import SELECTED_NODE
+from kube.base.cache import LruCache
 
 Path = tuple[str, ...]
 """As in ``(".status", ".conditions", "[Ready]", ".reason")``."""
@@ -68,7 +68,7 @@ class Masks:
         self._pattern = re.compile("|".join(map(_expression, (*_ALWAYS, *ignored))))
         self._ranges = [ip_network(each, strict=False) for each in ranges]
         # Each comparison needs the learned objects again.
-        self._remembered = lru_cache(1024)(self._fields)
+        self._remembered = LruCache[tuple[str, bytes, frozenset[str]], Fields](1024, 4 << 20)
 
     def plain(self, text: str, suffixes: Collection[str]) -> str:
         """The text with placeholders for uids, times and addresses, and with ``*`` for these suffixes of generated names."""
@@ -92,7 +92,9 @@ class Masks:
 
     def fields(self, kind: str, encoded: bytes, suffixes: Collection[str]) -> Fields:
         """The result is shared, and must not be changed."""
-        return self._remembered(kind, encoded, frozenset(suffixes))
+        key = kind, encoded, frozenset(suffixes)
+        found = self._remembered[key] = self._remembered.get(key) or self._fields(*key)
+        return found
 
     def _fields(self, kind: str, encoded: bytes, suffixes: Collection[str]) -> Fields:
         def walk(value: Any, path: Path) -> Iterator[tuple[Path, str]]:

@@ -5,7 +5,7 @@ import os
 import shlex
 import shutil
 import sys
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 
 import pytest
 
@@ -36,7 +36,7 @@ class Webhook(http.server.BaseHTTPRequestHandler):
         self.wfile.write(json.dumps(asked).encode())
 
 tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-tls.load_cert_chain(*(f"{os.environ['TMPDIR']}/serving-certs/tls.{each}" for each in ("crt", "key")))
+tls.load_cert_chain(*(f"{os.environ['TMPDIR']}/k8s-webhook-server/serving-certs/tls.{each}" for each in ("crt", "key")))
 hook = http.server.HTTPServer(("127.0.0.1", int(flags["--webhook-port"])), Webhook)
 hook.socket = tls.wrap_socket(hook.socket, server_side=True)
 threading.Thread(target=hook.serve_forever).start()
@@ -117,9 +117,11 @@ spec:
         ports: [{name: hook, containerPort: 9443}]
         env: [{name: WATCH_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}]
         readinessProbe: {tcpSocket: {port: hook}, initialDelaySeconds: 600}
-        volumeMounts: [{name: serving, mountPath: /tmp/serving-certs}]
+        volumeMounts: [{name: serving, mountPath: CERTIFICATES}]
       volumes: [{name: serving, secret: {secretName: serving}}]
-"""
+""".replace(
+    "CERTIFICATES", str(PurePosixPath("/", "tmp", "k8s-webhook-server", "serving-certs"))
+)  # a path in the pod
 OPERATOR = (sys.executable, "-IS", "manager.py")
 ONE_NODE = "--nodes=1"
 
