@@ -29,7 +29,7 @@ _ALL_PAUSES: Final = 10.0
 _LIFETIMES: Final = 10.0
 """A state is hidden for at most this many of its usual lifetimes, because a test may go on after a wait has timed out."""
 _FEW_LIFETIMES: Final = 1.5
-"""The same for a test that fails instead, or that does not run."""
+"""The same while the test does not run."""
 _TEST_TIMEOUTS: Final = 10
 """A test is stopped when nothing has changed for one timeout, or after this many."""
 _RESTARTS: Final = 5
@@ -257,10 +257,11 @@ class TrialMachine:
             self._paused_since = self._silent_since
         was_down = injection.stage is Stage.DOWN
         pause, period = self._now - self._paused_since, 0.0 if was_down else self._period
-        longest = max(_LONGEST_PAUSE, _FEW_LIFETIMES * self._limits.lifetime + self._limits.quiet) + period
-        if injection.hidden and self.phase is Phase.TESTING and not injection.is_brief:
-            self._has_hidden_long |= longest <= pause < _LIFETIMES * self._limits.lifetime
-            longest = max(longest, _LIFETIMES * self._limits.lifetime)
+        longest = _LONGEST_PAUSE + period
+        if injection.hidden and not injection.is_brief:
+            self._has_hidden_long |= pause > longest
+            lifetimes = _LIFETIMES if self.phase is Phase.TESTING else _FEW_LIFETIMES
+            longest = max(longest, lifetimes * self._limits.lifetime + period)
         if (self._silence < self._limits.quiet / 2 + period or injection.hidden) and pause < longest:
             return None
         self._paused_since = None

@@ -72,7 +72,7 @@ def test_pauses_and_timers_are_waited_for() -> None:
 
 
 @pytest.mark.parametrize(
-    ("lifetime", "is_brief", "seconds"), [(0, False, 3), (10, False, 100), (10, True, 16)]
+    ("lifetime", "is_brief", "seconds"), [(0, False, 3), (10, False, 100), (10, True, 3)]
 )
 def test_a_state_is_hidden_for_longer_than_it_usually_lasts(
     lifetime: int, is_brief: bool, seconds: int
@@ -83,6 +83,17 @@ def test_a_state_is_hidden_for_longer_than_it_usually_lasts(
     injection.hold("Pod")
     injection.hidden = Ref("Pod", "", "a")
     assert wait(machine) == (Command.CATCH_UP, seconds)
+
+
+def test_a_test_that_fails_while_a_state_is_hidden_is_no_finding() -> None:
+    machine, injection = in_test(Fault("hide", "test create Pod a"), replace(LIMITS, lifetime=30))
+    injection.hold("Pod")
+    injection.hidden = Ref("Pod", "", "a")
+    for _ in range(50):
+        machine.advance(Observation())
+        machine.tick(0, is_busy=False)
+    with pytest.raises(RunFailedError, match="gives up"):
+        wait(machine, test_ending="exit status 1")
 
 
 def test_a_test_may_take_ten_timeouts_while_the_cluster_changes() -> None:
