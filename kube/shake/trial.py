@@ -111,7 +111,7 @@ async def prepared_trial(
     tokens = {user.username: secrets.token_hex() for user in (OPERATOR, TEST)}
     users = {tokens[user.username]: user for user in (OPERATOR, TEST)}
     access: dict[str, Any] = {"tokens": users} if settings.has_commands else {}
-    pod = settings.deployed and OperatorPod(settings.deployed, lambda: cluster)
+    pod = OperatorPod(settings.deployed, lambda: cluster) if settings.deployed else None
     if pod is not None:
         access["programs"] = [pod.rule]
     async with AsyncExitStack() as parts:

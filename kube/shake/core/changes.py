@@ -148,7 +148,7 @@ def _parts(value: Json | list[Any], schema: Json) -> Iterator[tuple[str | int, J
         for key in dict.fromkeys([*[*value][-1:], _key(inner)]):
             yield key, inner, True
     else:
-        free = {key: {} for key in value} if schema.get("x-kubernetes-preserve-unknown-fields") else {}
+        free: Json = {key: {} for key in value} if schema.get("x-kubernetes-preserve-unknown-fields") else {}
         for key, inner in {**free, **schema.get("properties", {})}.items():
             yield key, inner, key not in schema.get("required", ())
 
