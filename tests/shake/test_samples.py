@@ -114,10 +114,7 @@ class Shops:
 
 def shaken(bug: str = "", samples: str = SAMPLE, **options: Any) -> ShakeResult:
     has_pods = "Invalid/Image" in options.get("only", "")
-    cluster = (
-        {"controllers": ["deployment", "replicaset", "serviceaccount"]} if has_pods else planted.SMALL_CLUSTER
-    )
-    options = {"patience": 2, **cluster, **options}
+    options = {"patience": 2, **({} if has_pods else planted.SMALL_CLUSTER), **options}
     return shake(
         Shops(bug), setup=CRD, samples=samples, virtual_time=True, check=False, runs=2, jobs=1, **options
     )
@@ -167,8 +164,9 @@ def test_the_correct_operator_passes_all_changes_and_its_refusals_are_counted() 
 
 
 @pytest.mark.long
-def test_the_correct_operator_recovers_from_a_bad_change() -> None:
-    result = shaken(only='change:* to "Invalid/Image"')
+@pytest.mark.parametrize("nodes", [1, 0], ids=["with running pods", "with pods that never start"])
+def test_the_correct_operator_recovers_from_a_bad_change(nodes: int) -> None:
+    result = shaken(only='change:* to "Invalid/Image"', nodes=nodes)
     assert [each.verdict for each in result.outcomes] == ["clean"], text(result)
 
 

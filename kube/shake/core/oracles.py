@@ -95,15 +95,27 @@ class Oracles:
             objects = frozenset((name(ref), encoded) for ref, encoded in run.objects if name(ref) in own)
             return replace(run, objects=objects, writes=(), is_complete=True)
 
+        # If even the expected pods do not start, a rollout stops halfway, whatever the operator does.
+        is_stalled = any(map(_unready_pods, expected))
         for each in state_differences([*map(narrowed, expected)], narrowed(reached), self._masks):
             # A condition stays once it has been set.
             is_history = _CONDITION.search(each.what) and each.detail.endswith(" instead of nothing")
-            if not is_history and each.what not in noise:
+            is_rollout = is_stalled and " differs in status." in each.what
+            if not (is_history or is_rollout or each.what in noise):
                 yield each
 
 
 def _objects(run: Run, kind: str = "") -> Iterator[Json]:
     return (msgspec.json.decode(encoded) for ref, encoded in run.objects if kind in ("", ref.kind))
+
+
+def _unready_pods(run: Run) -> int:
+    statuses = (each.get("status", {}) for each in _objects(run, "Pod"))
+    return sum(
+        each.get("phase") != "Succeeded"
+        and not any((one["type"], one["status"]) == ("Ready", "True") for one in each.get("conditions", ()))
+        for each in statuses
+    )
 
 
 def _complaints(sample: Ref, run: Run) -> int:
@@ -137,12 +149,8 @@ def _is_bad(sample: Ref, changed: Run, fresh: Run) -> bool:
         return any((each["kind"], each["name"]) == (sample.kind, sample.name) for each in owners)
 
     def troubles(run: Run) -> tuple[int, ...]:
-        conditions = (each.get("status", {}).get("conditions", ()) for each in _objects(run, "Pod"))
         return (
-            sum(
-                not any((one["type"], one["status"]) == ("Ready", "True") for one in each)
-                for each in conditions
-            ),
+            _unready_pods(run),
             any(each.status in (400, 403, 422) for each in run.writes),
             any(each.get("reason") == "FailedCreate" for each in _objects(run, "Event")),
             _complaints(sample, run),
