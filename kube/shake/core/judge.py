@@ -150,7 +150,13 @@ def _needless_deletions(learned: Sequence[Run], trial: Run) -> Iterator[Differen
     names = Names(learned)
 
     def creations(run: Run) -> Counter[Ref]:
-        return Counter(names.of(write.ref) for write in run.writes if write.created)
+        """Those since the last checkpoint without the object. An old cache may have revived the child of a deleted owner."""
+        states = [(len(each.writes), {ref for ref, _ in each.objects}) for each in run.checkpoints]
+        return Counter(
+            names.of(write.ref)
+            for at, write in enumerate(run.writes)
+            if write.created and all(at >= end or write.ref in refs for end, refs in states)
+        )
 
     def early_deletions(run: Run) -> Counter[Ref]:
         """After the test's last write, the operator and the garbage collector may race to clean up."""
@@ -163,8 +169,9 @@ def _needless_deletions(learned: Sequence[Run], trial: Run) -> Iterator[Differen
         usual_creations |= creations(run)
         usual_deletions |= early_deletions(run)
     lasting = set.intersection(*({names.of(ref) for ref, _ in run.objects} for run in learned))
+    created = {names.of(write.ref) for run in learned for write in run.writes if write.created}
     recreated = (creations(trial) - usual_creations).keys() & lasting
-    deleted = (early_deletions(trial) - usual_deletions).keys() & (lasting | usual_creations.keys())
+    deleted = (early_deletions(trial) - usual_deletions).keys() & (lasting | created)
     for ref in sorted(recreated | deleted):
         if not ref.is_generated:
             what = "was deleted and created again" if ref in recreated else "was deleted by the operator"

@@ -150,6 +150,18 @@ def test_deletions_count_even_if_the_end_is_the_same() -> None:
     assert judged(kept, kept, run(thing(), writes=(create, *surplus, step))) == []
 
 
+def test_a_child_that_is_created_for_a_deleted_owner_and_collected_again_is_no_difference() -> None:
+    create = Write(by="operator", verb="create", ref=thing()[0], created=True)
+    collect = Write(by="cluster", verb="delete", ref=thing()[0])
+
+    def recreating(before: tuple[Write, ...], after: tuple[Write, ...]) -> Run:
+        return run(thing(), writes=before + after, checkpoints=(run(writes=before),))
+
+    usual = recreating((create, collect), (create,))
+    assert judged(usual, usual, recreating((create, collect, create, collect), (create,))) == []
+    assert judged(usual, usual, recreating((create, collect), (create, collect, create))) != []
+
+
 def test_a_trial_that_ends_early_is_compared_with_the_next_checkpoint() -> None:
     learned = run(checkpoints=(run(thing()),))
     assert judged(learned, learned, run(is_complete=False, failure="the test fails")) == [
