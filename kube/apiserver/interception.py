@@ -12,6 +12,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apiserver.endpoints.filters import Exchange, Inner
 from kube.apiserver.endpoints.resources import status_of
 from kube.apiserver.further_permissions import CHECKED_GROUPS, rules_for_path, rules_for_write
+from kube.apiserver.http.deadlines import Deadline
 from kube.apiserver.http.messages import Answer, ConnectionDroppedError, HttpUpgrade, Upgradable
 from kube.apiserver.registry.rest import ObjectResult, Result
 from kube.apiserver.request_log import IN_PROCESS, WRITES, LoggedRequest, RequestLog
@@ -124,10 +125,12 @@ class Interceptor:
         """None while there is no rule."""
         self.listeners: list[Callable[[LoggedRequest], None]] = []
         """They get every request before its client gets the answer, including those of components."""
+        self.deadline: Deadline | None = None
+        """That of HTTP requests, once one has come. ``faults`` may suspend it to hold a request for longer."""
 
     async def filter(self, inner: Inner, exchange: Exchange) -> Answer:
         """An HTTP filter. It drops connections, and logs the requests that don't reach the backend."""
-        observation = exchange.observation
+        observation, self.deadline = exchange.observation, exchange.deadline
         observation.agent = exchange.request.header("User-Agent").partition("/")[0][:_LONGEST]
         try:
             answer = await inner(exchange)

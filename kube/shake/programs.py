@@ -5,12 +5,13 @@ import os
 import subprocess
 import sys
 import traceback
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final, Protocol
 
 from kube.api.types.authentication_v1 import UserInfo
+from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.loopback import Loopback
 from kube.apiserver.request_log import WRITES
@@ -22,10 +23,13 @@ from kube.client.interface import Request, WatchHandle, WatchSink
 from kube.client.isolation import IsolatedTransport
 from kube.client.kubeconfig import kubeconfig
 from kube.sdk.client import Client
+from kube.shake.core.report import without_stack_traces
 from kube.shake.settings import Command, ShakeSetupError
 
 RESTARTED: Final = "-- started again --"
 _TAIL_BYTES: Final = 16 * 1024
+_TRACE_BYTES: Final = 512 * 1024
+"""A Go program that crashes prints the stacks of all its goroutines."""
 _CANCEL_SECONDS: Final = 5.0
 _WRITE_SECONDS: Final = 0.005
 """A function's write takes about as long as over a network. Otherwise an endless loop of writes would stop virtual time."""
@@ -58,10 +62,16 @@ class Program(Protocol):
 class CommandProgram:
     """``folder`` does not exist yet. It gets the program's home directory, temporary files and output."""
 
-    def __init__(self, command: Command, folder: Path, config: kubeconfig.Kubeconfig) -> None:
+    def __init__(
+        self,
+        command: Command,
+        folder: Path,
+        config: kubeconfig.Kubeconfig,
+        variables: Mapping[str, str] = EMPTY_MAP,
+    ) -> None:
         shell = ("cmd", "/c") if sys.platform == "win32" else ("/bin/sh", "-c")
         self._words = (*shell, command) if isinstance(command, str) else tuple(map(str, command))
-        self._environment = _environment(folder, config)
+        self._environment = _environment(folder, config) | dict(variables)
         self._output = folder / "output"
         self._output.touch()
         self._process: Process | None = None
@@ -119,8 +129,8 @@ class CommandProgram:
 
     def log(self) -> str:
         with self._output.open("rb") as output:
-            output.seek(max(output.seek(0, os.SEEK_END) - _TAIL_BYTES, 0))
-            return output.read(_TAIL_BYTES).decode(errors="replace")
+            output.seek(max(output.seek(0, os.SEEK_END) - _TRACE_BYTES, 0))
+            return without_stack_traces(output.read(_TRACE_BYTES).decode(errors="replace"))[-_TAIL_BYTES:]
 
 
 def _environment(folder: Path, config: kubeconfig.Kubeconfig) -> dict[str, str]:
@@ -190,6 +200,8 @@ class FunctionProgram:
             await self._function(Client(IsolatedTransport(connection), resources=self._loopback.resources))
         except (asyncio.CancelledError, KeyboardInterrupt):
             raise
+        except ShakeSetupError as error:  # of a derived test, whose traceback would not help the user
+            return str(error)
         except BaseException as error:  # noqa: BLE001  # pytest.fail and sys.exit raise no Exception
             if not connection.is_cut:
                 self._log += "".join(traceback.format_exception(error))

@@ -1,31 +1,62 @@
 """The steps of ``kube shake``: prepare a cluster, learn, disturb, judge."""
 
 import asyncio
+import re
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
-from fnmatch import fnmatchcase
+from contextlib import AbstractAsyncContextManager, suppress
+from functools import partial
 from itertools import count
 from math import inf
-from typing import Any, get_args
+from typing import Any, Final
+
+from msgspec.structs import replace
 
 from kube.actors.cluster.cluster import Cluster
 from kube.apimachinery.config_files import hint
-from kube.apimachinery.errors import ApiError
 from kube.base.tasks import TaskOwner
 from kube.sdk.client import Client
-from kube.shake.core.judge import Difference, differences
+from kube.shake import manifests
+from kube.shake.core.judge import (
+    Difference,
+    differences,
+    differences_after_fault,
+    differences_before_fault,
+    refusals,
+)
+from kube.shake.core.machine import GAVE_UP
 from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names
-from kube.shake.core.plan import Action, Fault, plan
+from kube.shake.core.noise import Noise
+from kube.shake.core.oracles import HISTORY, TAKEN_BACK, Experiment, Oracles, is_refused
+from kube.shake.core.pace import learned_pace
+from kube.shake.core.plan import Fault, Plan, plan, select
 from kube.shake.core.records import Run
-from kube.shake.core.report import Finding, ShakeResult, writes_around
-from kube.shake.settings import Settings, ShakeSetupError
-from kube.shake.trial import LOG_LINES, new_cluster, prepared_trial
+from kube.shake.core.report import (
+    OUT_OF_BUDGET,
+    Finding,
+    Outcome,
+    ShakeResult,
+    Verdict,
+    add_outcome,
+    writes_around,
+)
+from kube.shake.samples import Edit, Samples, prepared_samples
+from kube.shake.settings import Code, Settings, ShakeSetupError
+from kube.shake.trial import LOG_LINES, Trial, address_ranges, new_cluster, prepared_trial, running
+
+_ATTEMPTS: Final = 5
+_LOST_LEASE: Final = re.compile(r"leader ?election lost")
+"""The last words of controller-runtime's manager, and of Kubernetes' own controllers."""
+
+
+class _LearnedTooEarlyError(Exception):
+    """The patient run has seen what the others have not waited for."""
 
 
 class Shaker:
     """``result`` grows while the trials run, so it is of use after an interruption too. ``on_progress`` is called when it
-    has changed. Raises ValueError for the settings, and the methods raise ShakeSetupError.
+    has changed. Raises ValueError for ``ignore``, and the methods raise ShakeSetupError.
     """
 
     def __init__(
@@ -39,73 +70,182 @@ class Shaker:
         self._snapshot: object = None
         self._learned: list[Run] = []
         self._numbers = count()
-        for pattern in settings.only:
-            action, actions = pattern.partition(":")[0], get_args(Action)
-            if not any(fnmatchcase(each, action) for each in actions):
-                raise ValueError(f"there is no fault {action!r}: {hint(action, actions, 'faults')}")
+        self._noise = Noise()
+        self._samples = Samples((), settings.timeout)
+        self._masks_of_changes = self._masks
+        self._refused: Run | None = None
+        """The latest run without faults in which RBAC has refused a request."""
+
+    async def plan(self) -> Sequence[Fault]:
+        """Learn, and return the faults that would get a trial."""
+        await self._prepare()
+        await self._learn(is_patient=True)
+        return self._chosen_faults()
 
     async def shake(self) -> None:
         now = asyncio.get_running_loop().time
         begin = now()
+        deadline = begin + (self._settings.budget or inf)
         try:
             await self._prepare()
-            await self._learn()
-            waiting = deque(self._chosen_faults())
-            self.result.planned = len(waiting)
-            self._on_progress(self.result)
+            if self._jobs == 1 or not await self._shake_early(deadline):
+                await self._learn(is_patient=True)
+                await self._run_trials(self._chosen_faults(), deadline, is_early=False)
+            pace, quiet = learned_pace(self._learned), self._settings.quiet
+            if max(pace.start, pace.period) > 2 * quiet:
+                self.result.notes.append(
+                    f"The trials waited for the operator's pauses: {pace.start:.0f} s at its start, and {pace.period:.0f} s in its work."
+                )
+        except ShakeSetupError as error:
+            if self._refused is None or self.result.planned:
+                raise
+            self._report_refusals(self._refused, error)
+        finally:
+            self.result.notes += self._noise.notes()
+            self.result.seconds = round(now() - begin, 1)
 
-            async def work() -> None:
-                while waiting and now() - begin < (self._settings.budget or inf):
-                    await self._try(waiting.popleft())
-                    self.result.trials += 1
-                    self._on_progress(self.result)
+    def _report_refusals(self, run: Run, error: ShakeSetupError) -> None:
+        """They are findings even if they keep the trials from beginning. Accepting them must not lead to the status 0."""
+        for fault in (Fault("rbac", each) for each in sorted(run.refusals)):
+            add_outcome(self.result, Outcome(str(fault), *self._judge_refusal(fault, run)))
+        add_outcome(self.result, Outcome("all faults", "not reached", str(error).splitlines()[0]))
+        self.result.planned = self.result.trials
 
-            await _together([work() for _ in range(self._jobs)])
+    async def _shake_early(self, deadline: float) -> bool:
+        """The patient run mostly waits, and most operators do nothing late. So the trials begin beside it, and get their
+        verdicts when it has ended like the other runs. Otherwise they are discarded, and this returns False.
+        """
+        await self._learn(is_patient=False)
+        try:
+            faults = self._chosen_faults()
+        except ShakeSetupError:  # the missing writes may come later
+            return False
+        if self._jobs > 1:
+            with suppress(_LearnedTooEarlyError):
+                await self._run_trials(faults, deadline, is_early=True)
+                return True
+        return False
+
+    async def _check_learning(self) -> None:
+        """Raises _LearnedTooEarlyError."""
+        _, run = await self._attempt(None, is_patient=True, number=next(self._numbers))
+        # Measurements vary, and those of the start by seconds on a busy machine. Every run sees the short pauses.
+        is_slower = run.pace.period > 1.5 * learned_pace(self._learned).period + self._settings.learning_quiet
+        if is_slower or differences(self._learned, run, self._masks):
+            raise _LearnedTooEarlyError
+
+    async def _run_trials(self, faults: Sequence[Fault], deadline: float, *, is_early: bool) -> None:
+        now = asyncio.get_running_loop().time
+        waiting, unjudged = deque(faults), deque[tuple[Fault, Run | Experiment, float]]()
+        is_learned, reason = asyncio.Event(), "the trials were interrupted"
+        self.result.planned, skipped = len(faults), set[str]()
+        self._on_progress(self.result)
+
+        async def check() -> None:
+            if is_early:
+                await self._check_learning()
+            is_learned.set()
+
+        async def judge() -> None:
+            while unjudged and is_learned.is_set():
+                (fault, first, seconds), begin = unjudged.popleft(), now()
+                verdict, why = await self._judge(fault, first)
+                if verdict == "not run":  # only the trial can tell that a change is refused
+                    skipped.add(str(fault))
+                    self.result.planned -= 1
+                    self.result.left_out[why] = self.result.left_out.get(why, 0) + 1
+                    continue
+                add_outcome(self.result, Outcome(str(fault), verdict, why, round(seconds + now() - begin, 1)))
+                self._on_progress(self.result)
+
+        async def work() -> None:
+            while waiting and now() < deadline:
+                fault, begin = waiting.popleft(), now()
+                first = await (self._experiment(fault) if fault.action == "change" else self._run(fault))
+                unjudged.append((fault, first, now() - begin))
+                await judge()
+            await is_learned.wait()
+            await judge()
+
+        try:
+            await _together([check(), *(work() for _ in range(self._jobs))])
+            reason = OUT_OF_BUDGET
             if waiting:
                 self.result.notes.append("The time budget ended before the last trials.")
+        except _LearnedTooEarlyError:
+            faults, self.result.planned = (), 0
+            raise
+        except ShakeSetupError:
+            reason = "an error has stopped the trials"
+            raise
         finally:
-            self.result.seconds = round(now() - begin, 1)
+            decided = {each.trial for each in self.result.outcomes} | skipped
+            for name in map(str, faults):
+                if name not in decided:
+                    add_outcome(self.result, Outcome(name, "not run", reason))
 
     async def replay(self, name: str, then: Callable[[Cluster], Awaitable[None]]) -> None:
         """Run one trial, and keep its cluster and its operator until ``then`` returns."""
         now = asyncio.get_running_loop().time
         begin = now()
-        await self._prepare()
-        await self._learn()
-        names = Names(self._learned)
-        faults = {str(each): each for run in self._learned for each in plan([run], names, self._masks).faults}
-        if name not in faults:
-            raise ShakeSetupError(f"there is no trial {name!r}: {hint(name, [*faults], 'trials')}")
-        async with prepared_trial(
-            self._settings, self._snapshot, self._learned, self._masks, faults[name]
-        ) as trial:
+        fault, test = await self._named_fault(name), None
+        if fault.action == "change":
+            verdict = await self._judge(fault, await self._experiment(fault))
+            edit, is_back = Edit(self._samples.changes[fault.target]), verdict[1].startswith(TAKEN_BACK)
+            test = partial(self._samples.change, edit, takes_back=is_back)
+        elif fault.action == "hide":
+            async with self._trial(fault) as trial:
+                fault = replace(fault, is_brief=(await trial.run()).failure == GAVE_UP)
+        async with self._trial(fault, test) as trial:
             run = await trial.run()
-            if run.fault_at is None:
-                self.result.not_reached.append(name)
-            elif found := differences(self._learned, run, self._masks):
-                self._report(faults[name], run, found)
-            self.result.planned = self.result.trials = 1
+            if fault.action == "change":
+                pass  # this run only shows the state
+            elif fault.action == "rbac":
+                verdict = self._judge_refusal(fault, run)
+            elif run.fault_at is None:
+                verdict = _not_reached(fault, run)
+            elif found := self._caused(run):
+                verdict = self._report(fault, run, found)
+            else:
+                verdict = self._without_finding(run)
+            add_outcome(self.result, Outcome(name, *verdict))
+            self.result.planned, self.result.left_out = 1, {}
             self.result.seconds = round(now() - begin, 1)
             await then(trial.cluster)
 
+    async def _named_fault(self, name: str) -> Fault:
+        if name.startswith("rbac:"):  # learning may fail for lack of this permission
+            await self._prepare()
+            return Fault("rbac", name.removeprefix("rbac:"))
+        await self.plan()
+        names = Names(self._learned)
+        faults = {str(each): each for run in self._learned for each in plan([run], names, self._masks).faults}
+        faults |= {str(each): each for each in self._without_faults()[0]}
+        if name not in faults:
+            raise ShakeSetupError(f"there is no trial {name!r}: {hint(name, [*faults], 'trials')}")
+        return faults[name]
+
     async def _prepare(self) -> None:
         settings = self._settings
-        async with new_cluster(settings) as cluster:
+        async with running(new_cluster(settings)) as cluster:
+            self._masks = Masks(settings.ignore, address_ranges(cluster.config))
+            self._masks_of_changes = Masks([*settings.ignore, *HISTORY], address_ranges(cluster.config))
             if settings.has_commands:
                 # The first request over HTTP makes the server write the status of its FlowSchemas. Trials are spared that.
                 async with Client.from_kubeconfig(cluster.kubeconfig()) as client:
                     await client.list("namespaces")
-            if settings.setup:
-                try:
-                    await cluster.client.apply(settings.setup)
-                    await cluster.settled(settings.quiet, timeout=settings.timeout)
-                except (ApiError, OSError) as error:  # a TimeoutError is an OSError
-                    raise ShakeSetupError(f"the set-up has failed: {error}") from None
+            settings = replace(
+                settings, deployed=await manifests.install(cluster, settings, self.result.notes)
+            )
+            if settings.samples:
+                self._samples = await prepared_samples(cluster, settings, self.result.notes)
+            self._settings = replace(settings, test=settings.test or self._samples.test)
             self._snapshot = await cluster.snapshot()
 
-    async def _learn(self) -> None:
+    async def _learn(self, *, is_patient: bool) -> None:
         """The first run is alone. The others show whether runs can share the machine."""
-        await self._learn_once()
+        self._learned.clear()
+        await self._learn_once(is_patient=is_patient)
         if self._jobs > 1:
             try:
                 together = min(max(self._settings.runs - 1, 2), self._jobs)
@@ -117,67 +257,148 @@ class Shaker:
                 )
         while len(self._learned) < self._settings.runs:
             await self._learn_once()
+
+    async def _learn_once(self, *, is_patient: bool = False) -> None:
+        """Run the test without faults."""
+        error, run = await self._attempt(None, is_patient=is_patient, number=next(self._numbers))
+        if run.refusals:
+            self._refused = run
+        if run.failure:
+            raise error
+        self._learned.append(run)
+
+    def _chosen_faults(self) -> Sequence[Fault]:
         if not any(write.by == "operator" and write.changed for run in self._learned for write in run.writes):
             raise ShakeSetupError(
                 "the operator has changed nothing, so there is nothing to disturb: let the test create what the operator "
                 "acts on, and wait for the result"
             )
-
-    async def _learn_once(self) -> None:
-        """Run the test without faults."""
-        async with prepared_trial(self._settings, self._snapshot, self._learned, self._masks, None) as trial:
-            run = await trial.run(next(self._numbers))
-            if run.failure:
-                raise trial.setup_error(run)
-            self._learned.append(run)
-
-    def _chosen_faults(self) -> Sequence[Fault]:
-        planned = plan(self._learned, Names(self._learned), self._masks)
-        self.result.left_out = planned.left_out
-        patterns = [each if ":" in each else f"{each}:*" for each in self._settings.only]
-        for pattern in patterns:
-            if not any(fnmatchcase(str(fault), pattern) for fault in planned.faults):
-                names = [str(fault) for fault in planned.faults]
-                raise ShakeSetupError(f"no trial matches {pattern!r}: {hint(pattern, names, 'trials')}")
-        return [
-            each for each in planned.faults if any(fnmatchcase(str(each), one) for one in patterns or "*")
+        faults, (others, immutable) = (
+            plan(self._learned, Names(self._learned), self._masks),
+            self._without_faults(),
+        )
+        # The changes of fields that no sample has come last.
+        late = [
+            each for each in others if each.action == "change" and self._samples.changes[each.target].rank > 2
         ]
+        whole = Plan(
+            (*(each for each in others if each not in late), *faults.faults, *late),
+            faults.left_out | {"with changes of immutable fields": immutable},
+        )
+        try:
+            chosen = select(whole, self._settings.only, self._settings.shard)
+        except ValueError as error:
+            raise ShakeSetupError(str(error)) from None
+        self.result.left_out = chosen.left_out
+        return chosen.faults
 
-    async def _run(self, fault: Fault) -> Run:
-        async with prepared_trial(self._settings, self._snapshot, self._learned, self._masks, fault) as trial:
-            return await trial.run()
+    def _without_faults(self) -> tuple[list[Fault], int]:
+        """The trials that need no fault, and the number of changes that are left out."""
+        refused = sorted({each for run in self._learned for each in run.refusals})
+        changes = sorted(self._samples.changes.values(), key=lambda each: each.rank)
+        allowed = [Fault("change", str(each)) for each in changes if not each.is_immutable]
+        return [*(Fault("rbac", each) for each in refused), *allowed], len(changes) - len(allowed)
 
-    async def _try(self, fault: Fault) -> None:
+    def _trial(
+        self, fault: Fault | None = None, test: Code | None = None, *, is_patient: bool = False
+    ) -> AbstractAsyncContextManager[Trial]:
+        settings = self._settings if test is None else replace(self._settings, test=test)
+        injected = None if fault is None or fault.action in ("rbac", "change") else fault
+        return prepared_trial(
+            settings, self._snapshot, self._learned, self._masks, injected, is_patient=is_patient
+        )
+
+    async def _run(self, fault: Fault | None, test: Code | None = None, *, is_patient: bool = False) -> Run:
+        _, run = await self._attempt(fault, test, is_patient=is_patient)
+        return await self._run(replace(fault, is_brief=True)) if fault and run.failure == GAVE_UP else run
+
+    async def _attempt(
+        self, fault: Fault | None, test: Code | None = None, *, is_patient: bool, number: int = 0
+    ) -> tuple[ShakeSetupError, Run]:
+        """The error to raise if the run must not fail, and the run. An operator renews its Lease in real time, so a stall of
+        the machine can end it. Such a run is repeated.
+        """
+        for _ in range(_ATTEMPTS):
+            async with self._trial(fault, test, is_patient=is_patient) as trial:
+                run = await trial.run(number)
+                is_refused_lease = any(" leases." in each for each in run.refusals)
+                if not (run.failure and _LOST_LEASE.search(run.log)) or is_refused_lease:
+                    return trial.setup_error(run), run
+        raise ShakeSetupError(
+            f"the operator has lost its Lease in {_ATTEMPTS} runs in a row: if the machine is overloaded, give fewer --jobs"
+        )
+
+    async def _experiment(self, fault: Fault, *, is_patient: bool = False) -> Experiment:
+        return await self._samples.experiment(fault.target, partial(self._run, None, is_patient=is_patient))
+
+    async def _judge_change(self, fault: Fault, first: Experiment) -> tuple[Verdict, str]:
+        """The second experiment waits for late work, and shows what differs between two fresh objects too."""
+        oracles = Oracles(self._learned, self._masks_of_changes)
+        if found := oracles.differences([first]):
+            if self._finding_with(found) is not None:
+                return self._report(fault, first.changed, found)
+            second = await self._experiment(fault, is_patient=True)
+            if repeated := oracles.differences([first, second]):
+                return self._report(fault, second.changed, repeated)
+            if unexplained := oracles.differences([first], [second]) + oracles.differences([second], [first]):
+                return "not confirmed", f"only in one of two trials: {unexplained[0].what}"
+        if is_refused(first) or not first.is_taken_back:
+            return "not run", "with changes that are refused"
+        return "clean", ""
+
+    def _judge_refusal(self, fault: Fault, run: Run) -> tuple[Verdict, str]:
+        if fault.target not in run.refusals:
+            return "not confirmed", "RBAC has not refused this request again"
+        return self._report(fault, run, refusals((), replace(run, refusals=frozenset([fault.target]))))
+
+    async def _judge(self, fault: Fault, first: Run | Experiment) -> tuple[Verdict, str]:
         """A new difference counts if it shows in a second trial, and not in one more run without faults."""
-        first = await self._run(fault)
+        if isinstance(first, Experiment):
+            return await self._judge_change(fault, first)
+        if fault.action == "rbac":
+            return self._judge_refusal(fault, first)
+        if first.fault_at is None:  # the operator's writes may depend on a race
+            first = await self._run(fault)
         if first.fault_at is None:
-            self.result.not_reached.append(str(fault))
-            return
-        found = differences(self._learned, first, self._masks)
-        if not found or self._is_known(fault, found):
-            return
+            return _not_reached(fault, first)
+        found = self._caused(first)
+        is_new = self._noise.add_early(differences_before_fault(self._learned, first, self._masks))
+        self._noise.add(fault, found)
+        if not found:
+            if is_new:
+                await self._learn_once()
+            return self._without_finding(first)
+        if self._finding_with(found) is not None:
+            return self._report(fault, first, found)
         second = await self._run(fault)
-        if second.fault_at is not None and self._repeated(first, second):
-            await self._learn_once()
-            if found := self._repeated(first, second):
-                self._report(fault, second, found)
-                return
-        self.result.not_repeated.append(str(fault))
+        if second.fault_at is None or not self._repeated(first, second):
+            return "not confirmed", f"only in one of two trials: {found[0].what}"
+        await self._learn_once()
+        if repeated := self._repeated(first, second):
+            return self._report(fault, second, repeated)
+        return "not confirmed", f"in a run without faults too: {found[0].what}"
+
+    def _caused(self, run: Run) -> list[Difference]:
+        return differences_after_fault(self._learned, run, self._masks)
+
+    def _without_finding(self, run: Run) -> tuple[Verdict, str]:
+        """What has differed before the fault could hide the fault's effect."""
+        early = differences_before_fault(self._learned, run, self._masks)
+        return ("not confirmed", f"before the fault: {early[0].what}") if early else ("clean", "")
 
     def _repeated(self, first: Run, second: Run) -> list[Difference]:
-        earlier = {each.what for each in differences(self._learned, first, self._masks)}
-        return [each for each in differences(self._learned, second, self._masks) if each.what in earlier]
+        earlier = {each.what for each in self._caused(first)}
+        return [each for each in self._caused(second) if each.what in earlier]
 
-    def _is_known(self, fault: Fault, found: Sequence[Difference]) -> bool:
-        """Whether a finding has these differences. Then the fault is added to it."""
-        for finding in self.result.findings:
-            if {each.what for each in finding.differences} == {each.what for each in found}:
-                finding.also.append(str(fault))
-                return True
-        return False
+    def _finding_with(self, found: Sequence[Difference]) -> Finding | None:
+        whats = {each.what for each in found}
+        same = (each for each in self.result.findings if {one.what for one in each.differences} == whats)
+        return next(same, None)
 
-    def _report(self, fault: Fault, run: Run, found: list[Difference]) -> None:
-        if not self._is_known(fault, found):
+    def _report(self, fault: Fault, run: Run, found: list[Difference]) -> tuple[Verdict, str]:
+        if (finding := self._finding_with(found)) is not None:
+            finding.also.append(str(fault))
+        else:
             finding = Finding(
                 trial=str(fault),
                 fault=fault.story,
@@ -187,6 +408,13 @@ class Shaker:
                 replay=self._settings.replay(str(fault)),
             )
             self.result.findings.append(finding)
+        return "finding", found[0].what
+
+
+def _not_reached(fault: Fault, run: Run) -> tuple[Verdict, str]:
+    if run.failure:
+        return "not reached", f"before the fault, {run.failure}: {run.failure_detail}"
+    return "not reached", fault.absence
 
 
 async def _together(works: Sequence[Coroutine[Any, Any, None]]) -> None:

@@ -3,7 +3,7 @@
 import asyncio
 import re
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from math import inf
 from typing import Any, Final, TypeVar, cast
@@ -14,103 +14,163 @@ from kube.actors.cluster.cluster import Cluster
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Secret
-from kube.apimachinery.errors import ApiError, NotFoundError
+from kube.apimachinery.errors import ApiError, NotFoundError, timeout
 from kube.apiserver.authentication.interface import ALL_AUTHENTICATED, MASTERS
 from kube.apiserver.endpoints.resources import status_of
 from kube.apiserver.http.messages import ConnectionDroppedError
 from kube.apiserver.interception import Call, OpenWatch
 from kube.apiserver.registry.rest import ObjectResult
+from kube.apiserver.request_log import LoggedRequest
+from kube.apiserver.storage.interface import ListResult
 from kube.apiserver.testbench.injection import LateWatch
 from kube.apiserver.testbench.rules import RuleSpec
 from kube.client.interface import Patch, Request, WatchSink
-from kube.shake.core.masks import SUFFIX_LENGTH, TOUCH, Fields, Masks, plain, spelled
-from kube.shake.core.names import Names, Points
-from kube.shake.core.plan import Fault
-from kube.shake.core.records import Ref, Write, Writer
+from kube.shake.core.injection import Injection
+from kube.shake.core.masks import LEADER, SUFFIX_LENGTH, TOUCH, Fields, Masks, spelled
+from kube.shake.core.pace import PaceMeter
+from kube.shake.core.records import Read, Ref, Write, Writer
 from kube.why.secrets import spellings
 
 T = TypeVar("T")
 
 OPERATOR: Final = UserInfo(username="shake:operator", groups=(MASTERS, ALL_AUTHENTICATED))
 TEST: Final = UserInfo(username="shake:test", groups=(MASTERS, ALL_AUTHENTICATED))
-_WRITERS: Final[dict[str, Writer]] = {OPERATOR.username: "operator", TEST.username: "test"}
+CHECKPOINT: Final = "kube-shake-checkpoint"
+"""The test's request for an object with this name waits for a checkpoint, as its deletions do."""
 _NAMES_VERSION: Final = re.compile(rb'"resourceVersion"\s*:\s*"\d')
 _WEBHOOK_RETRY_SECONDS: Final = 0.2
 
 
 class Tap:
-    """Implements ``Disturber``. ``kill`` ends the operator at once."""
+    """Implements ``Disturber``. ``kill`` ends the operator at once, and ``user`` is the name under which it calls."""
 
     def __init__(
-        self, cluster: Cluster, fault: Fault | None, names: Names, masks: Masks, kill: Callable[[], None]
+        self,
+        cluster: Cluster,
+        injection: Injection,
+        meter: PaceMeter,
+        masks: Masks,
+        kill: Callable[[], None],
+        *,
+        user: str = OPERATOR.username,
     ) -> None:
-        self.writes: list[Write] = []
+        self._user = user
+        self._writers: dict[str, Writer] = {user: "operator", TEST.username: "test"}
+        self._forbidden: set[str] = set()
+        self._authorized: set[str] = set()
         self.suffixes: set[str] = set()
         self.secrets: set[str] = set()
         self.changes = 0
         """The number of writes that have changed something."""
         self.unanswered = 0
         """The number of reads and writes that the server is working on."""
-        self.fault_at: int | None = None
         self.has_called = False
         """Whether the operator has sent a request since its last start."""
         self.watches: set[str] = set()
         self.accepts_stale_lists = False
-        self.leases: set[tuple[str, str]] = set()
-        """The namespaces and names of the Leases that the operator has written."""
-        self.has_held_events = False
-        self.old_revision = 0
-        """The state that the fault ``stale`` is going to show."""
+        self.locks: set[tuple[str, str, str]] = set()
+        """The resources, namespaces and names of the objects that the operator has written for leader election."""
         self.gate: asyncio.Event | None = None
         """While there is one, the test's deletions wait for it."""
-        self.hidden: Ref | None = None
-        """The object whose state the fault ``hide`` conceals, until a later write ends that state."""
         self._needs_checkpoint = False
+        self._test_writes = 0
+        """The number of the test's writes that the server is working on."""
         self._cluster = cluster
-        self._fault = fault
-        self._points = Points(names)
+        self._injection = injection
+        self._meter = meter
         self._masks = masks
         self._kill = kill
         self._fields: dict[tuple[str, str, str], Fields] = {}
         self._late: list[LateWatch] = []
-        self._lagging: set[str] = set()
-        """The kinds whose events are held back."""
-        self._is_stale = False
-        self._was_killed = False
 
     def open_watches(self) -> list[OpenWatch]:
         """Those of the operator."""
-        return [
-            each for each in self._cluster.loopback.interceptor.watches if each.call.user == OPERATOR.username
-        ]
+        return [each for each in self._cluster.loopback.interceptor.watches if each.call.user == self._user]
+
+    def note_response(self, request: LoggedRequest) -> None:
+        """``disturb`` does not see the requests that authorization refuses."""
+        if request.status == 403 and request.user == self._user:
+            self._forbidden.add(_permission(request))
+
+    @property
+    def refusals(self) -> frozenset[str]:
+        return frozenset(self._forbidden - self._authorized)
 
     def ref(self, kind: str, namespace: str, name: str) -> Ref:
-        return Ref(kind, plain(namespace, self.suffixes), plain(name, self.suffixes))
+        return Ref(kind, self._masks.plain(namespace, self.suffixes), self._masks.plain(name, self.suffixes))
 
     def note_secret(self, obj: object) -> None:
         if isinstance(obj, Secret):
             self.secrets.update(spellings([obj]))
 
     async def disturb(self, call: Call, send: Callable[[], Awaitable[T]], watch: OpenWatch | None) -> T:
-        request, by = call.request, _WRITERS.get(call.user, "cluster")
-        self.has_called |= by == "operator"
+        request, by = call.request, self._writers.get(call.user, "cluster")
+        if by == "operator":
+            # The renewals of Leases and watches go on beside the operator's work.
+            is_work = watch is None and request.resource.kind != "Event" and not self._is_lock(call)
+            if is_work or not self.has_called:
+                self._meter.record_request()
+            self.has_called = True
         if watch is not None:
             if by == "operator":
                 self.watches.add(request.resource.kind)
-                if request.resource.kind in self._lagging:
+                if request.resource.kind in self._injection.lagging:
                     self._hold(watch)
             return await send()
         if by == "operator" and request.verb == "list" and request.options.resource_version == "0":
             self.accepts_stale_lists = True
-            if self._is_stale:
+            if self._injection.serves_old_lists:
                 return cast("T", await self._stale_list(request))
-        if by == "test" and request.verb.startswith("delete"):
+        if by == "test" and (request.verb.startswith("delete") or request.name == CHECKPOINT):
+            self._needs_checkpoint |= request.name == CHECKPOINT
             await self._checkpoint()
+        is_write = call.logged(0).is_write
         self.unanswered += 1
+        self._test_writes += is_write and by == "test"
         try:
-            return await (self._write(call, by, send) if call.logged(0).is_write else send())
+            if is_write:
+                return await self._write(call, by, send)
+            return await (self._read(call, send) if by == "operator" else send())
         finally:
             self.unanswered -= 1
+            self._test_writes -= is_write and by == "test"
+
+    def _is_lock(self, call: Call) -> bool:
+        resource, metadata = call.request.resource, getattr(call.request.body, "metadata", None)
+        return (
+            resource.kind == "Lease"
+            or LEADER in (getattr(metadata, "annotations", None) or ())
+            or (resource.plural, call.request.namespace, call.name) in self.locks
+        )
+
+    # -- reads
+
+    async def _read(self, call: Call, send: Callable[[], Awaitable[T]]) -> T:
+        """The server is asked first, because what it finds decides whether this is the read to fail."""
+        try:
+            answer = await send()
+        except NotFoundError:
+            self._record_read(call, has_found=False)
+            raise
+        if (result := call.result) is not None:  # logs and proxied requests have no result
+            self._record_read(call, has_found=not isinstance(result, ListResult) or bool(result.entries))
+        return answer
+
+    def _record_read(self, call: Call, *, has_found: bool) -> None:
+        """Raises the error of the fault."""
+        request = call.request
+        if self._masks.hides(request.resource.kind) or self._is_lock(call):
+            return
+        ref = self.ref(
+            request.resource.kind, request.namespace if request.resource.namespaced else "", request.name
+        )
+        # The operator may see the event of a write before the test has its response.
+        step = self._injection.test_steps + (self._test_writes > 0)
+        match self._injection.record_read(Read(request.verb, ref, has_found, step)):
+            case "fail-read":
+                raise RuleSpec(action="fail", status=500).error(call)
+            case "timeout-read":
+                raise timeout("request did not complete within the allotted timeout")
 
     # -- writes
 
@@ -118,7 +178,9 @@ class Tap:
         if self._needs_checkpoint:
             self._needs_checkpoint, self.gate = False, asyncio.Event()
         if self.gate is not None:
-            await self.gate.wait()
+            deadline = self._cluster.loopback.interceptor.deadline
+            with deadline.suspended() if deadline else nullcontext():  # settling may take minutes
+                await self.gate.wait()
 
     def open_gate(self) -> None:
         gate, self.gate = self.gate, None
@@ -136,59 +198,55 @@ class Tap:
             subresource=request.subresource,
             is_conditional=_is_conditional(request),
         )
-        if by == "operator" and request.resource.kind == "Lease":
-            self.leases.add((namespace, call.name))
+        if by == "operator" and self._is_lock(call):
+            self.locks.add((request.resource.plural, namespace, call.name))
         self.note_secret(request.body)  # the writer may log it even if the write fails
-        first_action = self._action_at(write)
+        first_action = self._injection.action_at(write)
         try:
             await self._before(first_action, call, by)
             answer = await (self._past_webhooks(send) if by == "test" else send())
         except ApiError as error:
-            self._record(replace(write, status=error.code, changed=False))
+            # Admission answers with 403 too. Of RBAC's refusals, only that of an escalation comes this far.
+            if by == "operator" and error.code == 403 and "not currently held" not in error.message:
+                self._authorized.add(_permission(call.logged(403)))
+            self._record(refused := replace(write, status=error.code, changed=False))
+            if self._injection.catches_up_after(refused):
+                self.changes += 1  # so the operator gets time for its next attempt
+                self.catch_up(write.ref.kind)
             raise
         write = self._carried_out(write, call, is_generated=is_generated)
-        if write.changed and by != "operator" and write.ref == self.hidden:
-            self.hidden = None
-        if first_action == "hide":
-            self.hidden = write.ref
-        action = self._action_at(write) if write.changed else None
+        action = self._injection.action_at(write) if write.changed else None
         if action not in ("kill", "lose-answer"):
             self._record(write)
+            if first_action == "hide":
+                self._injection.hidden = write.ref
             return answer
         self._record(replace(write, status=0))
-        self._begin_fault()
+        self._injection.begin()
         if action == "kill":
             self._kill_operator()
         raise ConnectionDroppedError("the connection was closed before the answer")
 
     def _kill_operator(self) -> None:
-        self._begin_fault()
-        self._was_killed = True
+        self._injection.kill()
         self._kill()
-
-    def _action_at(self, write: Write) -> str | None:
-        """The action of the fault if this write is its target."""
-        fault = self._fault
-        if fault is None or self.fault_at is not None or fault.target != self._points.next(write):
-            return None
-        return fault.action
 
     async def _before(self, action: str | None, call: Call, by: Writer) -> None:
         request = call.request
         if action == "fail":
-            self._begin_fault()
+            self._injection.begin()
             raise RuleSpec(action="fail", status=500).error(call)
         if action == "conflict" and _is_conditional(request):
             # Without a real change there would be no event, on which an operator may rely after a conflict.
-            self._begin_fault()
+            self._injection.begin()
             await touch(self._cluster, request.resource, request.namespace, request.name)
         elif action == "hide":
-            self._begin_fault()
+            self._injection.begin()
             self.lag(request.resource.kind)
         elif action == "kill" and by == "test":
             self._kill_operator()
         elif action == "stale":
-            self.old_revision = await self._cluster.store.current_revision()
+            self._injection.old_revision = await self._cluster.store.current_revision()
 
     async def _past_webhooks(self, send: Callable[[], Awaitable[T]]) -> T:
         """That the webhooks of a killed operator don't answer is no bug. So the test's write waits for them."""
@@ -196,7 +254,7 @@ class Tap:
             try:
                 return await send()
             except ApiError as error:
-                if not (self._was_killed and "failed calling webhook" in str(error)):
+                if not (self._injection.was_killed and "failed calling webhook" in str(error)):
                     raise
             self.unanswered -= 1  # or the operator's restart would wait for this write
             try:
@@ -211,7 +269,7 @@ class Tap:
         logged = call.logged(status)
         if isinstance(result, ObjectResult):
             self.note_secret(result.object)
-        if not logged.changed or self._masks.hides(kind):
+        if not logged.changed or self._masks.hides(kind) or self._is_lock(call):
             return replace(write, status=status, changed=False)
         if is_generated:
             self.suffixes.add(logged.name[-SUFFIX_LENGTH:])
@@ -230,62 +288,58 @@ class Tap:
         return replace(write, fields=fields, changed=bool(fields) or is_last)
 
     def _record(self, write: Write) -> None:
-        self._points.count(write)
+        self._injection.record(write, self._meter.elapsed)
+        if write.changed:
+            self._meter.record_change(by_operator=write.by == "operator")
         self.changes += write.changed
         self._needs_checkpoint |= write.by == "test" and write.changed and not write.is_deletion
-        if write.changed or write.by != "cluster":
-            self.writes.append(write)
-
-    def _begin_fault(self) -> None:
-        if self.fault_at is None:
-            self.fault_at = len(self.writes)
 
     # -- watches and lists
 
     def lag(self, kind: str) -> None:
         """Hold back the events of this kind from the operator."""
-        self._lagging.add(kind)
+        self._injection.lagging.add(kind)
         for watch in self.open_watches():
             if watch.call.request.resource.kind == kind:
                 self._hold(watch)
 
     def _hold(self, watch: OpenWatch) -> None:
-        late = LateWatch(cast("WatchSink", watch.sink), self._delay)
+        late = LateWatch(
+            cast("WatchSink", watch.sink), partial(self._delay, watch.call.request.resource.kind)
+        )
         late.handle, watch.sink = watch, late
         self._late.append(late)
 
-    def _delay(self) -> float:
-        if not self._lagging:
+    def _delay(self, kind: str) -> float:
+        if kind not in self._injection.lagging:
             return 0.0
-        self._begin_fault()
-        self.has_held_events = True
+        self._injection.hold(kind)
         return inf
 
-    def show_old_state(self) -> None:
-        """From now on, lists that allow it get the state of ``old_revision``, and the watches after them lag."""
-        self._is_stale = self._was_killed = True
-
     async def _stale_list(self, request: Request) -> Any:
-        options = replace(
-            request.options, resource_version=str(self.old_revision), resource_version_match="Exact", limit=0
-        )
-        self._begin_fault()
-        self._lagging.add(request.resource.kind)
-        self.has_held_events = True
+        revision = str(self._injection.old_revision)
+        options = replace(request.options, resource_version=revision, resource_version_match="Exact", limit=0)
+        self._injection.hold(request.resource.kind)
         instance = self._cluster.loopback.instance
         assert instance is not None
         return await instance.local.call(replace(request, options=options), OPERATOR, [])
 
-    def catch_up(self, *, lags_again: bool) -> None:
-        """Deliver the events that were held back. For the fault ``hide`` they are lost, and the watches expire."""
-        self.has_held_events, self._is_stale, self.hidden = False, False, None
-        if not lags_again:
-            self._lagging.clear()
+    def catch_up(self, kind: str = "") -> None:
+        """Deliver the held events of one kind or all. For the fault ``hide`` they are lost, and the watches expire."""
         for late in [each for each in self._late if not each.over]:
-            if self._fault is not None and self._fault.action == "hide":
-                late.fail(RuleSpec(action="expire-watches").error(cast("OpenWatch", late.handle).call))
+            call = cast("OpenWatch", late.handle).call
+            if kind not in ("", call.request.resource.kind):
+                continue
+            if self._injection.action == "hide":
+                late.fail(RuleSpec(action="expire-watches").error(call))
             else:
                 late.flush(everything=True)
+
+
+def _permission(request: LoggedRequest) -> str:
+    plural, slash, part = request.resource.partition("/")
+    resource = ".".join(filter(None, (plural, request.group))) + slash + part
+    return f"{request.verb} {resource}" + f" in {request.namespace}" * bool(request.namespace)
 
 
 def _is_conditional(request: Request) -> bool:

@@ -7,7 +7,7 @@ from kube.base.exports import lazy_exports
 if TYPE_CHECKING:
     from kube.apiserver.request_log import LoggedRequest, RequestLog
     from kube.apiserver.testbench.faults import Faults, Rule
-    from kube.shake.core.report import Finding, ShakeResult
+    from kube.shake.core.report import Finding, Outcome, ShakeResult
     from kube.shake.settings import ShakeSetupError
     from kube.testing.certificates import ServingCertificate, serving_certificate
     from kube.testing.prepare import Prepare
@@ -20,6 +20,7 @@ else:
         "Finding": "kube.shake.core.report",
         "KubeServer": "kube.testing.thread",
         "LoggedRequest": "kube.apiserver.request_log",
+        "Outcome": "kube.shake.core.report",
         "Prepare": "kube.testing.prepare",
         "RequestLog": "kube.apiserver.request_log",
         "Rule": "kube.apiserver.testbench.faults",
@@ -38,6 +39,7 @@ __all__ = [
     "Finding",
     "KubeServer",
     "LoggedRequest",
+    "Outcome",
     "Prepare",
     "RequestLog",
     "Rule",

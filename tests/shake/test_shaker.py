@@ -9,7 +9,8 @@ from typing import Any
 
 import pytest
 
-from kube import AlreadyExistsError, Client
+from kube import AlreadyExistsError, ApiError, Client, Informer, NotFoundError
+from kube.shake.core.report import exit_status, text
 from kube.testing import ShakeResult, ShakeSetupError, shake
 
 Function = Callable[[Client], Awaitable[object]]
@@ -65,7 +66,7 @@ def test_the_report_fails_the_test_and_has_each_difference_once() -> None:
         "    lose-answer:create ConfigMap default/first\n"
         "  Replay:\n"
         f"    shake(..., only='{KILL}')\n\n"
-        "Left out 2 trials: 2 with old states, which its lists do not allow.\n"
+        "Left out 4 trials: 2 with old states, which its lists do not allow, 2 by --only.\n"
         "1 finding in 4 trials"
     )
 
@@ -83,8 +84,10 @@ def test_an_operator_in_a_back_off_is_waited_for(patience: int, expected: list[s
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("odd_runs", [{2}, {2, 3, 4}], ids=["once", "without a fault too"])
-def test_a_difference_that_is_not_due_to_the_fault_is_no_finding(odd_runs: set[int]) -> None:
+@pytest.mark.parametrize(
+    ("odd_runs", "reason"), [({2}, "only in one of two trials"), ({2, 3, 4}, "in a run without faults too")]
+)
+def test_a_difference_that_is_not_due_to_the_fault_is_no_finding(odd_runs: set[int], reason: str) -> None:
     numbers = itertools.count()
 
     async def operator(client: Client) -> None:
@@ -95,7 +98,53 @@ def test_a_difference_that_is_not_due_to_the_fault_is_no_finding(odd_runs: set[i
         await put(client, "mood", odd=str(next(numbers) in odd_runs))
 
     result = shaken(operator, moody, only=KILL)
-    assert (result.findings, result.not_repeated) == ([], [KILL])
+    assert (result.findings, result.not_repeated, exit_status(result)) == ([], [KILL], 3)
+    assert f"Not confirmed:\n  {KILL} ({reason}: ConfigMap default/mood differs in data.odd)" in text(result)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_careless", [True, False])
+def test_a_difference_before_the_fault_does_not_end_the_trial(is_careless: bool) -> None:
+    numbers = itertools.count()
+
+    async def operator(client: Client) -> None:
+        await client.wait_for("cm", "done", lambda _: True, timeout=None)
+        if await put(client, "first") or not is_careless:
+            await put(client, "second")
+        await forever()
+
+    async def test(client: Client) -> None:
+        await put(client, "mood", odd=str(next(numbers) in ({2, 3} if is_careless else {2})))
+        await put(client, "order")
+        await client.delete("cm", "order")
+        await put(client, "done")
+
+    (outcome,) = shaken(operator, test, only=KILL).outcomes
+    assert (outcome.verdict, outcome.reason) == (
+        ("finding", "ConfigMap default/second is missing")
+        if is_careless
+        else ("not confirmed", "before the fault: ConfigMap default/mood differs in data.odd")
+    )
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("fails", "reason"),
+    [(False, "the write did not come"), (True, "before the fault, the test fails: .*no luck")],
+)
+def test_a_trial_that_is_not_reached_is_named_and_fails(fails: bool, reason: str) -> None:
+    starts = itertools.count()
+    tests = itertools.count()
+
+    async def fickle(client: Client) -> None:
+        await put(client, "first" if next(starts) < 2 else "other")
+        await forever()
+
+    async def test(_: Client) -> None:
+        assert next(tests) < 2 or not fails, "no luck"
+
+    with pytest.raises(AssertionError, match=rf"Not reached:\n  {KILL} \({reason}\)\n.* 1 not reached"):
+        shaken(fickle, test, only=KILL, check=True)
 
 
 @pytest.mark.long
@@ -117,6 +166,8 @@ def test_random_values_versions_heartbeats_and_a_lease_give_no_false_alarm() -> 
     async def operator(client: Client) -> None:
         lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "leader"}}
         await client.create(lease)  # the successor would end here if the Lease of its predecessor stayed
+        older = {"name": "leader", "annotations": {"control-plane.alpha.kubernetes.io/leader": "{}"}}
+        await client.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": older})
         await put(client, "first", password=secrets.token_hex())
         await put(client, "second", seen=(await client.list("cm")).resource_version)
         for second in itertools.count():
@@ -139,6 +190,146 @@ def test_an_operator_that_never_settles_after_a_fault() -> None:
     assert found(shaken(restless, only=KILL, timeout=3, patience=1))[0] == "the cluster never settles"
 
 
+@pytest.mark.long
+def test_what_the_cluster_chooses_is_not_compared() -> None:
+    def objects_of(name: str) -> list[dict[str, Any]]:
+        claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+        pod = {
+            "containers": [{"name": "c", "image": "c"}],
+            "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": name}}],
+        }
+        service = {"type": "LoadBalancer", "ports": [{"port": 80}], "selector": {"app": name}}
+        metadata = {"name": name, "labels": {"app": name}}
+        specs = {"Pod": pod, "PersistentVolumeClaim": claim, "Service": service}
+        return [
+            {"apiVersion": "v1", "kind": kind, "metadata": metadata, "spec": specs[kind]} for kind in specs
+        ]
+
+    async def operator(client: Client) -> None:
+        """Each attempt cordons another node, so after an error the pods and their volumes change places."""
+        todo = ["a", "b"]
+        for node in itertools.cycle(await client.list("nodes")):
+            name = todo.pop(0)
+            await client.patch("node", node.metadata.name, {"spec": {"unschedulable": True}})
+            try:
+                for each in objects_of(name):
+                    await client.create(each)
+                await client.wait_for("pod", name, "Ready")
+            except ApiError:
+                todo.insert(0, name)
+            await client.patch("node", node.metadata.name, {"spec": {"unschedulable": False}})
+            if not todo:
+                await forever()
+
+    ranges = {"cluster_cidr": "192.168.0.0/16", "service_cluster_ip_range": "172.20.0.0/16"}
+    cluster = {"nodes": 2, "scheduler": True, "controllers": ["*"], "load_balancers": True}
+    result = shaken(operator, only="fail:create Pod default/a", **ranges, **cluster)
+    assert [each.verdict for each in result.outcomes] == ["clean"], text(result)
+
+
+@pytest.mark.long
+def test_a_field_that_differs_after_unrelated_faults_is_named_with_its_flag() -> None:
+    async def operator(client: Client) -> None:
+        for name in ("first", "second"):
+            for attempt in itertools.count(1):
+                with suppress(ApiError, ConnectionError):
+                    await put(client, name)
+                    break
+                await client.patch(
+                    "namespace", "default", {"metadata": {"labels": {"retries": str(attempt)}}}
+                )
+        await forever()
+
+    only = ["fail:* default/first", "lose-answer:* default/second"]
+    (note,) = shaken(operator, only=only).notes
+    assert note.endswith("--ignore Namespace:metadata.labels.retries")
+    assert exit_status(shaken(operator, only=only, ignore=note.split()[-1])) == 0
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("mistaken", "trials"),
+    [({404}, []), ({404, 504}, ["timeout-read"]), ({404, 500, 504}, ["fail-read", "timeout-read"])],
+    ids=["correct", "a timeout", "any error"],
+)
+@pytest.mark.parametrize("verb", ["get", "list"])
+def test_an_error_that_is_taken_for_not_found(verb: str, mistaken: set[int], trials: list[str]) -> None:
+    async def exists(client: Client) -> bool:
+        try:
+            if verb == "list":
+                return bool(await client.list("cm", field_selector="metadata.name=data"))
+            return bool(await client.get("cm", "data"))
+        except ApiError as error:
+            if error.code in mistaken:
+                return False
+            raise
+
+    async def operator(client: Client) -> None:
+        while True:
+            with suppress(ApiError):
+                if not await exists(client):
+                    with suppress(NotFoundError):
+                        await client.delete("cm", "data")
+                    await put(client, "data")
+            await asyncio.sleep(0.1)
+
+    result = shaken(operator, only="*-read")
+    assert found(result) == ["ConfigMap default/data was deleted and created again"] * bool(trials)
+    assert [each.trial.partition(":")[0] for each in result.outcomes if each.verdict != "clean"] == trials
+    assert result.trials == 2
+
+
+@pytest.mark.long
+def test_a_read_that_only_the_clean_up_mistakes() -> None:
+    async def operator(client: Client) -> None:
+        await client.wait_for("cm", "order", lambda _: True, timeout=None)
+        await put(client, "part")
+        with suppress(ApiError):
+            await client.get("cm", "part")
+        await client.wait_for("cm", "cancel", lambda _: True, timeout=None)
+        with suppress(ApiError):
+            await client.get("cm", "part")
+            await client.delete("cm", "part")
+        await forever()
+
+    async def test(client: Client) -> None:
+        await put(client, "order")
+        await asyncio.sleep(1)
+        await put(client, "cancel")
+
+    (finding,) = shaken(operator, test, only="fail-read:get *").findings
+    assert finding.trials == ["fail-read:get ConfigMap default/part after step 2"]
+
+
+@pytest.mark.long
+def test_a_conflict_with_another_kind_does_not_hide_the_harm_of_an_old_spec() -> None:
+    async def operator(client: Client) -> None:
+        async with Informer[Any](client, "secrets") as orders, Informer[Any](client, "configmaps") as parts:
+            await orders.wait_synced()
+            await parts.wait_synced()
+            await put(client, "state")
+            while True:
+                await asyncio.sleep(0.1)
+                order, state = orders.lister.get("default", "order"), parts.lister.get("default", "state")
+                if order and state:
+                    version = {"resourceVersion": state.metadata.resource_version}
+                    with suppress(ApiError):
+                        await client.patch(
+                            "cm", "state", {"metadata": version, "data": order.metadata.labels}
+                        )
+                        is_wanted = order.metadata.labels["part"] == "yes"
+                        await (put(client, "part") if is_wanted else client.delete("cm", "part"))
+
+    async def test(client: Client) -> None:
+        for wanted in ("yes", "no", "yes"):
+            metadata = {"name": "order", "labels": {"part": wanted}}
+            await client.apply({"apiVersion": "v1", "kind": "Secret", "metadata": metadata})
+            await asyncio.sleep(1)
+
+    result = shaken(operator, test, only="stale:delete *")
+    assert found(result) == ["ConfigMap default/part was deleted and created again"]
+
+
 def test_the_budget_ends_the_trials() -> None:
     result = shaken(careless, budget="1s")
     assert (result.trials, result.planned, result.notes) == (
@@ -146,6 +337,8 @@ def test_the_budget_ends_the_trials() -> None:
         6,
         ["The time budget ended before the last trials."],
     )
+    assert [each.verdict for each in result.outcomes] == ["not run"] * 6
+    assert (exit_status(result), KILL in text(result)) == (0, False)
 
 
 async def reader(client: Client) -> None:

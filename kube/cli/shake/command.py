@@ -1,5 +1,6 @@
 """``kube shake``: its flags."""
 
+import re
 import shlex
 from functools import partial
 from pathlib import Path
@@ -10,15 +11,38 @@ import click
 from kube.base import logging
 from kube.cli.flags.options import controllers_option, is_given, log_level, output_option
 
-_REPLAYED: Final = ("setup", "test", "ignore", "runs", "quiet", "patience", "timeout", "nodes", "controllers")
+_REPLAYED: Final = (
+    "setup",
+    "samples",
+    "program",
+    "test",
+    "ignore",
+    "runs",
+    "quiet",
+    "patience",
+    "timeout",
+    "nodes",
+    "controllers",
+)
 """The flags that a replay needs."""
+_EXCLUSIVE: Final = {
+    "replay": ("only", "shard", "list", "accept"),
+    "list": ("junit", "known"),
+}
+"""The flags that mean nothing beside another one."""
+
+
+def _shard(_context: click.Context, _parameter: click.Parameter, text: str) -> tuple[int, int]:
+    found = re.fullmatch(r"([0-9]{1,6})/([0-9]{1,6})", text)
+    if found is None or not 1 <= int(found[1]) <= int(found[2]):
+        raise click.BadParameter(f"give a shard from 1 and the number of shards, as in 2/4, not {text!r}")
+    return int(found[1]), int(found[2])
 
 
 @click.command(context_settings={"allow_interspersed_args": False})
-@click.argument("operator", metavar="-- OPERATOR...", nargs=-1, required=True, type=click.UNPROCESSED)
+@click.argument("operator", metavar="[-- OPERATOR...]", nargs=-1, type=click.UNPROCESSED)
 @click.option(
     "--test",
-    required=True,
     metavar="COMMAND",
     help="A line for the shell that changes objects and waits for the operator's work.",
 )
@@ -26,7 +50,19 @@ _REPLAYED: Final = ("setup", "test", "ignore", "runs", "quiet", "patience", "tim
     "--setup",
     multiple=True,
     type=click.Path(path_type=Path, exists=True),
-    help="A file or folder of manifests to apply before the operator starts. Can be repeated.",
+    help="Manifests to apply before the operator starts: a file, a folder, a kustomize folder or a Helm chart. "
+    "Can be repeated.",
+)
+@click.option(
+    "--samples",
+    multiple=True,
+    type=click.Path(path_type=Path, exists=True),
+    help="Custom resources to change field by field. Without --test, they are also the test. Can be repeated.",
+)
+@click.option(
+    "--program",
+    metavar="IMAGE=COMMAND",
+    help="The operator, in place of the words after --. It runs as the pod of the Deployment in --setup with this image.",
 )
 @click.option(
     "--ignore",
@@ -38,9 +74,23 @@ _REPLAYED: Final = ("setup", "test", "ignore", "runs", "quiet", "patience", "tim
     "--only",
     multiple=True,
     metavar="TRIAL",
-    help="Run only these trials: kill, lose-answer, fail, conflict, hold, hide, stale, or names with *. Can be repeated.",
+    help="Run only these trials: kill, lose-answer, fail, conflict, hold, hide, stale, fail-read, timeout-read, "
+    "change, rbac, or names with *. Can be repeated.",
 )
 @click.option("--replay", metavar="TRIAL", help="Run this trial, and leave its cluster running until Ctrl-C.")
+@click.option("--list", is_flag=True, help="Learn, and print the trials instead of running them.")
+@click.option(
+    "--shard", metavar="I/N", default="1/1", callback=_shard, help="Run one part of the trials, such as 2/4."
+)
+@click.option(
+    "--junit", type=click.Path(path_type=Path, dir_okay=False), help="Write the result as JUnit XML."
+)
+@click.option(
+    "--known",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="A file of accepted findings, which are reported but do not fail.",
+)
+@click.option("--accept", is_flag=True, help="Record the findings of this run in the file of --known.")
 @click.option("--jobs", "-j", type=int, help="Trials at a time.  [default: three for each core, at most 8]")
 @click.option("--budget", metavar="DURATION", help="Begin no trial after this time, such as 5m.")
 @click.option("--runs", default=3, show_default=True, help="Runs without faults to learn from.")
@@ -56,14 +106,14 @@ _REPLAYED: Final = ("setup", "test", "ignore", "runs", "quiet", "patience", "tim
     metavar="DURATION",
     default="10s",
     show_default=True,
-    help="The time that a wrong state must last. It should be longer than the operator's back-off.",
+    help="The time that a wrong state must last. It should be longer than the operator's back-off and polling period.",
 )
 @click.option(
     "--timeout",
     metavar="DURATION",
     default="60s",
     show_default=True,
-    help="The limit for the operator's start, for the test, and for the cluster to settle.",
+    help="The limit for the operator's start, for settling, and for the test while nothing changes.",
 )
 @click.option("--nodes", type=click.IntRange(min=0), default=1, show_default=True, help="Simulated nodes.")
 @controllers_option
@@ -72,31 +122,56 @@ _REPLAYED: Final = ("setup", "test", "ignore", "runs", "quiet", "patience", "tim
 def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None:
     """Find an operator's bugs by running its test with one fault at a time.
 
-    The operator is killed after each of its writes, loses answers, is refused, and sees late, missed and old states.
+    The operator is killed after each of its writes, loses answers, gets errors, and sees late, missed and old states.
     Each trial must end as the runs without faults do. The operator and the test find their cluster through $KUBECONFIG.
 
     \b
+      kube shake -- ./bin/manager    # in a kubebuilder project
+      kube shake --setup chart --program 'example.com/operator=./operator' --samples site.yaml
       kube shake --setup config/crd --test ./create-and-scale.sh -- python operator.py
 
-    The exit status is 1 if there are findings, and 2 if the test can't pass even without faults.
+    The exit status is 1 if there are new findings, 2 if the test can't pass even without faults, and 3 if a trial was not
+    reached or not confirmed.
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
-    from kube.cli.shake.process import ShakeProcess  # noqa: PLC0415  # help comes without the cluster
-    from kube.shake.settings import settings_of  # noqa: PLC0415  # as above
+    from kube.cli.shake import project  # noqa: PLC0415  # help comes without the cluster
+    from kube.cli.shake.process import ShakeProcess  # noqa: PLC0415  # as above
+    from kube.cli.shake.reports import Reports  # noqa: PLC0415  # as above
+    from kube.shake.core.plan import check_action  # noqa: PLC0415  # as above
+    from kube.shake.settings import ShakeSetupError, settings_of  # noqa: PLC0415  # as above
 
-    if replay is not None and flags["only"]:
-        raise click.UsageError("--replay names one trial: leave out --only")
+    for name, others in _EXCLUSIVE.items():
+        for other in filter(is_given, others if is_given(name) else ()):
+            raise click.UsageError(f"--{other} has no effect with --{name}: leave out --{other}")
+    is_listing = flags.pop("list")
+    files = {name: flags.pop(name) for name in ("junit", "known", "accept")}
     command = partial(
         _replay_command, [word for name in _REPLAYED for word in _words(name, flags[name])], flags["operator"]
     )
     cluster = {name: flags.pop(name) for name in ("nodes", "controllers")}
     try:
-        process = ShakeProcess(
-            settings_of(**flags, cluster=cluster, replay=command), as_json=output == "json"
-        )
-    except ValueError as error:
+        flags["image"], flags["operator"] = _operator(flags.pop("program"), flags["operator"])
+        if replay is not None:
+            check_action(replay)
+        if flags["test"] is None:
+            project.complete(flags)
+        settings = settings_of(**flags, cluster=cluster, replay=command)
+        process = ShakeProcess(settings, Reports(as_json=output == "json", **files))
+    except (ValueError, ShakeSetupError) as error:
         raise click.UsageError(str(error)) from None
     logging.configure(level=log_level.upper())
-    process.run(replay)
+    process.run(replay, is_listing=is_listing)
+
+
+def _operator(program: str | None, words: tuple[str, ...]) -> tuple[str, tuple[str, ...]]:
+    """The image, or "", and the command. Raises ValueError."""
+    if (program is None) == (not words):
+        raise ValueError("give the operator's command once: after --, or with --program IMAGE=COMMAND")
+    if program is None:
+        return "", words
+    image, _, command = program.partition("=")
+    if not image or not command.strip():
+        raise ValueError(f"--program takes IMAGE=COMMAND, as in controller=./bin/manager, not {program!r}")
+    return image, tuple(shlex.split(command))
 
 
 def _words(name: str, value: Any) -> list[str]:
@@ -108,4 +183,4 @@ def _words(name: str, value: Any) -> list[str]:
 
 
 def _replay_command(flags: list[str], operator: tuple[str, ...], trial: str) -> str:
-    return shlex.join(["kube", "shake", *flags, "--replay", trial, "--", *operator])
+    return shlex.join(["kube", "shake", *flags, "--replay", trial, *(["--", *operator] if operator else [])])

@@ -11,6 +11,7 @@ from kube.shake.core.names import Names
 from kube.shake.core.records import Ref, Run
 from kube.why.secrets import HIDDEN, redact
 
+_DIFFERS: Final = " differs in "
 _DELETING: Final = (".metadata", ".deletionTimestamp")
 _FINALIZERS: Final = (".metadata", ".finalizers", "[]")
 _SECRET_FIELDS: Final = ("data.", "metadata.annotations.")
@@ -25,10 +26,35 @@ class Difference(Struct, frozen=True):
     what: str
     detail: str = ""
 
+    @property
+    def pattern(self) -> str:
+        """What ``--ignore`` takes to leave out this field, or "" if the difference is not in a field."""
+        ref, _, field = self.what.partition(_DIFFERS)
+        return f"{ref.partition(' ')[0]}:{field}" if field else ""
+
 
 def differences(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Difference]:
     failure = [Difference(trial.failure, trial.failure_detail)] if trial.failure else []
-    return [*failure, *state_differences(learned, trial, masks), *_needless_deletions(learned, trial)]
+    states = state_differences(learned, trial, masks)
+    return [*refusals(learned, trial), *failure, *states, *_needless_deletions(learned, trial)]
+
+
+def refusals(learned: Sequence[Run], trial: Run) -> list[Difference]:
+    """Those that the runs without faults have too are findings of their own."""
+    new = trial.refusals.difference(*(run.refusals for run in learned))
+    return [Difference(f"RBAC refuses to let the operator {each}") for each in sorted(new)]
+
+
+def differences_before_fault(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Difference]:
+    """Those at the checkpoints that the trial has passed before its fault, which therefore can't have caused them."""
+    comparable = trial.checkpoints[: min(len(run.checkpoints) for run in learned)]
+    early = [each for each in comparable if each.fault_at is None]
+    return [*{each.what: each for run in early for each in differences(learned, run, masks)}.values()]
+
+
+def differences_after_fault(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Difference]:
+    earlier = {each.what for each in differences_before_fault(learned, trial, masks)}
+    return [each for each in differences(learned, trial, masks) if each.what not in earlier]
 
 
 def _as_far_as(trial: Run, learned: Sequence[Run]) -> Sequence[Run]:
@@ -68,15 +94,23 @@ def state_differences(learned: Sequence[Run], trial: Run, masks: Masks) -> list[
         elif len(found) > most:
             of_objects.append(Difference(f"{ref} is left over", counts))
         elif fewest == most:
-            of_fields += _field_differences(
-                ref, [_merged(each) for each in expected], _merged(found), secrets
-            )
+            histories = {path for each in (*expected, found) for one in each for path in _histories(one)}
+            *usual, actual = (_merged(each, histories) for each in (*expected, found))
+            of_fields += _field_differences(ref, usual, actual, secrets)
     return of_objects + of_fields
 
 
-def _merged(objects: Sequence[Fields]) -> Fields:
+def _histories(fields: Fields) -> Iterator[Path]:
+    """Lists of conditions that have a type twice. They tell what has happened, and a fault rightly changes that."""
+    for path, values in fields.items():
+        if len(values) > 1 and path[-3:-2] == (".conditions",) and path[-1] == ".type":
+            yield path[:-2]
+
+
+def _merged(objects: Sequence[Fields], left_out: Collection[Path]) -> Fields:
     """Objects with generated names can't be matched one by one, so their values are compared together."""
     paths = {path for fields in objects for path in fields}
+    paths -= {path for path in paths for each in left_out if path[: len(each)] == each}
     return {path: sorted(value for fields in objects for value in fields.get(path, ())) for path in paths}
 
 
@@ -100,7 +134,7 @@ def _field_differences(
             actual, usual = (
                 HIDDEN if is_secret and each else _shown(each, secrets) for each in (value, values[0])
             )
-            yield Difference(f"{ref} differs in {spelled(path)}", f"{actual} instead of {usual}")
+            yield Difference(f"{ref}{_DIFFERS}{spelled(path)}", f"{actual} instead of {usual}")
 
 
 def _shown(values: Sequence[str], secrets: Collection[str]) -> str:
@@ -116,7 +150,13 @@ def _needless_deletions(learned: Sequence[Run], trial: Run) -> Iterator[Differen
     names = Names(learned)
 
     def creations(run: Run) -> Counter[Ref]:
-        return Counter(names.of(write.ref) for write in run.writes if write.created)
+        """Those since the last checkpoint without the object. An old cache may have revived the child of a deleted owner."""
+        states = [(len(each.writes), {ref for ref, _ in each.objects}) for each in run.checkpoints]
+        return Counter(
+            names.of(write.ref)
+            for at, write in enumerate(run.writes)
+            if write.created and all(at >= end or write.ref in refs for end, refs in states)
+        )
 
     def early_deletions(run: Run) -> Counter[Ref]:
         """After the test's last write, the operator and the garbage collector may race to clean up."""
@@ -129,8 +169,9 @@ def _needless_deletions(learned: Sequence[Run], trial: Run) -> Iterator[Differen
         usual_creations |= creations(run)
         usual_deletions |= early_deletions(run)
     lasting = set.intersection(*({names.of(ref) for ref, _ in run.objects} for run in learned))
+    created = {names.of(write.ref) for run in learned for write in run.writes if write.created}
     recreated = (creations(trial) - usual_creations).keys() & lasting
-    deleted = (early_deletions(trial) - usual_deletions).keys() & (lasting | usual_creations.keys())
+    deleted = (early_deletions(trial) - usual_deletions).keys() & (lasting | created)
     for ref in sorted(recreated | deleted):
         if not ref.is_generated:
             what = "was deleted and created again" if ref in recreated else "was deleted by the operator"

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Sequence
 
-from kube.shake.core.records import Ref, Run, Write
+from kube.shake.core.records import Read, Ref, Run, Write
 
 
 class Names:
@@ -36,6 +36,11 @@ class Names:
     def action(self, write: Write) -> str:
         """As in ``update Site default/blog/status``."""
         return f"{write.verb} {self.of(write.ref)}/{write.subresource}".rstrip("/")
+
+    def read(self, read: Read, step: int = 0) -> str:
+        """As in ``get Site default/blog after step 2``, or ``list Pod default (empty)`` if it finds nothing."""
+        ref = self.of(read.ref) if read.ref.name else self._placed(read.ref)
+        return f"{read.verb} {ref}" + " (empty)" * (not read.has_found) + f" after step {step}" * (step > 0)
 
 
 class Points:

@@ -2,15 +2,32 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Final, Literal
+from fnmatch import fnmatchcase
+from typing import Final, Literal, get_args
+from zlib import crc32
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from kube.apimachinery.config_files import hint
 from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names, Points
 from kube.shake.core.records import Run, Write
 
-Action = Literal["kill", "lose-answer", "fail", "conflict", "hold", "hide", "stale"]
+Action = Literal[
+    "kill",
+    "lose-answer",
+    "fail",
+    "conflict",
+    "hold",
+    "hide",
+    "stale",
+    "fail-read",
+    "timeout-read",
+    "rbac",
+    "change",
+]
+READ_ACTIONS: Final[tuple[Action, ...]] = ("fail-read", "timeout-read")
 
 _STORIES: Final[dict[Action, str]] = {
     "kill": "The operator is killed after its write {}, and started again.",
@@ -20,14 +37,22 @@ _STORIES: Final[dict[Action, str]] = {
     "hold": "The operator's watches of {} lag behind its other watches.",
     "hide": "The operator's watch misses the write {} and what follows, and then expires.",
     "stale": "The operator restarts later, and first sees the state before its write {}.",
+    "fail-read": "The operator's read {} is refused with 500.",
+    "timeout-read": "The operator's read {} times out with 504.",
+    "rbac": "Without any fault, the operator lacks the permission {}.",
+    "change": "Without any fault, a sample is changed and the change is taken back: {}.",
 }
 
 
 class Fault(Struct, frozen=True):
-    """``target`` is a kind for ``hold``, and otherwise a point (see ``Points``)."""
+    """``target`` is a kind for ``hold``, a read (see ``Names.read``) for ``READ_ACTIONS``, a permission for ``rbac``,
+    a ``Change`` for ``change``, and otherwise a point (see ``Points``).
+    """
 
     action: Action
     target: str
+    is_brief: bool = False
+    """For ``hide``: the test has turned out to fail unless the operator sees the state."""
 
     def __str__(self) -> str:
         return f"{self.action}:{self.target}"
@@ -37,6 +62,15 @@ class Fault(Struct, frozen=True):
         if self.action == "kill" and self.target.startswith("test "):
             return f'The operator is killed before the write "{self.target}", and started again after it.'
         return _STORIES[self.action].format(f'"{self.target}"')
+
+    @property
+    def absence(self) -> str:
+        """Why the fault has not happened in a run that has ended well."""
+        if self.action == "hold":
+            return "no event came for the watch"
+        if self.action == "stale":
+            return "the write did not come, or no list after the restart allowed an old state"
+        return f"the {'read' if self.action in READ_ACTIONS else 'write'} did not come"
 
 
 class Plan(Struct, frozen=True):
@@ -52,10 +86,46 @@ def plan(runs: Sequence[Run], names: Names, masks: Masks) -> Plan:
     ranks = [{fault: rank for fault, rank in each if isinstance(rank, int)} for each in candidates]
     faults = [fault for fault in ranks[0] if all(fault in each for each in ranks)]
     left_out = Counter(reason for _, reason in candidates[0] if isinstance(reason, str))
-    left_out["at writes that only some runs have"] = len(ranks[0]) - len(faults)
+    left_out["at requests that only some runs have"] = len(ranks[0]) - len(faults)
     # Among equals, a write that has not been disturbed yet comes before the repetition of one.
     faults.sort(key=lambda fault: (ranks[0][fault], int(fault.target.partition("#")[2] or 1)))
     return Plan(tuple(faults), dict(+left_out))
+
+
+def lifetime(runs: Sequence[Run], names: Names, point: str) -> float:
+    """The most seconds for which the state after this write lasts, until the test or the cluster writes the object again."""
+    longest = 0.0
+    for run in runs:
+        points, begun = Points(names), None
+        for write, time in zip(run.writes, run.times, strict=True):
+            if write.changed and begun is None and points.next(write) == point:
+                begun = write.ref, time
+            elif write.changed and begun is not None and write.ref == begun[0] and write.by != "operator":
+                longest = max(longest, time - begun[1])
+                break
+            points.count(write)
+    return longest
+
+
+def check_action(pattern: str) -> None:
+    """Raises ValueError if no kind of fault fits this name or pattern of trials."""
+    action, actions = pattern.partition(":")[0], get_args(Action)
+    if not any(fnmatchcase(each, action) for each in actions):
+        raise ValueError(f"there is no fault {action!r}: {hint(action, actions, 'faults')}")
+
+
+def select(whole: Plan, only: Sequence[str], shard: tuple[int, int]) -> Plan:
+    """``shard`` is a number from 1 and the count of shards. Raises ValueError if a pattern matches no trial."""
+    patterns = [each if ":" in each else f"{each}:*" for each in only]
+    names = [str(fault) for fault in whole.faults]
+    for pattern in patterns:
+        if not any(fnmatchcase(name, pattern) for name in names):
+            raise ValueError(f"no trial matches {pattern!r}: {hint(pattern, names, 'trials')}")
+    matching = [each for each in whole.faults if any(fnmatchcase(str(each), one) for one in patterns or "*")]
+    # The name decides, not the position, because each shard learns its own plan, which may be in another order.
+    own = [each for each in matching if crc32(str(each).encode()) % shard[1] == shard[0] - 1]
+    counts = {"by --only": len(names) - len(matching), "for other shards": len(matching) - len(own)}
+    return Plan(tuple(own), dict(Counter(whole.left_out) + Counter(counts)))
 
 
 def _candidates(run: Run, names: Names, masks: Masks) -> Iterator[tuple[Fault, int | str]]:
@@ -63,6 +133,7 @@ def _candidates(run: Run, names: Names, masks: Masks) -> Iterator[tuple[Fault, i
     for kind in sorted(run.watches):
         is_changed = any(write.changed and write.ref.kind == kind for write in run.writes)
         yield Fault("hold", kind), 1 if is_changed else "at watches that get no events"
+    yield from _at_reads(run, names)
     points, writes = Points(names), [write for write in run.writes if write.changed]
     position = 0
     for write in run.writes:
@@ -84,6 +155,19 @@ def _candidates(run: Run, names: Names, masks: Masks) -> Iterator[tuple[Fault, i
             )
             for action in _actions_at(write):
                 yield Fault(action, point), f"at {reason}"
+
+
+def _at_reads(run: Run, names: Names) -> Iterator[tuple[Fault, int]]:
+    """Taking an error for "not found" does harm if there is something to find, so those reads come first. They fail again
+    after each step of the test, because other code reads the same object for an update or a deletion.
+    """
+    ranks: dict[str, int] = {}
+    for read in sorted(run.reads, key=lambda each: not each.has_found):
+        if names.read(replace(read, has_found=True)) not in ranks:
+            ranks[names.read(read)] = 2 if read.has_found else 4
+        elif read.has_found:
+            ranks.setdefault(names.read(read, read.step), 3)
+    return ((Fault(action, target), rank) for target, rank in ranks.items() for action in READ_ACTIONS)
 
 
 def _actions_at(write: Write) -> tuple[Action, ...]:

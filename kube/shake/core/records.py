@@ -19,7 +19,7 @@ class Ref(Struct, frozen=True, order=True):
 
     @property
     def is_generated(self) -> bool:
-        return "*" in self.name
+        return "*" in self.name or self.name == "pvc-<uid>"
 
 
 class Write(Struct, frozen=True, kw_only=True):
@@ -46,9 +46,33 @@ class Write(Struct, frozen=True, kw_only=True):
         return self.verb in ("delete", "deletecollection")
 
 
+class Read(Struct, frozen=True):
+    """A get or a list of the operator. The Ref of a list has no name."""
+
+    verb: str
+    ref: Ref
+    has_found: bool
+    step: int = 0
+    """The number of the test's writes that have changed something before it."""
+
+
+class Pace(Struct, frozen=True, kw_only=True):
+    """The seconds for which an operator is silent although it has work to do."""
+
+    start: float = 0.0
+    """From its start until it begins to work."""
+    period: float = 0.0
+    """The longest pause after that, such as its polling period."""
+
+
 class Run(Struct, frozen=True, kw_only=True):
     writes: tuple[Write, ...] = ()
     """In the order of their answers. Those of the cluster's components are here only if they have changed something."""
+    times: tuple[float, ...] = ()
+    """The time of each write, without the time in which a program was busy."""
+    reads: tuple[Read, ...] = ()
+    """Each one once, in the order in which they first came."""
+    pace: Pace = Pace()
     objects: frozenset[tuple[Ref, bytes]] = frozenset()
     """The state at the end, as JSON."""
     checkpoints: tuple["Run", ...] = ()
@@ -63,6 +87,8 @@ class Run(Struct, frozen=True, kw_only=True):
     """The kinds that the operator watched when the test began."""
     watches: frozenset[str] = frozenset()
     """All kinds that it has watched."""
+    refusals: frozenset[str] = frozenset()
+    """The operator's requests that RBAC has refused, as in ``create deployments.apps in default``."""
     accepts_stale_lists: bool = False
     """Whether it has listed with ``resourceVersion=0``."""
     fault_at: int | None = None
