@@ -10,6 +10,7 @@ from kube.base.version import VERSION
 if TYPE_CHECKING:
     from kube.actors.cluster.cluster import Cluster
     from kube.actors.cluster.config import ClusterConfig
+    from kube.actors.function_controller import Controller
     from kube.actors.snapshots.snapshot import Snapshot, SnapshotError
     from kube.apimachinery.config_files import ConfigurationError
     from kube.apimachinery.errors import (
@@ -54,6 +55,7 @@ else:
         "ConfigurationError": "kube.apimachinery.config_files",
         "ConflictError": "kube.apimachinery.errors",
         "ConnectionFailedError": "kube.client.errors",
+        "Controller": "kube.actors.function_controller",
         "Dashboard": "kube.dashboard.server",
         "DataDirectoryError": "kube.store.wal.disk",
         "ElectionConfig": "kube.client.leaderelection.candidate",
@@ -94,6 +96,7 @@ __all__ = [
     "ConfigurationError",
     "ConflictError",
     "ConnectionFailedError",
+    "Controller",
     "Dashboard",
     "DataDirectoryError",
     "ElectionConfig",

@@ -1,5 +1,5 @@
 # ruff: noqa: INP001, T201  # a script, which logs with print
-"""A small operator that survives ``kube shake``.
+"""A small operator that survives ``kube shake``, written without a framework. ../controller has the recommended form.
 
 Each page of a Site is a ConfigMap that the Site owns. Each Site also has an entry in the namespace kube-public. An owner
 can't be in another namespace, so a finalizer removes that entry.

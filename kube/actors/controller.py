@@ -41,6 +41,9 @@ class _Due(Struct, frozen=True):
 QUIET: Final = 1.0
 """The minimum number of seconds between two log lines about one key."""
 
+STALE_RETRIES: Final = 5
+"""If a program's controller has failed so often in a row, a conflict or a missing object is no longer put down to a cache."""
+
 LONGEST_WAIT: Final = 600.0
 """Seconds after which a waiting key is reconciled in any case, because the wall clock may have been set meanwhile."""
 
@@ -210,13 +213,14 @@ class Controller(Actor[Message]):
     def _report(self, key: str, error: BaseException, seconds: float) -> None:
         """Log a failure, but at most once for each back-off of the key."""
         now = self.context.clock.monotonic()
-        if _is_from_stale_cache(key, error) or now < self._quiet.get(key, now):
+        may_be_stale = self._is_built_in or self._queue.num_requeues(key) <= STALE_RETRIES
+        if (may_be_stale and _is_from_stale_cache(key, error)) or now < self._quiet.get(key, now):
             return
         self._quiet[key] = now + max(seconds, QUIET)
         log = self.context.log if self._is_built_in else get_logger(USER).bind(controller=self._name)
         line = log.bind(key=key, retries=self._queue.num_requeues(key) - 1)
         if isinstance(error, (ApiError, OSError, NotYetError, InvalidObjectError, SelectorError)):
-            line.warning("reconcile failed", error=str(error))
+            line.warning("reconcile failed", error="; ".join((str(error), *getattr(error, "__notes__", ()))))
         else:
             line.error("reconcile failed", exc_info=error)
 

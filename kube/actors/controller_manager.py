@@ -115,11 +115,14 @@ class ControllerManager(Actor[WaitSynced | Activate]):
         resources: ResourceTable | None = None,
         detector: MutationDetector | None = None,
         activated: set[str] | None = None,
+        watch_crds: bool = True,
     ) -> None:
         """``resources`` are those that the API serves, by default the built-in ones. ``activated`` collects the
         controllers that have been needed. A later manager with the same set starts them at once, because they may have
-        to clean up after objects that were deleted meanwhile.
+        to clean up after objects that were deleted meanwhile. Without ``watch_crds``, ``resources`` must have the custom
+        resources too.
         """
+        self._watch_crds = watch_crds
         self._activated = set() if activated is None else activated
         self._transport = transport
         self._resources = resources
@@ -156,7 +159,7 @@ class ControllerManager(Actor[WaitSynced | Activate]):
             labels=("name", "manager"),
         )
         self._kinds = CustomKinds(self._client.resources)
-        if all(map(is_built_in, self._names)):
+        if not self._watch_crds or all(map(is_built_in, self._names)):
             self._start_all()
             return None
         return self._start_with_custom_kinds()
@@ -176,9 +179,10 @@ class ControllerManager(Actor[WaitSynced | Activate]):
             if name not in later:
                 self._start(name)
         self._await_work(later)
-        self.informers.informer(CustomResourceDefinition).add_handler(
-            "custom kinds", self._definition_changed
-        )
+        if self._watch_crds:
+            self.informers.informer(CustomResourceDefinition).add_handler(
+                "custom kinds", self._definition_changed
+            )
 
     def _definition_changed(
         self, old: CustomResourceDefinition | None, new: CustomResourceDefinition | None

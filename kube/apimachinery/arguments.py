@@ -8,6 +8,7 @@ import inspect
 import os
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
+from difflib import get_close_matches
 from functools import wraps
 from numbers import Integral, Real
 from pathlib import Path
@@ -30,6 +31,20 @@ _NAMES: Final[Mapping[Any, str]] = {
     Collection: "a list",
     tuple: "a tuple",
 }
+_MEANT: Final = {
+    "ignore_not_found": "missing_ok",
+    "labels": "label_selector",
+    "selector": "label_selector",
+    "timeout_seconds": "timeout",
+}
+"""What other clients call some arguments."""
+
+
+def unknown_argument(owner: str, name: str, known: Collection[str]) -> TypeError:
+    """The error for a keyword that ``owner`` does not take, with the nearest one that it does."""
+    near = get_close_matches(_MEANT.get(name, name), known, 1)
+    hint = f"did you mean {near[0]}?" if near else f"it takes {', '.join(known)}"
+    return TypeError(f"{owner} got an unexpected keyword argument {name!r}: {hint}")
 
 
 def as_given(value: Any) -> Any:
@@ -77,6 +92,7 @@ def _checking(method: Callable[..., Any], owner: str, conversions: Conversions) 
     """The types that need no closer look, for each argument that is checked."""
     if not usual:
         return method
+    takes_any = any(each.kind is each.VAR_KEYWORD for each in parameters.values())
     places = [
         (index, name)
         for index, (name, each) in enumerate(parameters.items())
@@ -92,6 +108,8 @@ def _checking(method: Callable[..., Any], owner: str, conversions: Conversions) 
         for name, value in keywords.items():
             if name in usual and type(value) not in usual[name]:
                 keywords[name] = accepted(owner, parameters[name], value, conversions)
+            elif name not in parameters and not takes_any:
+                raise unknown_argument(owner, name, [each for each in parameters if each != "self"])
         return method(*arguments, **keywords)
 
     async def await_call(*arguments: Any, **keywords: Any) -> Any:

@@ -339,6 +339,11 @@ def generic(
     return ApiError(code, reason, message, details)
 
 
+def reason_of(code: int) -> str:
+    """The usual reason for an HTTP status, or "" if it has none."""
+    return {number: reason for reason, number in _CODES.items()}.get(code, "")
+
+
 def method_not_allowed() -> ApiError:
     """405, as for an HTTP method without a handler."""
     return generic(405, "")

@@ -30,6 +30,7 @@ from kube.apiserver.admission.chain import Chain
 from kube.apiserver.admission.dynamic import Parts, dynamic_plugins
 from kube.apiserver.admission.plugins.chain import default_chain, optional_plugins
 from kube.apiserver.admission.plugins.lookup import Lookup
+from kube.apiserver.admission.plugins.simulated_tests import SimulatedTests
 from kube.apiserver.aggregator.controller import Aggregator
 from kube.apiserver.aggregator.rest import DiscoveryRest, ExtensionRest
 from kube.apiserver.apiextensions.controller import DefinitionController
@@ -262,6 +263,9 @@ class Instance:
             clock=self._clock,
             chance=self._chance.fork("dynamic admission"),
         )
+        optional = optional_plugins(self.options.enabled_plugins, self.table, self.authorizer)
+        if self.options.unscripted is not None:
+            optional += (SimulatedTests(self.stores, self.options.unscripted),)
         return default_chain(
             self.stores,
             self.authorizer,
@@ -269,7 +273,7 @@ class Instance:
             chance=self._chance.fork("admission"),
             metrics=self.metrics,
             dynamic=dynamic_plugins(dynamic),
-            optional=optional_plugins(self.options.enabled_plugins, self.table, self.authorizer),
+            optional=optional,
             disabled=self.options.disabled_plugins,
         )
 

@@ -14,6 +14,7 @@ from kube.apiserver.http.address import Entrance
 from kube.apiserver.storage.lease_manager import MAX_EXPIRING
 
 if TYPE_CHECKING:
+    from kube.apiserver.admission.plugins.simulated_tests import Unscripted
     from kube.apiserver.audit.options import AuditOptions
 
 
@@ -42,6 +43,8 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     service_range: str = DEFAULT_CIDR
     enabled_plugins: frozenset[str] = frozenset()
     disabled_plugins: frozenset[str] = frozenset()
+    unscripted: "Unscripted | None" = None
+    """If it is given, Helm tests that would only be simulated get a warning."""
     watches_first: bool = False
     """Whether an answer waits until the watches have sent the events before it."""
     max_events: int = MAX_EXPIRING

@@ -2,7 +2,11 @@
 
 from collections.abc import Callable, Mapping
 from importlib import import_module
-from typing import Any
+from typing import Any, Final
+
+_PUBLIC: Final = ("kube", "kube.testing", "kube.simulation", "kube.actors", "kube.scheduler", "kube.store")
+_OF_PARTS: Final = ("kube.apimachinery.meta.v1", "kube.api.types.core_v1", "kube.api.types.apps_v1")
+"""The modules with the most common types that are not kinds, such as ObjectMeta and Container."""
 
 
 def lazy_exports(package: str, origins: Mapping[str, str]) -> Callable[[str], Any]:
@@ -14,8 +18,26 @@ def lazy_exports(package: str, origins: Mapping[str, str]) -> Callable[[str], An
 
     def find(name: str) -> Any:
         if name not in origins:
+            if name[0].isupper() and (home := _home_of(name)):
+                # ``from package import name`` would replace the message of an AttributeError.
+                raise ImportError(
+                    f"cannot import name {name!r} from {package!r}: use from {home} import {name}"
+                )
             raise AttributeError(f"module {package!r} has no attribute {name!r}")
         module, _, original = origins[name].partition(":")
         return getattr(import_module(module), original or name)
 
     return find
+
+
+def _home_of(name: str) -> str:
+    """The public module that has this name, or "" if none has."""
+    for package in _PUBLIC:
+        if name in import_module(package).__all__:
+            return package
+    types = [
+        row.type_reference.rpartition(":") for row in import_module("kube.api.resources").builtin_table()
+    ]
+    if found := [module for module, _, kind in types if kind == name]:
+        return str(found[0])
+    return next((each for each in _OF_PARTS if hasattr(import_module(each), name)), "")

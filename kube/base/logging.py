@@ -1,6 +1,6 @@
 """Structured log lines over the standard library's `kube.*` loggers.
 
-This library does not configure the host's logging. The `kube` logger has a NullHandler, structlog's global
+This library does not configure the host's logging. The `kube` logger has only `_LastResort`, structlog's global
 configuration is neither read nor changed, and every line is an ordinary `logging.LogRecord`. Its message is
 complete, and `record.event` and `record.fields` have the parts. `configure` is for programs that own their
 process.
@@ -9,6 +9,7 @@ process.
 import json
 import logging
 import sys
+import traceback
 from collections.abc import Mapping, MutableMapping
 from typing import IO, Any, Final
 
@@ -19,20 +20,29 @@ ROOT: Final = "kube"
 USER: Final = f"{ROOT}.user"
 """The logger for failures of the program's own code, such as its controllers."""
 
+_PACKAGE: Final = __file__[: -len("base/logging.py")]
+
 
 class _LastResort(logging.Handler):
-    """Does what Python does in a program without logging. The NullHandler of ``kube`` would prevent that."""
+    """Does what Python does in a program without logging, for the program's own code. Other lines are dropped."""
 
     def emit(self, record: logging.LogRecord) -> None:
-        handlers = (each for name in (USER, ROOT, None) for each in logging.getLogger(name).handlers)
-        if logging.lastResort and all(
-            isinstance(each, _LastResort | logging.NullHandler) for each in handlers
-        ):
+        handlers = (each for name in (record.name, ROOT, None) for each in logging.getLogger(name).handlers)
+        is_unheard = all(isinstance(each, _LastResort | logging.NullHandler) for each in handlers)
+        if logging.lastResort and is_unheard and _is_about_program(record):
             logging.lastResort.handle(record)
 
 
-logging.getLogger(ROOT).addHandler(logging.NullHandler())
-logging.getLogger(USER).addHandler(_LastResort(logging.WARNING))
+def _is_about_program(record: logging.LogRecord) -> bool:
+    """Whether the program's own code has written the line or raised its exception: an actor, a handler, a plugin."""
+    if record.name == USER or not record.pathname.startswith(_PACKAGE):
+        return True
+    frames = traceback.walk_tb(record.exc_info[2] if record.exc_info else None)
+    packages = {frame.f_globals.get("__name__", "").partition(".")[0] for frame, _ in frames}
+    return bool(packages - sys.stdlib_module_names - {ROOT})
+
+
+logging.getLogger(ROOT).addHandler(_LastResort(logging.WARNING))
 
 
 class Logger:

@@ -19,9 +19,9 @@ from typing import Any, Final
 import click
 
 from kube.base.processes import has_ended, process_mark
+from kube.base.table import table
 from kube.cli.errors import CommandError
 from kube.cli.flags.options import output_option
-from kube.cli.table import table
 from kube.store.wal.disk import DirectoryLockedError, OsDisk
 
 OWN_KUBECONFIG: Final = Path("~/.kube/config")

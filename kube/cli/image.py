@@ -16,10 +16,10 @@ from rich.progress import BarColumn, DownloadColumn, TextColumn
 from rich.progress import Progress as Bars
 
 from kube.api.helpers.images import parse_image_name
+from kube.base.table import table
 from kube.cli.errors import CommandError, warn
 from kube.cli.flags.directory import DATA_DIRECTORY
 from kube.cli.flags.options import IMAGE_DIRECTORY, IMAGE_VARIABLE, output_option, registry_options
-from kube.cli.table import table
 from kube.cri.images.credential_helpers import helper_credentials
 from kube.cri.images.keyring import KeyringError, file_credentials, file_helper
 from kube.cri.interface import AuthConfig, Image, ImageSpec, RuntimeServiceError

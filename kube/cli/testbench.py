@@ -9,10 +9,10 @@ import click
 
 from kube.apimachinery.errors import ApiError
 from kube.base.private_files import write_private
+from kube.base.table import table
 from kube.cli.errors import CommandError, in_file
 from kube.cli.flags.options import output_option
 from kube.cli.runner import run
-from kube.cli.table import table
 from kube.cli.target import DEFAULT_HELP, find_kubeconfig
 from kube.client.errors import ConfigNotFoundError, KubeconfigError
 from kube.client.http.codec import JSON, HTTPRequest
@@ -45,7 +45,7 @@ def fault() -> None:
 @click.option("--times", type=int, help="Act so many times.")
 @click.option("--share", type=float, help="Act on this share of the selected requests, such as 0.1.")
 @click.option("--seed", type=int, help="The seed for --share.  [default: 0]")
-@click.option("--status", type=int, help="For fail: 409, 429, 500 or 503.  [default: 500]")
+@click.option("--status", type=int, help="For fail: from 400 to 599.  [default: 500]")
 @click.option("--retry-after", "retryAfter", type=int, help="For 429: seconds until a retry.  [default: 1]")
 @click.option("--seconds", metavar="DURATION", help="For delays: their length, such as 2 or 500ms.")
 @kubeconfig_option

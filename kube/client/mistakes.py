@@ -22,6 +22,7 @@ from kube.apimachinery import serializer
 from kube.apimachinery.arguments import Conversions, as_given
 from kube.apimachinery.errors import ApiError, InvalidError, bad_request
 from kube.apimachinery.meta.v1 import Preconditions
+from kube.client import models
 
 _SHOWN: Final = 5
 _UNKNOWN: Final = re.compile(r'unknown field "(.*?)"')
@@ -32,6 +33,7 @@ TOLERATED: Final[Conversions] = {
     "dry_run": bool,
     "grace_period_seconds": int,
     "limit": int,
+    "name": models.manifest,  # the place of the patch in patch(obj, model)
     "preconditions": lambda given: msgspec.convert(given, serializer.prepared(Preconditions)),
     "resource_version": str,
     "timeout_seconds": lambda given: ceil(float(given)),
@@ -64,6 +66,14 @@ def noting_wrong_types(patch: Any, resource: Resource, subresource: str) -> Iter
             for why in found[:_SHOWN]:
                 error.add_note(why)
         raise
+
+
+def note_missing_status(error: ApiError, resource: Resource, subresource: str) -> None:
+    """A server gives the same 404 for a missing object and for a CRD without the subresource."""
+    if subresource == "status" and resource.is_custom:
+        error.add_note(
+            f"if the object exists, add `subresources: {{status: {{}}}}` to the CRD {resource.group_resource}"
+        )
 
 
 def warn_of_base64(obj: Any) -> None:

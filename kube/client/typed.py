@@ -9,7 +9,7 @@ from typing import Any, Final, Literal
 
 from kube.api.resources import Resource, ResourceTable, builtin_table
 from kube.api.types.core_v1 import Binding, Pod
-from kube.apimachinery import serializer
+from kube.apimachinery import fields, serializer
 from kube.apimachinery.meta.v1 import DeleteOptions, Preconditions, Status
 from kube.base.callbacks import require_sync
 from kube.client.interface import NO_OPTIONS, ObjectList, Options, Patch, PatchType, Request, Transport, Verb
@@ -32,6 +32,9 @@ PatchBody = Patch | bytes | Mapping[str, Any] | Sequence[Any]
 
 PropagationPolicy = Literal["Background", "Foreground", "Orphan"]
 
+Selector = str | Mapping[str, str]
+"""A selector as kubectl takes it, or the values that the labels or fields must have."""
+
 Warnings = list[str] | None
 """See ``Request.warnings``."""
 
@@ -49,8 +52,18 @@ def options_of(**given: Any) -> Options:
         return NO_OPTIONS
     for name, example in _SELECTORS:
         if not isinstance(given.get(name, ""), str):
-            raise TypeError(f'{name} is a string, as in "{example}", not {given[name]!r}')
+            given[name] = _selector_of(name, given[name], example)
     return Options(**given)
+
+
+def _selector_of(name: str, given: object, example: str) -> str:
+    if not isinstance(given, Mapping) or not all(isinstance(each, str) for each in given.values()):
+        raise TypeError(f'{name} is a dict of strings, or a string as in "{example}", not {given!r}')
+    if name == "field_selector":
+        return ",".join(fields.equals(key, value) for key, value in given.items())
+    if any("," in f"{key}{value}" for key, value in given.items()):  # it would begin another requirement
+        raise ValueError(f'a label has no comma: select several values with "app in (a, b)", not {given!r}')
+    return ",".join(f"{key}={value}" for key, value in given.items())
 
 
 def _write_options(dry_run: bool, field_manager: str = "", field_validation: str = "") -> Options:
@@ -120,8 +133,8 @@ class TypedClient:
         kind: Kind[T],
         *,
         namespace: str | None = None,
-        label_selector: str = "",
-        field_selector: str = "",
+        label_selector: Selector = "",
+        field_selector: Selector = "",
         limit: int = 0,
         continue_: str = "",
         resource_version: str | None = None,
@@ -265,8 +278,8 @@ class TypedClient:
         kind: Kind[T],
         *,
         namespace: str | None = None,
-        label_selector: str = "",
-        field_selector: str = "",
+        label_selector: Selector = "",
+        field_selector: Selector = "",
         grace_period_seconds: int | None = None,
         propagation_policy: PropagationPolicy | None = None,
         dry_run: bool = False,

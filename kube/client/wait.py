@@ -5,7 +5,7 @@ Source of the semantics: ``UntilWithSync`` and ``RetryWatcher`` of client-go, an
 
 import asyncio
 import inspect
-from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
+from collections.abc import AsyncGenerator, Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import aclosing
 from typing import Any, Final
 
@@ -18,7 +18,7 @@ from kube.base.backoff import Backoff, BackoffState
 from kube.base.logging import get_logger
 from kube.client.errors import ClientClosedError, WatchFellBehindError
 from kube.client.interface import Options, Request
-from kube.client.typed import TypedClient
+from kube.client.typed import TypedClient, options_of
 from kube.client.watch import Watch
 
 WATCH_AGAIN: Final = Backoff(0.1, 2.0)
@@ -57,27 +57,29 @@ class Retries:
 
 
 async def states_of(
-    client: TypedClient, resource: Resource, name: str, namespace: str, retries: Retries
-) -> AsyncGenerator[Any, None]:
-    """Follow one object without end, with as many watches as necessary. None means that it does not exist."""
-    selector = fields.equals("metadata.name", name)
+    client: TypedClient, resource: Resource, namespace: str, selectors: Mapping[str, Any], retries: Retries
+) -> AsyncGenerator[Collection[Any], None]:
+    """Follow the objects that the selectors match without end, with as many watches as necessary."""
+    objects: dict[str, Any] = {}
     version = ""
     while True:
         saw_event = False
         try:
             if not version:
-                listed = await client.list(resource, namespace=namespace, field_selector=selector)
+                listed = await client.list(resource, namespace=namespace, **selectors)
                 version = listed.resource_version
-                yield next(iter(listed), None)
-            options = Options(
-                field_selector=selector, resource_version=version, timeout_seconds=WATCH_SECONDS
-            )
+                objects = {each.metadata.name: each for each in listed}
+                yield objects.values()
+            options = options_of(resource_version=version, timeout_seconds=WATCH_SECONDS, **selectors)
             request = Request(verb="watch", resource=resource, namespace=namespace, options=options)
             async with Watch[Any](client.transport, request) as events:
                 retries.failure = None
                 async for event in events:
                     saw_event, version = True, events.resource_version
-                    yield None if event.type == "DELETED" else event.object
+                    objects[name := event.object.metadata.name] = event.object
+                    if event.type == "DELETED":
+                        del objects[name]
+                    yield objects.values()
         except (ApiError, WatchFellBehindError) as error:
             retries.tolerate(error)
             version = ""
@@ -85,20 +87,31 @@ async def states_of(
 
 
 class Wait:
-    """One wait for an object. After a timeout, ``last`` and ``retries`` say what it saw."""
+    """One wait for an object, or without a name for all that the selectors match. After a timeout, ``objects`` and
+    ``retries`` say what it saw.
+    """
 
-    def __init__(self, client: TypedClient, resource: Resource, name: str, namespace: str) -> None:
-        self.last: Any = None
+    def __init__(
+        self, client: TypedClient, resource: Resource, name: str, namespace: str, **selectors: Any
+    ) -> None:
+        self.resource, self.name, self.namespace = resource, name, namespace
+        self.objects: Collection[Any] = ()
         self.retries = Retries()
-        self._states = states_of(client, resource, name, namespace, self.retries)
+        self.selectors = {"field_selector": fields.equals("metadata.name", name)} if name else selectors
+        self._states = states_of(client, resource, namespace, self.selectors, self.retries)
+
+    @property
+    def last(self) -> Any:
+        """The first of the objects, or None if there is none."""
+        return next(iter(self.objects), None)
 
     async def until(self, done: Callable[[Any], object], seconds: float | None) -> bool:
-        """Whether ``done``, which may be ``async``, held in time. It gets None while the object does not exist."""
+        """Whether ``done``, which gets ``last`` after each change and may be ``async``, held in time."""
         __tracebackhide__ = True
         limit = asyncio.timeout(seconds)
         try:
             async with aclosing(self._states), limit:
-                async for self.last in self._states:  # noqa: B020  # the loop does not iterate over self
+                async for self.objects in self._states:  # noqa: B020  # the loop does not iterate over self
                     verdict = done(self.last)
                     if await verdict if inspect.isawaitable(verdict) else verdict:
                         break
@@ -177,17 +190,25 @@ def _number(generation: object) -> int:
     return int(str(generation)) if str(generation).isdecimal() else 0
 
 
-def has_condition(name: str) -> Callable[[Any], bool]:
-    """Like ``kubectl wait --for=condition=NAME``: the condition must be true for the object's current
+def _phase(obj: Any) -> str:
+    return getattr(getattr(obj, "status", None), "phase", None) or ""
+
+
+def condition_names(obj: Any) -> Iterator[str]:
+    """The names that ``has_condition`` can find in the object."""
+    return filter(None, (_phase(obj), *(kind for kind, _, _ in _conditions(obj))))
+
+
+def has_condition(name: str, value: str = "True") -> Callable[[Any], bool]:
+    """Like ``kubectl wait --for=condition=NAME=VALUE``: the condition must have the value for the object's current
     generation. The name of a built-in kind's phase, such as Running or Bound, holds in that phase.
     """
     wanted = name.lower()
 
     def holds(obj: Any) -> bool:
         for kind, status, observed in _conditions(obj):
-            if kind.lower() == wanted and status == "True":
+            if kind.lower() == wanted and status == value:
                 return not observed or observed >= obj.metadata.generation
-        phase: str = getattr(getattr(obj, "status", None), "phase", None) or ""
-        return bool(phase) and phase.lower() == wanted
+        return bool(wanted) and value == "True" and _phase(obj).lower() == wanted
 
     return holds

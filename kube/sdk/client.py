@@ -1,62 +1,65 @@
-"""The client for programs, over any transport. It takes what they have, and converts it for ``TypedClient``."""
+"""The client for programs, over any transport. It adds watches, waits and the streams of pods to ``ObjectClient``."""
 
 import os
 import shlex
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Iterable, Mapping, Sequence
-from contextlib import aclosing, asynccontextmanager, nullcontext
-from functools import partial
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Mapping, Sequence
+from contextlib import aclosing, asynccontextmanager
+from datetime import timedelta
+from difflib import get_close_matches
 from subprocess import CompletedProcess
-from typing import TYPE_CHECKING, Any, Literal, Self, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, Final, Literal, Self, cast, overload
 
-from msgspec.structs import replace
+import msgspec
 
 from kube.api.resources import Resource, ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
-from kube.api.types.core_v1 import Event, PodExecOptions, PodLogOptions, Secret
+from kube.api.types.core_v1 import Event, Pod, PodExecOptions, PodLogOptions
 from kube.apimachinery import fields
 from kube.apimachinery.arguments import checked
-from kube.apimachinery.errors import ApiError, bad_request
-from kube.apimachinery.meta.v1 import Preconditions, Status
+from kube.apiserver.testbench.spans import Span, seconds_of
 from kube.base.callbacks import require_sync
+from kube.base.clock import Clock
 from kube.base.on_demand import OnDemand
 from kube.client import mistakes
 from kube.client.custom_kinds import CustomKinds
 from kube.client.http.pod_streams import HTTPPodStreams
 from kube.client.http.transport import HTTPTransport
-from kube.client.interface import ObjectList, Options, Request, Transport, Verb
-from kube.client.keys import HasMetadata
+from kube.client.interface import Request, Transport
 from kube.client.kinds import Kind, T
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
 from kube.client.pods import streams, targets
 from kube.client.pods.streams import PodStreams
-from kube.client.typed import PatchBody, PatchName, PropagationPolicy, TypedClient, options_of
-from kube.client.wait import Wait, has_condition, is_deleted
+from kube.client.typed import Selector, options_of
+from kube.client.wait import Wait, is_deleted
 from kube.client.watch import DEFAULT_BUFFER, Watch
-from kube.sdk.kinds import KindResolver
+from kube.sdk.objects import Object, ObjectClient, Target, pod_by_default
 
 if TYPE_CHECKING:
-    from kube.client.objects import convert, sources
-    from kube.sdk import manifests
-    from kube.why import evidence, report
+    from kube.sdk import waits
+    from kube.why import answer, evidence, report, served_config
+    from kube.why import text as answer_text
 else:
-    # Programs that pass only typed objects don't need them, nor the reader of YAML.
-    convert = OnDemand("kube.client.objects.convert")
-    sources = OnDemand("kube.client.objects.sources")
-    manifests = OnDemand("kube.sdk.manifests")
+    waits = OnDemand("kube.sdk.waits")
+    answer = OnDemand("kube.why.answer")
+    answer_text = OnDemand("kube.why.text")
     evidence = OnDemand("kube.why.evidence")
     report = OnDemand("kube.why.report")  # only failures need it
+    served_config = OnDemand("kube.why.served_config")
 
-Object = HasMetadata | Mapping[str, Any]
-"""A typed object, or a dict with Kubernetes' names."""
-Source = Object | str | bytes | os.PathLike[str] | Iterable["Source"]
-Target: TypeAlias = Kind[T] | T | Mapping[str, Any]
-"""An object itself, ``"deployment/web"``, or a kind that the name follows as the next argument."""
 Predicate = Callable[[T], object] | str
+
+_OTHER_SPELLINGS: Final = {
+    "drain": "Cluster.drain(node)",
+    "exists": "get(kind, name, missing_ok=True), which returns None for a missing object",
+    "patch_status": 'patch(obj, changes, subresource="status")',
+    "replace": "update(obj)",
+}
+"""Methods of other clients, and what to call here."""
 
 
 @checked(**mistakes.TOLERATED)
-class Client(TypedClient):
+class Client(ObjectClient):
     """A client of the Kubernetes API, in process or over HTTPS. It takes typed objects, dicts and manifests, watches,
     waits, and reaches into pods.
 
@@ -72,15 +75,27 @@ class Client(TypedClient):
         namespace: str = "default",
         service_account: str = "",
         streams: Callable[[], PodStreams] | None = None,
+        clock: Clock | None = None,
+        documents: Mapping[str, bytes] | None = None,
     ) -> None:
-        """``streams`` returns the way to the pods for a transport in process."""
+        """For a transport in process, ``streams`` returns the way to the pods, ``clock`` is the cluster's, and ``documents``
+        has the server's pages by path, such as /configz.
+        """
         if not hasattr(transport, "call"):
             raise TypeError("a Client needs a transport: use Cluster.client or Client.from_kubeconfig()")
         require_sync("streams", streams)
-        super().__init__(transport, resources=resources, namespace=namespace, service_account=service_account)
-        self._http: Any = transport if hasattr(transport, "websocket") else None
+        super().__init__(
+            transport, resources=resources, namespace=namespace, service_account=service_account, clock=clock
+        )
         self._local_streams = streams
-        self._kinds = KindResolver(self, cast("HTTPTransport | None", self._http))
+        self._documents = documents or {}
+
+    if not TYPE_CHECKING:  # so that type checkers report misspelt names
+
+        def __getattr__(self, name: str) -> Any:
+            near = get_close_matches(name, [each for each in dir(type(self)) if each[0] != "_"], 1)
+            meant = _OTHER_SPELLINGS.get(name) or "".join(near)
+            raise AttributeError(f"'Client' object has no attribute {name!r}{meant and f': use {meant}'}")
 
     @classmethod
     def from_kubeconfig(
@@ -115,150 +130,16 @@ class Client(TypedClient):
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
 
-    async def get(
-        self,
-        kind: Kind[T],
-        name: str = "",
-        *,
-        namespace: str | None = None,
-        resource_version: str | None = None,
-    ) -> T:
-        """``get(Pod, "web")`` or ``get("pod/web")``. ``resource_version="0"`` lets the server answer from its cache."""
-        known: Any = kind
-        if not name:
-            known, name, namespace = await self._target(kind, name, namespace)
-        found: T = await super().get(known, name, namespace=namespace, resource_version=resource_version)
-        return found
+    async def version(self) -> dict[str, str]:
+        """The server's /version, with ``major``, ``minor`` and ``gitVersion``."""
+        from kube.apiserver.endpoints.health import version_document  # noqa: PLC0415  # few programs ask
 
-    # Writing
+        page = version_document() if self._http is None else await self._http.get_raw("/version")
+        return cast("dict[str, str]", msgspec.json.decode(page))
 
-    async def apply(
-        self,
-        source: Source,
-        *,
-        namespace: str | None = None,
-        field_manager: str = "kube-actors",
-        force: bool = False,
-        dry_run: bool = False,
-    ) -> tuple[Any, ...]:
-        """Create or change objects by server-side apply, and return them in the order of ``source``: a dict, a typed
-        object, YAML or JSON text, the path of a file or folder, or a list of these.
-
-        Namespaces and definitions are applied first. ``namespace`` is for objects that name none, and ``force`` takes fields
-        from other managers. Raises ApiError (400) before anything is written if the source is invalid, and the server's
-        error at the first object that it refuses.
-        """
-        patch = partial(
-            self.patch, type="apply", field_manager=field_manager, field_validation="Strict", force=force
-        )
-        return await manifests.apply(sources.read(source), self._decode, patch, namespace, dry_run=dry_run)
-
-    async def create_from_manifest(
-        self,
-        text: Source,
-        *,
-        namespace: str | None = None,
-        dry_run: bool = False,
-        source: str = "the manifest",
-    ) -> tuple[Any, ...]:
-        """Like ``apply``, but it creates the objects, in their order. A string is always a text, which error messages call
-        ``source``.
-        """
-
-        async def write(item: "sources.Item", obj: Any, dry_run: bool) -> Any:
-            return await self.create(
-                item.tree, namespace=obj.metadata.namespace or namespace, dry_run=dry_run
-            )
-
-        items = list(
-            sources.read(f"{text}\n" if isinstance(text, str) and "\n" not in text else text, source)
-        )
-        return tuple(await manifests.write_all(items, self._decode, write, dry_run=dry_run))
-
-    async def patch(
-        self,
-        kind: Target[T],
-        name: str | PatchBody,
-        patch: PatchBody | None = None,
-        *,
-        type: PatchName | None = None,  # noqa: A002  # kubectl patch --type
-        namespace: str | None = None,
-        subresource: str = "",
-        dry_run: bool = False,
-        field_manager: str = "",
-        field_validation: str = "",
-        force: bool = False,
-    ) -> T:
-        """``patch("pod", "web", changes)`` or ``patch(obj, changes)``. Without a type, a list is a JSON patch, and a dict
-        is a strategic merge patch, or for a custom resource a merge patch. The type ``apply`` needs a ``field_manager``.
-
-        An unknown field is left out with a warning, or refused with ``field_validation="Strict"``.
-        """
-        if patch is None:
-            name, patch = "", name
-        if not isinstance(name, str) or (isinstance(patch, str) and not name):
-            raise TypeError('pass a kind, a name and a patch: patch("pod", "web", {"metadata": ...})')
-        resource, name, namespace = await self._target(kind, name, namespace)
-        with mistakes.noting_wrong_types(patch, resource, subresource):
-            return await super().patch(
-                resource,
-                name,
-                patch,
-                type=type,
-                namespace=namespace,
-                subresource=subresource,
-                dry_run=dry_run,
-                field_manager=field_manager,
-                field_validation=field_validation,
-                force=force,
-            )
-
-    async def delete(
-        self,
-        kind: Target[T],
-        name: str = "",
-        *,
-        namespace: str | None = None,
-        grace_period_seconds: int | None = None,
-        propagation_policy: PropagationPolicy | None = None,
-        preconditions: Preconditions | None = None,
-        dry_run: bool = False,
-    ) -> T | Status:
-        """``delete(obj)`` or ``delete(Pod, "web")``. Returns the object if it still exists (graceful deletion,
-        finalizers), else the deleted object or a Status.
-        """
-        resource, name, namespace = await self._target(kind, name, namespace)
-        return await super().delete(
-            resource,
-            name,
-            namespace=namespace,
-            grace_period_seconds=grace_period_seconds,
-            propagation_policy=propagation_policy,
-            preconditions=preconditions,
-            dry_run=dry_run,
-        )
-
-    async def scale(
-        self,
-        kind: Target[Any],
-        name: str | int = "",
-        replicas: int | None = None,
-        *,
-        namespace: str | None = None,
-    ) -> None:
-        """``scale("deployment", "web", 3)`` or ``scale(obj, 3)``. It does not wait for the pods."""
-        if isinstance(name, int):
-            replicas = name
-            name = ""
-        if replicas is None:
-            raise TypeError(
-                'pass the replicas as a number, as in scale("deployment", "web", 3) or scale(obj, 3)'
-            )
-        resource, name, namespace = await self._target(kind, name, namespace)
-        if resource.subresource("scale") is None:
-            raise bad_request(f"{resource.group_resource} can't be scaled: they have no subresource scale")
-        patch = {"spec": {"replicas": replicas}}
-        await self.patch(resource, name, patch, type="merge", namespace=namespace, subresource="scale")
+    async def _read_path(self, path: str) -> bytes:
+        """In process, it raises KeyError for a page that the server lacks."""
+        return self._documents[path] if self._http is None else cast("bytes", await self._http.get_raw(path))
 
     # Watching and waiting
 
@@ -267,8 +148,8 @@ class Client(TypedClient):
         kind: Kind[T],
         *,
         namespace: str | None = None,
-        label_selector: str = "",
-        field_selector: str = "",
+        label_selector: Selector = "",
+        field_selector: Selector = "",
         resource_version: str | None = None,
         timeout_seconds: int | None = None,
         bookmarks: bool = False,
@@ -294,32 +175,71 @@ class Client(TypedClient):
 
         return Watch(self.transport, request, buffer, resource_version or "")
 
+    @overload
     async def wait_for(
         self,
         kind: Target[T],
-        name: Predicate[T],
+        name: Predicate[T] = "",
         predicate: Predicate[T] | None = None,
         *,
         namespace: str | None = None,
-        timeout: float | None = 30.0,  # noqa: ASYNC109  # kubectl wait's own option
-    ) -> T:
+        condition: str | None = None,
+        timeout: Span | None = 30.0,  # noqa: ASYNC109  # kubectl wait's own option
+    ) -> T: ...
+    @overload
+    async def wait_for(
+        self,
+        kind: Kind[T],
+        name: Predicate[T] = "",
+        *,
+        label_selector: Selector,
+        namespace: str | None = None,
+        condition: str | None = None,
+        timeout: Span | None = 30.0,  # noqa: ASYNC109  # as above
+    ) -> tuple[T, ...]: ...
+    async def wait_for(
+        self,
+        kind: Target[T],
+        name: Predicate[T] = "",
+        predicate: Predicate[T] | None = None,
+        *,
+        label_selector: Selector | None = None,
+        namespace: str | None = None,
+        condition: str | None = None,
+        timeout: Span | None = 30.0,  # noqa: ASYNC109  # as above
+    ) -> T | tuple[T, ...]:
         """Wait until the object exists and ``predicate`` holds, which may be ``async``, or until it has the condition or
-        phase with that name: ``wait_for("deployment", "web", "Available")`` or ``wait_for(pod, "Running")``.
+        phase with that name: ``wait_for("deployment/web", "Available")`` or ``wait_for(pod, "Running")``. Without
+        either, wait until it is ready.
 
-        The wait outlasts restarts of the server. After ``timeout`` seconds, a TimeoutError says what it saw last, and why
-        the object's pods do not run.
+        With ``label_selector`` in place of a name, wait until at least one object matches and all of them qualify, and
+        return them all. The wait outlasts restarts of the server. After ``timeout``, a TimeoutError says what it saw
+        last, and why the object's pods do not run.
         """
         __tracebackhide__ = True
-        if predicate is None:
+        is_many = label_selector is not None
+        if name and predicate is None and (is_many or not _lacks_name(kind)):
             name, predicate = "", name
-        if not isinstance(name, str) or (not name and _lacks_name(kind)):
+        if (
+            not isinstance(name, str)
+            or (predicate and condition)
+            or _lacks_name(kind) != (bool(name) != is_many)
+        ):
             raise TypeError(
-                'pass a kind, a name and a condition or function: wait_for("pod", "web", "Ready")'
+                'pass a kind, a name and a condition or function: wait_for("pod", "web", "Ready"), '
+                'or wait_for("pods", "Ready", label_selector="app=web")'
             )
-        holds = has_condition(predicate) if isinstance(predicate, str) else predicate
-        target = await self._target(kind, name, namespace)
-        found: T = await self._wait(*target, timeout, lambda obj: obj is not None and holds(obj))
-        return found
+        goal = waits.Goal(predicate or condition)
+        if is_many:
+            resource = await self.discover(cast("Kind[T]", kind))
+            wait = Wait(
+                self, resource, "", self._namespace(resource, namespace), label_selector=label_selector
+            )
+        else:
+            wait = Wait(self, *await self._target(kind, name, namespace))
+        if not await wait.until(lambda _: goal.is_met(wait.objects), _seconds(timeout)):
+            raise await self._timeout_error(wait, goal.unmet, goal.hint())
+        return tuple(wait.objects) if is_many else cast("T", wait.last)
 
     async def wait_for_deletion(
         self,
@@ -327,34 +247,50 @@ class Client(TypedClient):
         name: str = "",
         *,
         namespace: str | None = None,
-        timeout: float | None = 30.0,  # noqa: ASYNC109  # as above
+        timeout: Span | None = 30.0,  # noqa: ASYNC109  # as above
     ) -> None:
         """Wait until the object is gone, even if a new one has taken its name.
 
-        Raises TimeoutError after ``timeout`` seconds.
+        Raises TimeoutError after ``timeout``.
         """
         __tracebackhide__ = True
-        await self._wait(*await self._target(kind, name, namespace), timeout, is_deleted(_uid_of(kind)))
+        wait = Wait(self, *await self._target(kind, name, namespace))
+        if not await wait.until(is_deleted(_uid_of(kind)), _seconds(timeout)):
+            raise await self._timeout_error(wait, wait.last)
 
-    async def _wait(
-        self,
-        resource: Resource,
-        name: str,
-        namespace: str,
-        seconds: float | None,
-        done: Callable[[Any], object],
-    ) -> Any:
-        __tracebackhide__ = True
-        wait = Wait(self, resource, name, namespace)
-        if await wait.until(done, seconds):
-            return wait.last
+    async def _timeout_error(self, wait: Wait, last: Any, hint: str = "") -> TimeoutError:
+        resource, name = wait.resource, wait.name if last is None else last.metadata.name
         if (failure := wait.retries.failure) is not None:
             why = f"The last request failed: {failure}"
+        elif name:
+            why = await report.last_state(self, self.logs, resource, name, wait.namespace, last=last)
         else:
-            why = await report.last_state(self, self.logs, resource, name, namespace, last=wait.last)
-        raise TimeoutError(
-            f"timed out waiting for the condition on {resource.group_resource}/{name}\n{why}"
-        ) from failure
+            where = f" in the namespace {wait.namespace}" if wait.namespace else ""
+            why = f"No {resource.kind}{where} matches {wait.selectors['label_selector']}."
+        what = f"{resource.group_resource}/{name}".rstrip("/")
+        error = TimeoutError(f"timed out waiting for the condition on {what}\n{hint}{why}")
+        error.__cause__ = failure
+        return error
+
+    async def why(self, kind: Target[Any], name: str = "", *, namespace: str | None = None) -> str:
+        """What ``kube why`` prints about a pod or a workload: ``why(pod)`` or ``why("deployment/web")``."""
+
+        def read_log(pod: Pod, container: str, is_previous: bool) -> Coroutine[Any, Any, str]:
+            return self.logs(pod, container=container, previous=is_previous, tail_lines=5)
+
+        resource, name, namespace = await self._target(
+            kind if name else pod_by_default(kind), name, namespace
+        )
+        notes: list[str] = []
+        found = await answer.why(
+            self,
+            f"{resource.plural}/{name}",
+            namespace=namespace,
+            now=self.clock.now(),
+            read_log=read_log,
+            configuration=await served_config.served_scheduler_config(self._read_path, notes.append),
+        )
+        return "\n".join((*answer_text.lines(found, report.WIDTH), *notes))
 
     async def events(
         self, kind: Target[Any], name: str = "", *, namespace: str | None = None
@@ -456,8 +392,7 @@ class Client(TypedClient):
             raise TypeError(
                 f'pass a pod, its name or a text like "deployment/web", not {type(given).__name__}'
             )
-        target = f"pod/{given}" if isinstance(given, str) and "/" not in given else given
-        resource, name, namespace = await self._target(target, "", namespace)
+        resource, name, namespace = await self._target(pod_by_default(given), "", namespace)
         return await targets.request(
             self, await self.get(resource, name, namespace=namespace), subresource, wish
         )
@@ -471,100 +406,11 @@ class Client(TypedClient):
             )
         return HTTPPodStreams(self._http)
 
-    # What programs have, as TypedClient needs it
 
-    async def discover(self, kind: Kind[Any]) -> Resource:
-        """The row of a kind. Over HTTP, the server is asked about one that the client does not know yet."""
-        return await self._kinds.find(self.resource, kind)
-
-    async def _target(self, given: Any, name: str, namespace: str | None) -> tuple[Resource, str, str]:
-        """The row, name and namespace of a ``Target``."""
-        if isinstance(given, Mapping):
-            resource, metadata = (
-                await self._kinds.by_type(*convert.type_of(given)),
-                given.get("metadata") or {},
-            )
-            name, namespace = metadata.get("name", ""), namespace or metadata.get("namespace")
-        elif isinstance(given, str) and not name:
-            kind, _, name = given.partition("/")
-            resource = await self.discover(kind)
-        elif isinstance(given, type) or not hasattr(given, "metadata"):
-            resource = await self.discover(given)
-        else:
-            resource = await self._kinds.by_type(given.api_version, given.kind)
-            name, namespace = given.metadata.name, namespace or given.metadata.namespace
-        if not name:
-            raise ValueError("resource name may not be empty")
-        return resource, name, self._namespace(resource, namespace)
-
-    async def _decode(self, item: "sources.Item", *, lenient: bool = False) -> tuple[Any, ApiError | None]:
-        """The typed object. Over HTTP, unknown fields are for the server to refuse, since it may be newer."""
-        try:
-            await self._kinds.by_type(*item.type)
-        except LookupError as unknown_kind:
-            try:
-                item.decode(self.resources)
-            except ApiError as error:  # it has the item's line
-                for problem in str(unknown_kind).split("; ")[1:]:
-                    error.add_note(problem)
-                raise
-        if self._http is None and not lenient:
-            return item.decode(self.resources), None
-        return item.decode_leniently(self.resources)
-
-    async def _write(
-        self, verb: Verb, obj: Any, namespace: str | None, options: Options, subresource: str = "", **_: Any
-    ) -> Any:
-        warnings: list[str] = []
-        body, unknown = None, None
-        if type(obj) is Secret:
-            mistakes.warn_of_base64(obj)
-        elif isinstance(obj, Mapping):
-            tree, lenient = obj, options.field_validation in ("Ignore", "Warn")
-            obj, unknown = await self._decode(sources.Item(tree), lenient=lenient)
-            if unknown is not None and self._http is not None:
-                body, options = tree, replace(options, field_validation=options.field_validation or "Strict")
-            elif unknown is not None and options.field_validation == "Warn":
-                warnings += unknown.message.split("; ")
-        elif type(obj) not in self._rows:
-            await self._learn_kind_of(obj)
-        try:
-            with nullcontext() if unknown is None else manifests.blaming(unknown):
-                written = await super()._write(
-                    verb, obj, namespace, options, subresource, warnings=warnings, body=body
-                )
-        except (ApiError, AttributeError, TypeError) as error:
-            if getattr(error, "code", 400) == 400 and (better := mistakes.refusal(obj, type(obj))):
-                raise better from None
-            raise
-        return self._after_write(written, options, warnings)
-
-    async def _learn_kind_of(self, obj: Any) -> None:
-        if isinstance(obj, type) or not hasattr(obj, "api_version"):
-            raise TypeError(
-                f"pass a dict or an object, not {type(obj).__name__}: apply takes texts, paths and lists"
-            )
-        await self._kinds.by_type(obj.api_version, obj.kind)
-
-    async def _named(
-        self, verb: Verb, kind: Kind[Any], name: str, namespace: str | None, options: Options, **more: Any
-    ) -> Any:
-        known = kind if isinstance(kind, type | Resource) else await self.discover(kind)
-        warnings: list[str] = []
-        answer = await super()._named(verb, known, name, namespace, options, warnings=warnings, **more)
-        return answer if verb in ("get", "delete") else self._after_write(answer, options, warnings)
-
-    def _after_write(self, written: Any, options: Options, warnings: list[str]) -> Any:
-        if warnings:
-            mistakes.warn_of_dropped_fields(warnings, written)
-        if type(written) is CustomResourceDefinition and not options.dry_run:
-            self._kinds.expect(written)
-        return written
-
-    async def _collection(
-        self, verb: Verb, kind: Kind[Any], namespace: str | None, options: Options
-    ) -> ObjectList[Any]:
-        return await super()._collection(verb, await self.discover(kind), namespace, options)
+def _seconds(timeout: Span | None) -> float | None:
+    return (
+        seconds_of(timeout, "the timeout", is_jump=True) if isinstance(timeout, str | timedelta) else timeout
+    )
 
 
 def _lacks_name(target: Any) -> bool:

@@ -96,7 +96,7 @@ async def kube_cluster(
 ) -> AsyncIterator["Cluster"]:
     """A cluster for this test alone, on the test's event loop.
 
-    ``@pytest.mark.kube_cluster(nodes=3, manifests="deploy")`` passes arguments to ``Cluster``, and applies manifests.
+    ``@pytest.mark.kube_cluster(nodes=3, manifests="deploy")`` passes arguments to ``Cluster``.
     """
     from kube.actors.cluster.cluster import Cluster  # noqa: PLC0415  # see the module
     from kube.testing.watchdog import Watchdog  # noqa: PLC0415  # see the module
@@ -111,10 +111,7 @@ async def kube_cluster(
         return [] if instance is None else instance.sockets()
 
     settings, loop = _settings(request, kube_snapshot), asyncio.get_running_loop()
-    manifests = settings.pop("manifests", None)
     async with Cluster(**settings) as cluster:
-        if manifests is not None:
-            await cluster.client.apply(manifests)
         _report_with(request, report)
         with ExitStack() as parts:
             if cluster.url:

@@ -29,9 +29,11 @@ class BlockingClient(Blocking):
     delete_collection = blocking(Client.delete_collection)
     discover = blocking(Client.discover)
     events = blocking(Client.events)
+    evict = blocking(Client.evict)
     exec = blocking(Client.exec)
     follow_logs = blocking_stream(Client.follow_logs)
     get = blocking(Client.get)
+    get_scale = blocking(Client.get_scale)
     get_subresource = blocking(Client.get_subresource)
     learn_custom_resources = blocking(Client.learn_custom_resources)
     list = blocking(Client.list)
@@ -39,12 +41,16 @@ class BlockingClient(Blocking):
     patch = blocking(Client.patch)
     port_forward = blocking_context(Client.port_forward)
     scale = blocking(Client.scale)
+    set_condition = blocking(Client.set_condition)
     update = blocking(Client.update)
+    update_scale = blocking(Client.update_scale)
     update_status = blocking(Client.update_status)
     update_subresource = blocking(Client.update_subresource)
+    version = blocking(Client.version)
     wait_for = blocking(Client.wait_for)
     wait_for_deletion = blocking(Client.wait_for_deletion)
     watch = blocking_stream(Client.watch)
+    why = blocking(Client.why)
 
 
 class BlockingRule(Blocking):
@@ -98,7 +104,7 @@ class KubeServer(Blocking):
     """``with KubeServer(nodes=3) as server`` runs a ``Cluster`` in a thread, and serves HTTPS on a free port of
     127.0.0.1. The methods of the cluster and of its client block.
 
-    ``manifests`` is applied at the start, as by ``Client.apply``. ``settings`` are the arguments of ``Cluster``.
+    ``settings`` are the arguments of ``Cluster``.
     """
 
     client: BlockingClient
@@ -109,9 +115,8 @@ class KubeServer(Blocking):
     """The path of the administrator's kubeconfig. It is a string, because the official client takes no Path."""
     url: str
 
-    def __init__(self, *, manifests: Any = None, **settings: Any) -> None:
+    def __init__(self, **settings: Any) -> None:
         super().__init__(Cluster(**{"listen": ("127.0.0.1", 0), **settings}), LoopThread())
-        self._manifests = manifests
 
     def __enter__(self) -> Self:
         with ExitStack() as parts:
@@ -122,8 +127,6 @@ class KubeServer(Blocking):
             self.faults = BlockingFaults(self._target.faults, self._thread)
             self.kubeconfig = str(Path(parts.enter_context(TemporaryDirectory(prefix="kube-")), "kubeconfig"))
             kubeconfig.write(self.kubeconfig, self._call("kubeconfig"))
-            if self._manifests is not None:
-                self.client.apply(self._manifests)
             self._parts = parts.pop_all()
         return self
 
@@ -132,6 +135,7 @@ class KubeServer(Blocking):
 
     add_node = blocking(Cluster.add_node)
     advance = blocking(Cluster.advance)
+    drain = blocking(Cluster.drain)
     fail_node = blocking(Cluster.fail_node)
     kill_node = blocking(Cluster.kill_node)
     mend_node = blocking(Cluster.mend_node)

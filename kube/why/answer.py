@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kube.api.helpers.nodes import is_simulated
 from kube.api.helpers.pods import MIRROR_POD_ANNOTATION
 from kube.api.helpers.references import secrets_of, volume_claims_of
 from kube.api.printers.pods import POD as POD_COLUMNS
@@ -51,6 +52,8 @@ class PodAnswer(Struct, frozen=True, rename="camel"):
     """Why it is on its node, or why no node fits. None for a gated pod, and if ``notes`` say what could not be read."""
     notes: tuple[str, ...] = ()
     """What could not be read."""
+    simulated: bool = False
+    """Whether its node is simulated, so that its images do not run."""
 
 
 class Answer(Struct, frozen=True, rename="camel"):
@@ -193,6 +196,7 @@ async def _about(
         findings=await _redacted(client, pod, findings(evidence)),
         decision=made,
         notes=tuple(notes),
+        simulated=evidence.node is not None and is_simulated(evidence.node),
     )
 
 

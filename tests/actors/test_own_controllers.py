@@ -79,3 +79,42 @@ def test_an_exception_in_reconcile_goes_to_the_programs_log_or_else_to_standard_
     done = subprocess.run([sys.executable, "-c", PROGRAM, used], capture_output=True, text=True, check=True)
     assert "no attribute 'no_such_brush'" in getattr(done, used)
     assert getattr(done, unused) == ""
+
+
+OTHER_CODE = """
+import asyncio
+from kube import Cluster, Informer
+from kube.actors import Actor
+
+class Mine(Actor):
+    def receive(self, message):
+        self.context.log.warning("a warning of an actor")
+        received.set()
+        raise RuntimeError("an error of an actor")
+
+class Plugin:
+    name = "Plugin"
+    def filter(self, state, pod, node):
+        raise RuntimeError("an error of a plugin")
+
+def index(obj):
+    raise RuntimeError("an error of an index")
+
+async def main():
+    async with Cluster(scheduler_plugins={"Plugin": Plugin}) as cluster:
+        (await cluster.system.start(Mine, name="mine")).tell("")
+        await received.wait()
+        async with Informer(cluster.client, "nodes", indexes={"a": index}) as nodes:
+            await nodes.wait_synced()
+        await cluster.client.apply("{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, image: a}]}}")
+        await cluster.client.wait_for("pod/a", "condition=PodScheduled=False")
+
+received = asyncio.Event()
+asyncio.run(main())
+"""
+
+
+def test_the_programs_other_code_is_heard_on_standard_error_too():
+    done = subprocess.run([sys.executable, "-c", OTHER_CODE], capture_output=True, text=True, check=True)
+    for what in ("a warning of an actor", "error of an actor", "error of an index", "error of a plugin"):
+        assert what in done.stderr

@@ -23,11 +23,12 @@ def test_a_library_writes_nothing_and_configures_nobody():
         "from kube.base.logging import get_logger\n"
         "get_logger('kube.test').info('hidden')\n"
         "assert 'structlog' not in sys.modules\n"
-        "get_logger('kube.test').error('hidden too')\n"
+        "import kube\n"
+        "exec(compile('get_logger(__name__).error(__name__)', kube.__file__, 'exec'))  # as a line of the library\n"
         "import structlog\n"
         "assert not structlog.is_configured()\n"
         "assert (list(logging.getLogger().handlers), logging.getLogger().level) == before\n"
-        "assert [type(h).__name__ for h in logging.getLogger('kube').handlers] == ['NullHandler']\n"
+        "assert [type(h).__name__ for h in logging.getLogger('kube').handlers] == ['_LastResort']\n"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")

@@ -42,13 +42,12 @@ class Recording:
         return request.body
 
 
-async def test_a_list_is_gone_through_and_a_selector_is_text(client):
+async def test_a_list_is_gone_through_and_a_selector_is_a_string_or_a_dict(client):
     made = await client.create(pod("a", app="web"))
     assert list(await client.list(Pod, label_selector="app=web")) == [made]
-    with pytest.raises(TypeError, match=r'label_selector is a string, as in "app=web,.*", not \{'):
-        await client.list(Pod, label_selector={"app": "web"})
-    with pytest.raises(TypeError, match=r"not \{\}"):
-        await client.list(Pod, label_selector={})
+    assert list(await client.list(Pod, label_selector={})) == [made]
+    with pytest.raises(TypeError, match=r'or a string as in "app=web,.*", not \['):
+        await client.list(Pod, label_selector=["app=web"])
 
 
 @pytest.mark.parametrize(

@@ -191,7 +191,7 @@ async def test_an_async_predicate_is_awaited(client):
     await client.wait_for("configmap", "counted", is_second)
     assert seen == ["1", "2"]
     with pytest.raises(TypeError, match="a name and a condition"):
-        await client.wait_for("configmap", "counted")
+        await client.wait_for("configmap", is_second)
 
 
 async def test_logs_are_read_and_followed(client):
@@ -331,14 +331,14 @@ async def test_wrong_types_of_arguments_are_named(client):
         (lambda: client.list("pods", namespace=["a"]), "namespace: pass str, not list"),
         (lambda: client.logs("deployment/web", tail_lines="1"), "tail_lines: pass int, not str"),
         (lambda: client.scale("deployment/web", "3"), "pass the replicas as a number"),
-        (lambda: kube.Informer(client, "pods", label_selector={"a": "b"}), "label_selector is a string"),
+        (lambda: kube.Informer(client, "pods", label_selector=["a=b"]), "label_selector is a dict"),
         (lambda: kube.Informer(None, "pods"), "pass a Client"),
         (lambda: kube.Client("https://127.0.0.1:6443"), "from_kubeconfig"),
         (lambda: kube.to_yaml("web"), "pass an object such as a Pod"),
         (lambda: kube.from_dict({}, "pod"), "kind is a type such as Pod"),
         (lambda: client.logs(3), "pass a pod, its name"),
         (lambda: client.exec("deployment/web", ["sleep", 1]), r"command\[1\]: pass str, not int"),
-        (lambda: client.wait_for("pod", "web", "Ready", timeout="30s"), "timeout: pass a number, not str"),
+        (lambda: client.wait_for("pod", "web", "Ready", timeout=[30]), "timeout: pass a number or"),
     ):
         with pytest.raises(TypeError, match=message):
             await call()

@@ -91,6 +91,8 @@ async def test_a_browser_follows_the_cluster() -> None:
         await browser.open(page.link)
         await browser.until(f"{ROWS}.some(text => /^webdefaultRunning1/.test(text))")
         assert "token" not in await browser.run("return location.href")
+        mark = "return getComputedStyle(document.querySelector('.simulated .status'), '::after').content"
+        assert "simulated" in await browser.run(mark)
 
         # Changes arrive by themselves, and users' text stays text.
         now = from_seconds(SystemClock().now())

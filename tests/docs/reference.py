@@ -47,6 +47,7 @@ ATTRIBUTES = {
     "Cluster": ("config: ClusterConfig",),
     "Context": ("system: ActorSystem", "clock: Clock", "metrics: Metrics", "path: str", "self_ref: Ref[M]"),
     "KubeconfigError": ("path: Path | None",),
+    "ObjectClient": ("clock: Clock",),
     "PodProgram": (
         "name: str",
         "namespace: str",
@@ -64,6 +65,7 @@ DECORATORS = {
     "classmethod": "classmethod",
     "staticmethod": "staticmethod",
     "contextmanager": "contextmanager",
+    "asynccontextmanager": "asynccontextmanager",
 }
 """The decorators that change how a function is used, and how the page shows them."""
 BLOCKING = {
@@ -122,7 +124,7 @@ def _blocking(node: ast.Assign, owner: type) -> str:
     name = node.targets[0].id
     method = inspect.unwrap(getattr(owner, name))
     origin = _definitions(method.__module__)[method.__qualname__.partition(".")[0]]
-    original = next(each for each in origin.body if getattr(each, "name", "") == name)
+    original = next(each for each in reversed(origin.body) if getattr(each, "name", "") == name)
     returns = original.returns
     if isinstance(original, ast.FunctionDef) or node.value.func.id != "blocking":
         inner = returns.slice.elts if isinstance(returns.slice, ast.Tuple) else [returns.slice]
@@ -145,6 +147,8 @@ def _members(cls: type) -> Iterator[str]:
             yield attribute
         for node in definition.body:
             match node:
+                case ast.AsyncFunctionDef(decorator_list=[ast.Name(id="overload")]):
+                    continue  # the implementation has all arguments
                 case ast.FunctionDef(name=name) | ast.AsyncFunctionDef(name=name):
                     is_hidden = name != "__init__" if hidden is ... else name in hidden
                     text = "" if is_hidden else _function(node, name)

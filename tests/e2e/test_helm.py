@@ -35,7 +35,7 @@ def helm(kubectl: Kubectl, namespace: str) -> Helm:
             check=False,
         )
         assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout
+        return done.stdout + (done.stderr if command == "test" else "")
 
     return run
 
@@ -97,3 +97,15 @@ def test_the_manifests_apply_from_either_side(
     kubectl("delete", "-n", namespace, "--timeout=30s", "-f", "-", stdin=manifests)
     kubectl.gone("get", "pods", "-n", namespace, "-o", "name")
     assert left(kubectl, namespace) == set()
+
+
+def test_helm_says_that_its_test_is_only_simulated(helm: Helm, tmp_path: Path) -> None:
+    chart = tmp_path / "chart"
+    (chart / "templates").mkdir(parents=True)
+    (chart / "Chart.yaml").write_text("{apiVersion: v2, name: shop, version: 1.0.0}")
+    (chart / "templates/test.yaml").write_text(
+        "apiVersion: v1\nkind: Pod\nmetadata: {name: smoke, annotations: {helm.sh/hook: test}}\n"
+        "spec: {restartPolicy: Never, containers: [{name: a, image: curl}]}"
+    )
+    helm("install", str(chart))
+    assert "gets a simulated node, which does not run curl" in helm("test")

@@ -1,11 +1,12 @@
 """The API server of a cluster: its keys and options, and its clients in this process."""
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
 from kube.actors.api_server import ApiServer
 from kube.actors.cluster.config import RUNTIMES, ClusterConfig
 from kube.actors.runtime.system import ActorSystem
+from kube.api.types.core_v1 import Pod
 from kube.apiserver.authentication.jwt import SigningKey
 from kube.apiserver.coordination.session import Session
 from kube.apiserver.coordination.stored_authority import (
@@ -26,6 +27,7 @@ from kube.base.clock import Clock
 from kube.client.interface import Transport
 from kube.client.isolation import IsolatedTransport
 from kube.client.typed import TypedClient
+from kube.cri.programs.rules import ImageRule, has_rule
 from kube.store.kv import Store
 
 if TYPE_CHECKING:
@@ -99,9 +101,11 @@ class ClusterApi:
             return self._server
 
         await system.start(make, name="api-server")
-        self._make_client = lambda: self._new_client(system, find_kubelet)
+        self._make_client = lambda: self._new_client(system, find_kubelet, documents)
 
-    def _new_client(self, system: ActorSystem, find_kubelet: FindKubelet) -> "Client":
+    def _new_client(
+        self, system: ActorSystem, find_kubelet: FindKubelet, documents: Mapping[str, bytes]
+    ) -> "Client":
         from kube.sdk.client import Client  # noqa: PLC0415  # the cluster's own components don't use it
 
         transport: Transport = IsolatedTransport(LocalTransport(self.loopback.outside(), ADMIN))
@@ -110,7 +114,11 @@ class ClusterApi:
 
             transport = TracedTransport(transport, tracer)
         return Client(
-            transport, resources=self.loopback.resources, streams=lambda: self._streams(find_kubelet)
+            transport,
+            resources=self.loopback.resources,
+            streams=lambda: self._streams(find_kubelet),
+            clock=system.clock,
+            documents=documents,
         )
 
     def _streams(self, find_kubelet: FindKubelet) -> "LocalPodStreams":
@@ -143,11 +151,19 @@ class ClusterApi:
             service_range=config.service_cluster_ip_range,
             enabled_plugins=frozenset(config.enable_admission_plugins),
             disabled_plugins=frozenset(config.disable_admission_plugins),
+            unscripted=None if config.listen is None else self._unscripted_images,  # Helm needs HTTPS
             watches_first=config.watches_first,
             max_events=config.max_events,
             documents=documents,
             encryption=config.encryption,
         )
+
+    def _unscripted_images(self, pod: Pod) -> list[str]:
+        from kube.kubelet.simulated.pod_rules import unscripted  # noqa: PLC0415  # only Helm tests need it
+
+        script, programs = self._config.script, cast("Sequence[ImageRule]", self._config.programs)
+        images = {each.image for each in unscripted(pod, () if script is None else script.pods)}
+        return sorted(each for each in images if not has_rule(programs, each))
 
     def obstacle(self) -> str:
         """The last error that has delayed the server's start, or ""."""

@@ -138,6 +138,12 @@ class Cluster:
         except BaseException:
             await self.stop()
             raise
+        try:
+            if self.config.manifests is not None:
+                await self.client.apply(self.config.manifests)
+        except BaseException:
+            await self.stop()
+            raise
 
     async def _start(self) -> None:
         config, clock = self.config, self._clock
@@ -445,11 +451,21 @@ class Cluster:
         """
         return self._api.kubeconfig(name)
 
-    async def add_node(self, config: KubeletConfig) -> None:
-        """Start another node, and wait until it is Ready."""
+    async def add_node(self, config: KubeletConfig | str) -> None:
+        """Start another node, and wait until it is Ready. A name stands for a node with the default configuration."""
+        if isinstance(config, str):
+            config = _running(self._machines).default_config(config)
         await (await self._add(config)).start(self.system)
         await self.client.wait_for(Node, config.node_name, is_node_ready, timeout=START_SECONDS)
         _running(self._machines).plan_failures((config.node_name,))
+
+    async def drain(self, name: str, *, timeout: "Span" = 30.0) -> None:  # noqa: ASYNC109  # as wait_for
+        """Cordon a node, evict its pods as their PodDisruptionBudgets allow, and wait until they are gone. DaemonSet pods and
+        static pods stay. Raises TimeoutError, which names the pods that are left.
+        """
+        from kube.actors.cluster.drain import drain  # noqa: PLC0415  # only tests need it
+
+        await drain(self.client, name, timeout)
 
     async def kill_node(self, name: str, *, evict: bool = False) -> None:
         """Cut a node's power until ``mend_node``: its heartbeats end and its containers vanish. The API server is not told,

@@ -16,7 +16,7 @@ from msgspec.structs import force_setattr
 from kube.api.helpers.services import DEFAULT_CIDR
 from kube.api.resources import OPTIONAL_VERSIONS
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apimachinery.arguments import Conversions, accepted, as_given
+from kube.apimachinery.arguments import Conversions, accepted, as_given, unknown_argument
 from kube.apiserver.audit.options import AuditOptions
 from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authorization.options import AuthorizationOptions
@@ -93,6 +93,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """Start as a copy of this: the result of ``Cluster.snapshot``, its file, or a dump of a real cluster. The copy is in
     memory. It has the snapshot's nodes, and those of ``nodes`` that the snapshot lacks.
     """
+    manifests: Any = None
+    """What to apply before the start returns: anything that ``Client.apply`` takes."""
     listen: tuple[str, int] | None = None
     etcd_listen: tuple[str, int] | None = None
     """Host and port at which this process serves its store over etcd's gRPC API; port 0 for a free one. It
@@ -398,6 +400,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
 
 def inherit(settings: Mapping[str, Any]) -> Mapping[str, Any]:
     """The arguments of ``Cluster``, with those of their snapshot as defaults."""
+    for name in settings.keys() - SIGNATURE.parameters.keys():
+        raise unknown_argument("Cluster", name, SIGNATURE.parameters)
     if settings.get("snapshot") is None:
         return settings
     snapshot = _snapshot(settings["snapshot"])

@@ -3,8 +3,11 @@
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
+from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar, cast
+
+from msgspec.structs import replace
 
 from kube.actors.cluster.api import ClusterApi
 from kube.actors.cluster.config import RUNTIMES, ClusterConfig, node_config
@@ -148,6 +151,14 @@ class ClusterNodes:
         if runtime == RUNTIMES[0]:
             return shared.node(config)
         return await self._container_nodes().node(config, shared, runtime, self._system)
+
+    def default_config(self, name: str) -> KubeletConfig:
+        """The configuration of one more node, with an address of its own. Raises ValueError if the name is taken."""
+        if name in self._nodes:
+            raise ValueError(f"the node {name} is running already")
+        taken = {node.config.node_ip for node in (*self._nodes.values(), *self._killed.values())}
+        usual = (node_config(number, self._config.node_monitor_grace_period) for number in count())
+        return replace(next(each for each in usual if each.node_ip not in taken), node_name=name)
 
     async def kill(self, name: str) -> None:
         """Raises KeyError."""

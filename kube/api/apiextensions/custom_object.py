@@ -17,6 +17,7 @@ from msgspec.structs import astuple
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.text import parse
 from kube.apimachinery.meta.accessor import with_metadata
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import DecodeError, encode
@@ -45,6 +46,9 @@ class CustomObject(ApiStruct, frozen=True, kw_only=True, rename=_WIRE):
     def __reduce__(self) -> tuple[Any, ...]:
         """The subclasses are made at run time, so pickle can't find them by name."""
         return custom_object, (self.kind, self.api_version, self.metadata, body_of(self))
+
+
+add_hints((CustomObject,))
 
 
 def _attribute(name: str, position: int) -> str:
@@ -81,6 +85,7 @@ def _struct(names: tuple[str, ...]) -> type[CustomObject]:
         gc=False,
         rename=_WIRE | dict(zip(attributes, names, strict=True)),
     )
+    add_hints((made,))
     return _STRUCTS.setdefault(names, made)
 
 

@@ -36,6 +36,11 @@ def topology_labels(node: Node) -> dict[str, str]:
     return {label: labels[label] for label in (REGION_LABEL, ZONE_LABEL) if label in labels}
 
 
+def is_simulated(node: Node) -> bool:
+    """Whether the node runs no containers: it has this project's simulated runtime, or is one of KWOK's."""
+    return node.status.node_info.container_runtime_version.startswith(("simulated://", "kwok"))
+
+
 def is_node_ready(node: Node) -> bool:
     return has_condition(node.status.conditions, NODE_READY)
 

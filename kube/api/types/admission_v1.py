@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from msgspec import Raw
 from msgspec.structs import force_setattr
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, NULL_RAW, ApiStruct, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
 from kube.api.types import authentication_v1 as authentication_v1
@@ -47,3 +48,6 @@ class AdmissionResponse(ApiStruct, frozen=True, kw_only=True, rename={"patch_typ
     def __post_init__(self) -> None:
         if not self.audit_annotations and self.audit_annotations is not EMPTY_MAP:
             force_setattr(self, "audit_annotations", EMPTY_MAP)
+
+
+add_hints(globals().values())

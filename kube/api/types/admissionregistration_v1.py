@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, Int64, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
 
@@ -259,3 +260,6 @@ class ServiceReference(ApiStruct, frozen=True, kw_only=True):
 class MatchCondition(ApiStruct, frozen=True, kw_only=True):
     name: str = always("")
     expression: str = always("")
+
+
+add_hints(globals().values())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
 
@@ -42,3 +43,6 @@ class APISubresourceDiscovery(ApiStruct, frozen=True, kw_only=True, rename={"res
     response_kind: meta_v1.GroupVersionKind | None = None
     accepted_types: tuple[meta_v1.GroupVersionKind, ...] = ()
     verbs: tuple[str, ...] = always(())
+
+
+add_hints(globals().values())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, always, shared
 from kube.apimachinery.time import Time
 from kube.apimachinery.meta import v1 as meta_v1
@@ -48,3 +49,6 @@ class APIService(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "a
     metadata: meta_v1.ObjectMeta = shared(meta_v1.ObjectMeta)
     spec: APIServiceSpec = shared(APIServiceSpec)
     status: APIServiceStatus = shared(APIServiceStatus)
+
+
+add_hints(globals().values())

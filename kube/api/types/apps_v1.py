@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from msgspec import Raw
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import NULL_RAW, ApiStruct, Int32, Int64, IntOrString, always, shared
 from kube.apimachinery.time import Time
 from kube.apimachinery.meta import v1 as meta_v1
@@ -242,3 +243,6 @@ class ControllerRevisionList(ApiStruct, frozen=True, kw_only=True, rename={"api_
     api_version: str = always("apps/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ControllerRevision, ...] = always(())
+
+
+add_hints(globals().values())

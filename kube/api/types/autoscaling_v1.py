@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, Int64, always, shared
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import Time
@@ -154,3 +155,6 @@ class ExternalMetricStatus(ApiStruct, frozen=True, kw_only=True, rename={"metric
     metric_selector: meta_v1.LabelSelector | None = None
     current_value: Quantity = always(Quantity("0"))
     current_average_value: Quantity | None = None
+
+
+add_hints(globals().values())

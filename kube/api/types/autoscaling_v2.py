@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import NOT_GIVEN, ApiStruct, Int32, Int64, always, shared
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import Time
@@ -161,3 +162,6 @@ class HorizontalPodAutoscalerList(ApiStruct, frozen=True, kw_only=True, rename={
     api_version: str = always("autoscaling/v2")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[HorizontalPodAutoscaler, ...] = always(())
+
+
+add_hints(globals().values())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, Int64, always, shared
 from kube.apimachinery.time import Time
 from kube.apimachinery.meta import v1 as meta_v1
@@ -144,3 +145,6 @@ class CronJobList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "
     api_version: str = always("batch/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[CronJob, ...] = always(())
+
+
+add_hints(globals().values())

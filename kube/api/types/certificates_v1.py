@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from msgspec.structs import force_setattr
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, Int32, always, shared
 from kube.apimachinery.time import Time
 from kube.apimachinery.meta import v1 as meta_v1
@@ -110,3 +111,6 @@ class PodCertificateRequestList(ApiStruct, frozen=True, kw_only=True, rename={"a
     api_version: str = always("certificates.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[PodCertificateRequest, ...] = always(())
+
+
+add_hints(globals().values())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, always, shared
 from kube.apimachinery.time import MicroTime
 from kube.apimachinery.meta import v1 as meta_v1
@@ -29,3 +30,6 @@ class LeaseList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "ap
     api_version: str = always("coordination.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[Lease, ...] = always(())
+
+
+add_hints(globals().values())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int64, always, shared
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import Time
@@ -29,3 +30,6 @@ class MetricValue(ApiStruct, frozen=True, kw_only=True, rename={"described_objec
     timestamp: Time | None = always(None)
     window_seconds: Int64 | None = None
     value: Quantity = always(Quantity("0"))
+
+
+add_hints(globals().values())

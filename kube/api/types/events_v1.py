@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, always, shared
 from kube.apimachinery.time import MicroTime, Time
 from kube.apimachinery.meta import v1 as meta_v1
@@ -38,3 +39,6 @@ class EventList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "ap
     api_version: str = always("events.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[Event, ...] = always(())
+
+
+add_hints(globals().values())

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int64, always, shared
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import Time
@@ -24,3 +25,6 @@ class ExternalMetricValue(ApiStruct, frozen=True, kw_only=True, rename={"metric_
     timestamp: Time | None = always(None)
     window: Int64 | None = None
     value: Quantity = always(Quantity("0"))
+
+
+add_hints(globals().values())

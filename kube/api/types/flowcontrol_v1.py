@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, always, shared
 from kube.apimachinery.time import Time
 from kube.apimachinery.meta import v1 as meta_v1
@@ -142,3 +143,6 @@ class PriorityLevelConfigurationCondition(ApiStruct, frozen=True, kw_only=True, 
     last_transition_time: Time | None = always(None)
     reason: str = ""
     message: str = ""
+
+
+add_hints(globals().values())

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import Duration, Time
@@ -44,3 +45,6 @@ class PodMetricsList(ApiStruct, frozen=True, kw_only=True, rename={"api_version"
 class ContainerMetrics(ApiStruct, frozen=True, kw_only=True):
     name: str = always("")
     usage: Mapping[str, Quantity] = always({})
+
+
+add_hints(globals().values())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, IntOrString, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
 from kube.api.types import core_v1 as core_v1
@@ -209,3 +210,6 @@ class ServiceCIDRList(ApiStruct, frozen=True, kw_only=True, rename={"api_version
     api_version: str = always("networking.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ServiceCIDR, ...] = always(())
+
+
+add_hints(globals().values())

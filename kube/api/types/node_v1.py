@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from msgspec.structs import force_setattr
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, always, shared
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.meta import v1 as meta_v1
@@ -41,3 +42,6 @@ class RuntimeClassList(ApiStruct, frozen=True, kw_only=True, rename={"api_versio
     api_version: str = always("node.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[RuntimeClass, ...] = always(())
+
+
+add_hints(globals().values())

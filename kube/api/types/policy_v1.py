@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from msgspec.structs import force_setattr
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, Int32, Int64, IntOrString, always, shared
 from kube.apimachinery.time import Time
 from kube.apimachinery.meta import v1 as meta_v1
@@ -50,3 +51,6 @@ class Eviction(ApiStruct, frozen=True, kw_only=True, rename={"delete_options": "
     api_version: str = always("policy/v1")
     metadata: meta_v1.ObjectMeta = shared(meta_v1.ObjectMeta)
     delete_options: meta_v1.DeleteOptions | None = None
+
+
+add_hints(globals().values())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
 
@@ -88,3 +89,6 @@ class ClusterRoleList(ApiStruct, frozen=True, kw_only=True, rename={"api_version
     api_version: str = always("rbac.authorization.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ClusterRole, ...] = always(())
+
+
+add_hints(globals().values())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
 
@@ -21,3 +22,6 @@ class PriorityClassList(ApiStruct, frozen=True, kw_only=True, rename={"api_versi
     api_version: str = always("scheduling.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[PriorityClass, ...] = always(())
+
+
+add_hints(globals().values())

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from msgspec.structs import force_setattr
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, Int32, Int64, always, shared
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import Time
@@ -193,3 +194,6 @@ class VolumeAttributesClassList(ApiStruct, frozen=True, kw_only=True, rename={"a
     api_version: str = always("storage.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[VolumeAttributesClass, ...] = always(())
+
+
+add_hints(globals().values())

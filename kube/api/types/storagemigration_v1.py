@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube.apimachinery.meta.hints import add_hints
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
 
@@ -28,3 +29,6 @@ class StorageVersionMigrationList(ApiStruct, frozen=True, kw_only=True, rename={
     api_version: str = always("storagemigration.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[StorageVersionMigration, ...] = always(())
+
+
+add_hints(globals().values())

@@ -22,7 +22,7 @@ JSON value         ``Raw = always(NULL_RAW)``                  yes, as ``null``
 
 from collections.abc import Iterator, Mapping
 from itertools import repeat
-from typing import Annotated, Any, Final, NoReturn
+from typing import TYPE_CHECKING, Annotated, Any, Final, NoReturn
 
 import msgspec
 
@@ -96,6 +96,19 @@ class ApiStruct(msgspec.Struct, frozen=True, omit_defaults=True, gc=False, forbi
         values = ((name, getattr(self, name)) for name in names)
         given = {name: value for name, value in values if value is not absent.get(name, msgspec.NODEFAULT)}
         return _rebuild, (type(self), given)
+
+    if not TYPE_CHECKING:  # so that type checkers still report these mistakes
+        __iter__ = None
+
+        def __getitem__(self, key: Any) -> NoReturn:
+            names = dict(zip(self.__struct_encode_fields__, self.__struct_fields__, strict=True))
+            raise TypeError(
+                f"{type(self).__name__} is not a dict: use .{names.get(key, key)}, or convert it with kube.to_dict(obj)"
+            )
+
+        def __dir__(self) -> list[str]:
+            """Leaves out the wrong names of ``kube.apimachinery.meta.hints``."""
+            return [name for name in object.__dir__(self) if hasattr(self, name)]
 
 
 def _rebuild(cls: type[ApiStruct], fields: dict[str, Any]) -> ApiStruct:

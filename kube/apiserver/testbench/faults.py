@@ -90,7 +90,7 @@ class Faults:
         return iter(tuple(self._rules.values()))
 
     def fail(self, *, status: int = 500, retry_after: int | None = None, **which: Unpack[Selection]) -> Rule:
-        """Refuse requests with 409, 429, 500 or 503. A 429 asks for a retry after ``retry_after`` seconds, by default 1."""
+        """Refuse requests with any status from 400 to 599. A 429 asks for a retry after ``retry_after`` seconds, by default 1."""
         return self.add({"action": "fail", "status": status, "retryAfter": retry_after, **which})
 
     def delay(self, seconds: Span, **which: Unpack[Selection]) -> Rule:

@@ -91,7 +91,13 @@ class RuleSpec(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, re
                 return errors.too_many_requests(_WHY, self.retry_after or 1)
             case 500:
                 return errors.internal_error(_WHY)
-        return errors.service_unavailable(_WHY)
+            case 503:
+                return errors.service_unavailable(_WHY)
+            case 403:
+                return errors.forbidden(call.request.resource.group_resource, call.name, _WHY)
+            case 404:
+                return errors.not_found(call.request.resource.group_resource, call.name)
+        return ApiError(self.status, errors.reason_of(self.status), _WHY)
 
 
 def checked(fields: dict[str, Any], table: ResourceTable) -> RuleSpec:
@@ -125,7 +131,8 @@ def checked(fields: dict[str, Any], table: ResourceTable) -> RuleSpec:
         "nth, times and the time until a retry are 1 or more": any(n is not None and n < 1 for n in counts),
         "share is more than 0 and at most 1": not 0 < rule.share <= 1,
         "only the action fail has a status": action != "fail" and rule.status is not None,
-        "status is 409, 429, 500 or 503": rule.status not in (None, 409, 429, 500, 503),
+        "status is that of an error, from 400 to 599": rule.status is not None
+        and not 400 <= rule.status < 600,
         "only the status 429 has a time until a retry": rule.status != 429 and rule.retry_after is not None,
         "only delays have seconds": not action.startswith("delay") and rule.seconds is not None,
         "a delay needs seconds": action == "delay" and rule.seconds is None,

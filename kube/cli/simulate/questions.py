@@ -22,11 +22,11 @@ from kube.apimachinery import config_files
 from kube.apimachinery.config_files import ConfigFileError
 from kube.apimachinery.errors import ApiError
 from kube.base.private_files import write_private
+from kube.base.table import table
 from kube.cli.errors import CommandError, in_file
 from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.runner import run
 from kube.cli.simulate.process import ProgressLine, left_out, own_process
-from kube.cli.table import table
 from kube.client.errors import KubeconfigError
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig import kubeconfig as files

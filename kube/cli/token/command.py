@@ -10,11 +10,11 @@ import click
 
 from kube.apimachinery.errors import ApiError
 from kube.base.clock import SystemClock
+from kube.base.table import table
 from kube.cli.errors import CommandError, in_file
 from kube.cli.flags.leader_election import DURATION
 from kube.cli.flags.options import output_option
 from kube.cli.runner import run
-from kube.cli.table import table
 from kube.cli.target import find_own_kubeconfig, name_option
 from kube.cli.token import calls
 from kube.client.errors import ConfigNotFoundError, KubeconfigError

@@ -1,6 +1,7 @@
 """``kube why``: why a pod is on its node, or why it does not run."""
 
 import shutil
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -8,7 +9,6 @@ import click
 import msgspec
 
 from kube.api.resources import builtin_table
-from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError
 from kube.cli.clusters import running
 from kube.cli.errors import CommandError, in_file
@@ -16,15 +16,14 @@ from kube.cli.flags.options import output_option
 from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.runner import run
 from kube.cli.target import DEFAULT_HELP, find_kubeconfig
-from kube.cli.why.text import lines
 from kube.client.errors import ConfigNotFoundError, KubeconfigError
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig import kubeconfig as files
 from kube.client.typed import TypedClient
-from kube.scheduler.config.load import SchedulerConfiguration, load
-from kube.scheduler.plugins.registry import IN_TREE
 from kube.why.answer import Answer
 from kube.why.answer import why as ask
+from kube.why.served_config import served_scheduler_config
+from kube.why.text import lines
 
 LOG_LINES: Final = 5
 LOG_BYTES: Final = 4096
@@ -103,7 +102,9 @@ async def _ask(name: str, path: Path | None, context: str | None, options: dict[
             transport, namespace=connection.namespace, resources=builtin_table({"api/all": True})
         )
         if "configuration" not in options:
-            options["configuration"] = await served_scheduler_config(transport)
+            options["configuration"] = await served_scheduler_config(
+                transport.get_raw, partial(click.echo, err=True)
+            )
         return await ask(client, name, read_log=read_log, **options)
     except (KubeconfigError, ValueError) as error:  # an exec plugin, or a name that can't be part of a path
         raise CommandError(str(error)) from None
@@ -111,24 +112,3 @@ async def _ask(name: str, path: Path | None, context: str | None, options: dict[
         raise CommandError(error.message) from None
     finally:
         await transport.aclose()
-
-
-async def served_scheduler_config(transport: HTTPTransport) -> SchedulerConfiguration | None:
-    """Return the configuration of the API server's own scheduler, or None if it is the default or is not published."""
-    try:
-        tree = msgspec.json.decode(await transport.get_raw("/configz"))["componentconfig"]
-        own: set[str] = set()
-        for profile in tree["profiles"]:
-            for plugins in profile["plugins"].values():
-                own |= {each["name"] for each in plugins["enabled"]} - IN_TREE.keys()
-                plugins["enabled"] = [each for each in plugins["enabled"] if each["name"] in IN_TREE]
-            profile["pluginConfig"] = [each for each in profile["pluginConfig"] if each["name"] in IN_TREE]
-        found = load(tree)
-    except (ApiError, ConfigurationError, ValueError, LookupError, TypeError):
-        return None  # other API servers have no such page, or another one
-    if own:
-        names = ", ".join(sorted(own))
-        click.echo(
-            f"Only the cluster's own program has these plugins, so they are left out: {names}", err=True
-        )
-    return found

@@ -26,7 +26,7 @@ from kube.client.cache.reflector import Reflector
 from kube.client.cache.store import Change, Indexer, IndexFunction
 from kube.client.interface import Transport
 from kube.client.kinds import Kind, T
-from kube.client.typed import TypedClient, options_of
+from kube.client.typed import Selector, TypedClient, options_of
 
 INBOX: Final = 256
 """The number of messages that can wait for the listeners. If there are more, the watch is closed and resumed later."""
@@ -224,16 +224,16 @@ class Informer(SharedInformer[T]):
         kind: Kind[T],
         *,
         namespace: str = "",
-        label_selector: str = "",
-        field_selector: str = "",
+        label_selector: Selector = "",
+        field_selector: Selector = "",
         indexes: Mapping[str, IndexFunction[T]] | None = None,
         clock: Clock | None = None,
         chance: Chance | None = None,
     ) -> None:
         if not hasattr(client, "transport"):
             raise TypeError(f"pass a Client, such as cluster.client, not {type(client).__name__}")
-        options_of(label_selector=label_selector, field_selector=field_selector)  # refuses other types
-        self._scope = (namespace, label_selector, field_selector)
+        options = options_of(label_selector=label_selector, field_selector=field_selector)
+        self._scope = (namespace, options.label_selector, options.field_selector)
         self._discover: Callable[[], Awaitable[Resource]] | None = None
         """For a name that the client does not know yet."""
         try:

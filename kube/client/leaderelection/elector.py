@@ -337,6 +337,10 @@ class LeaderTransport:
         self._transport = transport
         self._elector = elector
 
+    def over(self, transport: Transport) -> "LeaderTransport":
+        """Another transport that writes only while the same elector leads."""
+        return LeaderTransport(transport, self._elector)
+
     async def call(self, request: Request) -> Any:
         if request.verb in _READS:
             return await self._transport.call(request)

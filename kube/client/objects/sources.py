@@ -15,7 +15,7 @@ from kube.api.resources import ResourceTable
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.meta.struct import ApiStruct
-from kube.client import manifest
+from kube.client import manifest, models
 from kube.client.documents import Document, DocumentError, documents
 from kube.client.kinds import row_of_object
 from kube.client.mistakes import refusal, warn_of_base64
@@ -83,6 +83,8 @@ def read(source: Any, name: str = "the manifest") -> Iterator[Item]:
         yield from _of_file(source, str(getattr(source, "name", name)))
     elif isinstance(source, Mapping):
         yield from _of_tree(source, None)
+    elif models.is_model(source):
+        yield from _of_tree(models.manifest(source), None)
     elif isinstance(source, ApiStruct) and hasattr(source, "kind"):
         try:
             serializer.decode(type(source), serializer.encode(source))

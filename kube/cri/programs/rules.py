@@ -85,6 +85,13 @@ def find_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:
     return None
 
 
+def has_rule(rules: Sequence[ImageRule], image: str) -> bool:
+    """Like ``find_rule``, but it imports no coroutine function."""
+    if is_reference(image):
+        return any(rule.allows_reference and fits(rule.image, image) for rule in rules)
+    return find_rule(rules, image) is not None
+
+
 @memoize(1024)
 def image_names(image: str) -> tuple[str, ...]:
     """The names of an image: as written, and its whole one, each with and without the tag."""

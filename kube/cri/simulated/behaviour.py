@@ -31,6 +31,8 @@ from kube.cri.simulated.transcript import Answer
 PREFIX: Final = "sim.kube-actors.dev/"
 USAGE: Final = "kwok.x-k8s.io/usage-"
 """The prefix of KWOK's annotations with the same meaning as ``cpu-usage`` and ``memory-usage``."""
+UNSCRIPTED: Final = "kube-actors.dev/unscripted"
+"""The kubelet of a strict cluster lists in this annotation the containers that fail unless a program runs for them."""
 DEFAULT_RUN_TIME: Final = 1.0
 """Seconds that a container runs if its pod does not always restart, so that Jobs complete."""
 STOP_EXIT_CODE: Final = 143
@@ -120,6 +122,19 @@ _PRESENT: Final = PullBehaviour()
 def is_scripted(annotations: Mapping[str, str]) -> bool:
     """Whether any annotation is for the simulated runtime."""
     return any(key.startswith((PREFIX, USAGE)) for key in annotations)
+
+
+def has_script(annotations: Mapping[str, str], container: str) -> bool:
+    return any(_find(annotations, key, container) is not None for key in KEYS)
+
+
+def refusal(image: str) -> Behaviour:
+    """What a container without a script does in a strict cluster."""
+    why = (
+        f"The node is simulated and does not run {image}, and the simulation is strict. "
+        f"Give the pod a script, or accept the image with the rule pods: [{{image: '{image}'}}]."
+    )
+    return Behaviour(run_time=0.0, exit_code=1, logs=why, termination_message=why)
 
 
 def default_behaviour(

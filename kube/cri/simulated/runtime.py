@@ -35,6 +35,7 @@ from kube.cri.interface import (
 from kube.cri.linux import LinuxContainerResources
 from kube.cri.simulated.behaviour import (
     ALWAYS,
+    UNSCRIPTED,
     Behaviour,
     BehaviourError,
     adapted,
@@ -42,6 +43,7 @@ from kube.cri.simulated.behaviour import (
     check_keys,
     default_behaviour,
     is_scripted,
+    refusal,
 )
 from kube.cri.simulated.files import SimulatedFiles
 from kube.cri.simulated.images import full_name
@@ -245,6 +247,9 @@ class SimulatedRuntime:
             raise RuntimeServiceError(str(error), "CreateContainerConfigError") from None
         if behaviour.create_error:
             raise RuntimeServiceError(behaviour.create_error)
+        is_refused = UNSCRIPTED in pod.annotations and config.name in pod.annotations[UNSCRIPTED].split(",")
+        if is_refused and (self._programs is None or self._programs.rule(config.image) is None):
+            return refusal(config.image)
         return behaviour
 
     def rescript(

@@ -112,6 +112,8 @@ function pod(row, { metadata: { uid, name, namespace, creationTimestamp }, spec,
   const [ready, all] = row.Ready.split("/");
   const isStale = !isReady && ready === all && !spec.readinessGates;
   const node = known(row.Node);
+  const containers = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
+  const simulated = containers.some(({ containerID }) => /^(simulated|kwok):/.test(containerID));
   return {
     kind: "Pod",
     uid,
@@ -120,6 +122,7 @@ function pod(row, { metadata: { uid, name, namespace, creationTimestamp }, spec,
     node,
     health,
     status: word,
+    simulated,
     ready: isStale ? `?/${all}` : row.Ready,
     requests: /^(Succeeded|Failed)$/.test(status.phase) ? null : requests(spec),
     restarts: parseInt(row.Restarts),

@@ -74,7 +74,7 @@ function showFacts() {
   const facts = panel.querySelector(".facts");
   facts.dataset.health = status === "deleted" ? "completed" : group === undefined ? health : "unknown";
   const texts = {
-    Pod: [`${ready} ready`, namespace, node && `on ${node}`],
+    Pod: [`${ready} ready`, namespace, node && `on ${node}`, shown.simulated && "simulated"],
     Node: [zone, version, address],
     Event: [reason, namespace],
     Other: [kind, group, namespace],

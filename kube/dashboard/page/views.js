@@ -44,7 +44,8 @@ const PODS = {
   update(slot, pod) {
     const { health, name, namespace, status, ready, restarts, node, time } = pod;
     fill(slot, health, name, namespace, status, ready, String(restarts || ""), node, age(time));
-    slot.title = name;
+    slot.classList.toggle("simulated", pod.simulated);
+    slot.title = pod.simulated ? `${name} is simulated: its node runs no images` : name;
   },
 };
 

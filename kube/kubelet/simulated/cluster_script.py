@@ -9,12 +9,13 @@ from msgspec import Struct
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery import config_files
 from kube.apimachinery.config_files import FieldError
+from kube.cri.simulated.behaviour import UNSCRIPTED
 from kube.cri.simulated.image_rules import ImageScript
 from kube.cri.wildcard import fits
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.node_failures import NodeFailure
 from kube.kubelet.simulated.node_groups import AutoscalerOptions, NodeGroup
-from kube.kubelet.simulated.pod_rules import PodRule, scripted
+from kube.kubelet.simulated.pod_rules import PodRule, scripted, unscripted
 
 
 class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -27,6 +28,8 @@ class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     failures: tuple[NodeFailure, ...] = ()
     pods: tuple[PodRule, ...] = ()
     """Scripts for pods without annotations of their own."""
+    strict: bool = False
+    """Whether a container fails at once if it has neither a script, nor a rule in ``pods``, nor a program."""
     images: tuple[ImageScript, ...] = ()
     autoscaler: AutoscalerOptions = AutoscalerOptions()
     """For the groups that have ``max``."""
@@ -49,7 +52,10 @@ class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
 
     def script(self, pod: Pod) -> Mapping[str, str]:
         """The annotations that control a pod."""
-        return scripted(pod, self.pods, self.seed)
+        found = scripted(pod, self.pods, self.seed)
+        if self.strict and (refused := unscripted(pod, self.pods)):
+            return {**found, UNSCRIPTED: ",".join(each.name for each in refused)}
+        return found
 
     def images_of(self, node: str) -> tuple[ImageScript, ...]:
         return tuple(each for each in self.images if fits(each.node, node))

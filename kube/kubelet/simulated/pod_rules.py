@@ -12,7 +12,7 @@ from kube.apimachinery import labels
 from kube.apimachinery.config_files import FieldError
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.cri.programs.rules import image_names
-from kube.cri.simulated.behaviour import OF_PODS, PREFIX, SEED, USAGE
+from kube.cri.simulated.behaviour import OF_PODS, PREFIX, SEED, USAGE, has_script
 from kube.cri.simulated.scripts import Script
 from kube.cri.wildcard import fits
 from kube.kubelet.container import all_containers
@@ -72,6 +72,12 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def _has_image(self, container: Container) -> bool:
         return any(fits(self.image, name) for name in image_names(container.image))
 
+    def covers(self, container: Container) -> bool:
+        """Whether the rule is for this container of a pod that it concerns. An empty script accepts the defaults."""
+        if self.containers and not self.script.texts:
+            return container.name in self.containers
+        return container.name in self.containers or not self.image or self._has_image(container)
+
     def texts(self, pod: Pod) -> Iterator[tuple[str, str, str]]:
         """The key, the container or "" for all of them, and the value. Those for one container come first."""
         containers = all_containers(pod.spec)
@@ -94,6 +100,16 @@ def _owners(pod: Pod) -> Iterator[str]:
             yield f"Deployment/{owner.name.removesuffix(hashed)}"
         if owner.kind == "Job" and (run := _RUN_OF_CRONJOB.fullmatch(owner.name)):
             yield f"CronJob/{run[1]}"
+
+
+def unscripted(pod: Pod, rules: Sequence[PodRule]) -> list[Container]:
+    """The containers that have neither annotations nor a rule."""
+    own = [rule for rule in rules if rule.concerns(pod)]
+    return [
+        each
+        for each in all_containers(pod.spec)
+        if not has_script(pod.metadata.annotations, each.name) and not any(rule.covers(each) for rule in own)
+    ]
 
 
 def scripted(pod: Pod, rules: Sequence[PodRule], seed: int | None) -> Mapping[str, str]:

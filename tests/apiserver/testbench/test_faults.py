@@ -163,7 +163,7 @@ async def test_mistakes_are_refused_with_the_nearest_name(cluster: Cluster) -> N
         "its verbs are create": {"verb": "update", "resource": "pods/eviction"},
         "did you mean status": {"resource": "pods/stats"},
         "did you mean times": {"time": 2},
-        "status is 409": {"status": 200},
+        "from 400 to 599": {"status": 200},
         "share is more": {"share": 10},
     }
     for message, fields in mistakes.items():

@@ -7,12 +7,12 @@ import pytest
 from click.testing import CliRunner
 
 from kube.cli.main import kube
-from kube.cli.why.text import lines
 from kube.scheduler.explain import Explanation, NodeExplanation
 from kube.scheduler.framework.status import SUCCESS, unschedulable
 from kube.why.answer import Answer, PodAnswer
 from kube.why.decision import Decision
 from kube.why.evidence import Finding
+from kube.why.text import lines
 
 
 def ask(*arguments: str) -> tuple[int, str]:

@@ -5,8 +5,8 @@ from contextlib import aclosing
 import pytest
 
 from kube import Cluster
-from kube.cli.why.command import served_scheduler_config
 from kube.client.http.transport import HTTPTransport
+from kube.why.served_config import served_scheduler_config
 
 
 class Own:
@@ -25,7 +25,7 @@ async def ask(**settings):
         Cluster(nodes=0, controllers=(), listen=("127.0.0.1", 0), **settings) as cluster,
         aclosing(HTTPTransport(cluster.kubeconfig().connection())) as transport,
     ):
-        return await served_scheduler_config(transport)
+        return await served_scheduler_config(transport.get_raw, print)
 
 
 async def test_the_cluster_says_how_its_scheduler_is_configured(capsys: pytest.CaptureFixture[str]) -> None:
@@ -35,7 +35,7 @@ async def test_the_cluster_says_how_its_scheduler_is_configured(capsys: pytest.C
     assert [profile.scheduler_name for profile in found.profiles] == ["mine"]
     assert found.profiles[0].plugins["NodeResourcesFit"] == 9
     assert "Own" not in found.profiles[0].plugins
-    assert capsys.readouterr().err.endswith("so they are left out: Own\n")
+    assert capsys.readouterr().out.endswith("so they are left out: Own\n")
 
 
 async def test_a_default_scheduler_needs_no_configuration() -> None:

@@ -30,8 +30,9 @@ NAMESPACE = {"namespace": ("other",)}
 DRY_RUN = {"dry_run": (True,)}
 MANAGER = {"field_manager": ("mine",)}
 VALIDATION = {"field_validation": ("Strict", "Warn", "Ignore")}
-SELECTORS = {"label_selector": ("app in (a, c)",), "field_selector": ("metadata.name=a",)}
+SELECTORS = {"label_selector": ("app in (a, c)", {"app": "a"}), "field_selector": ("metadata.name=a",)}
 DELETION = {"grace_period_seconds": (0, 7), "propagation_policy": ("Foreground", "Background")}
+OWNER = {"owner": (lambda world: world.admin.get("deployment/b"),)}
 VERSION = {"resource_version": (lambda world: world.version,)}
 
 
@@ -51,7 +52,12 @@ def _changed(*, unknown_field):
 # Reading
 
 
-@row(**NAMESPACE, resource_version=(lambda world: world.version, "nonsense"), name=("missing",))
+@row(
+    **NAMESPACE,
+    resource_version=(lambda world: world.version, "nonsense"),
+    name=("missing",),
+    missing_ok=(True,),
+)
 async def get(client, world, name="a", **options):
     return await client.get(f"deployment/{name}", **options)
 
@@ -84,6 +90,23 @@ async def get_subresource(client, world, subresource="scale", **options):
     return await client.get_subresource("deployment", "a", subresource, **options)
 
 
+@row(**NAMESPACE)
+async def get_scale(client, world, **options):
+    return await client.get_scale("deployment", "a", **options)
+
+
+@row()
+async def version(client, world):
+    found = await client.version()
+    return found["gitVersion"].startswith(f"v{found['major']}.{found['minor']}.")
+
+
+@row(**NAMESPACE, name=("missing",))
+async def why(client, world, name=RUNNING, **options):
+    """The rest has ages and versions."""
+    return (await client.why(name, **options)).partition(", age")[0]
+
+
 @row(**NAMESPACE, name=("b", "a,b=c"))
 async def events(client, world, name="a", **options):
     return await client.events("deployment", name, **options)
@@ -109,7 +132,7 @@ async def learn_custom_resources(client, world):
 # Writing
 
 
-@row(**NAMESPACE, **DRY_RUN, **MANAGER, **VALIDATION, unknown_field=(True,), name=("a",))
+@row(**NAMESPACE, **DRY_RUN, **MANAGER, **VALIDATION, **OWNER, unknown_field=(True,), name=("a",))
 async def create(client, world, name="new", unknown_field=False, **options):
     return await client.create(deployment(name, **{"replica": 1} if unknown_field else {}), **options)
 
@@ -143,9 +166,20 @@ async def patch(client, world, unknown_field=False, **options):
     return await client.patch("deployment", "a", body, **options)
 
 
-@row(**NAMESPACE, **DRY_RUN, **MANAGER, force=(True,), name=("a",), unknown_field=(True,))
+@row(
+    **NAMESPACE,
+    **DRY_RUN,
+    **MANAGER,
+    **OWNER,
+    force=(True,),
+    subresource=("status",),
+    name=("a",),
+    unknown_field=(True,),
+)
 async def apply(client, world, name="new", unknown_field=False, **options):
     second = deployment(name, 5, **{"replica": 1} if unknown_field else {})
+    if "subresource" in options:
+        return await client.apply(second | {"status": {"replicas": 4}}, **options)
     return await client.apply([deployment("first"), second], **options)
 
 
@@ -170,6 +204,17 @@ async def update_subresource(client, world, **options):
     return await client.update_subresource("deployment", "a", "scale", scale, **options)
 
 
+@row(**NAMESPACE, **DRY_RUN)
+async def update_scale(client, world, **options):
+    scale = Scale(metadata=ObjectMeta(name="a"), spec=ScaleSpec(replicas=5))
+    return await client.update_scale("deployment", "a", scale, **options)
+
+
+@row(reason=("Tested",), message=("text",), fields=({"message": "text"},), status=(False, None))
+async def set_condition(client, world, status=True, **options):
+    return await client.set_condition(await world.admin.get("pod/a"), "example.com/Gate", status, **options)
+
+
 @row(**DRY_RUN, name=("a",))
 async def bind(client, world, name="unbound", **options):
     binding = Binding(metadata=ObjectMeta(name=name), target=ObjectReference(kind="Node", name="absent"))
@@ -190,10 +235,18 @@ async def _own_uid(world):
     **DRY_RUN,
     **DELETION,
     preconditions=(_own_uid, Preconditions(uid="other")),
-    kind=("deployment",),
+    kind=("deployment", "secret"),
+    missing_ok=(True,),
 )
 async def delete(client, world, kind="pod", **options):
     return await client.delete(kind, "a", **options)
+
+
+@row(
+    **NAMESPACE, **DRY_RUN, grace_period_seconds=(0, 7), preconditions=(_own_uid, Preconditions(uid="other"))
+)
+async def evict(client, world, **options):
+    return await client.evict("a", **options)
 
 
 @row(**NAMESPACE, **DRY_RUN, **DELETION, **SELECTORS, kind=("pods",))
@@ -231,7 +284,7 @@ async def watch(client, world, **options):
     return sorted(seen)  # existing objects come in any order
 
 
-@row(**NAMESPACE, timeout=(0, None))
+@row(**NAMESPACE, timeout=(0, None, "1m"), condition=("create",), label_selector=("app in (a, c)",))
 async def wait_for(client, world, **options):
     async def scale_when_seen(found):
         if found.spec.replicas == 1:
@@ -239,10 +292,13 @@ async def wait_for(client, world, **options):
             await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(scaling, loop))
         return found.spec.replicas == 2
 
-    loop = asyncio.get_running_loop()
+    loop, target = (
+        asyncio.get_running_loop(),
+        "deployments" if "label_selector" in options else "deployment/a",
+    )
     if options.get("timeout") == 0:
-        return await client.wait_for("deployment", "a", "Available", **options)
-    return await client.wait_for("deployment", "a", scale_when_seen, **options)
+        return await client.wait_for(target, **options | {"condition": "Available"})
+    return await client.wait_for(target, "" if "condition" in options else scale_when_seen, **options)
 
 
 @row(**NAMESPACE, timeout=(0, None), replaced=(True,))

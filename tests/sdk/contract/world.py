@@ -154,9 +154,10 @@ def comparable(value):
         case {"managedFields": [*entries]} if entries != (ordered := sorted(entries, key=_manager)):
             return comparable(value | {"managedFields": ordered})  # a server orders them by time
         case dict():
-            return {key: comparable(each) for key, each in value.items() if key not in _VOLATILE}
+            return {comparable(key): comparable(each) for key, each in value.items() if key not in _VOLATILE}
         case list() | tuple():
             return [comparable(each) for each in value]
         case str():
+            value = re.sub(r'"uid":"[^"]*"', "UID", value)  # in the managed fields of owner references
             return re.sub(r"\d{4}-\d\d-\d\dT[\d:.]+Z", "TIME", value)
     return value

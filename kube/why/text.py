@@ -6,7 +6,7 @@ from itertools import islice
 from textwrap import wrap
 from typing import Final
 
-from kube.cli.table import table
+from kube.base.table import table
 from kube.why.answer import Answer, PodAnswer
 from kube.why.evidence import Finding
 from kube.why.summary import EXAMPLES, Summary, counted, summarize
@@ -56,6 +56,8 @@ def _pod(pod: PodAnswer, width: int, other: str) -> Iterator[str]:
         f"Pod {pod.namespace}/{pod.name}: {pod.status}, {pod.ready} ready, restarts: {pod.restarts}, age: {pod.age}, "
         f"{where}"
     )
+    if pod.simulated:
+        yield from _wrap("The pod is simulated: its node runs no images.", width)
     yield from _findings(pod.findings, width)
     if pod.decision is not None:
         said, held_back = pod.decision.explanation.message, pod.decision.held_back

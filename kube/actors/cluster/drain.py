@@ -1,0 +1,51 @@
+"""Empties a node as ``kubectl drain --ignore-daemonsets --delete-emptydir-data --force`` does."""
+
+import asyncio
+from contextlib import suppress
+from typing import Final
+
+from kube.api.helpers.pods import is_mirror_pod
+from kube.api.types.core_v1 import Node, Pod
+from kube.apimachinery.errors import ApiError, ConflictError, NotFoundError, is_too_many_requests
+from kube.apimachinery.meta.accessor import controller_of
+from kube.apimachinery.meta.v1 import Preconditions
+from kube.apiserver.testbench.spans import Span, seconds_of
+from kube.sdk.client import Client
+
+_POLL_SECONDS: Final = 0.1
+
+
+async def drain(client: Client, name: str, limit: Span) -> None:
+    """See ``Cluster.drain``."""
+    seconds = seconds_of(limit, "the timeout")
+    await client.patch(Node, name, {"spec": {"unschedulable": True}})
+    left: list[str] = []
+    try:
+        async with asyncio.timeout(seconds):
+            while left := await _evict_all(client, name):  # noqa: ASYNC110  # kubectl polls too
+                await asyncio.sleep(_POLL_SECONDS)
+    except TimeoutError:
+        raise TimeoutError("\n".join((f"timed out draining {name}", *left))) from None
+
+
+async def _evict_all(client: Client, node: str) -> list[str]:
+    """Returns a line for each pod that is still there, with the reason."""
+    pods = await client.list(Pod, field_selector=f"spec.nodeName={node}")
+    return [f"  {pod!r}: {await _evict(client, pod)}" for pod in pods if _must_leave(pod)]
+
+
+def _must_leave(pod: Pod) -> bool:
+    owner = controller_of(pod.metadata)
+    return not is_mirror_pod(pod) and (owner is None or owner.kind != "DaemonSet")
+
+
+async def _evict(client: Client, pod: Pod) -> str:
+    if pod.metadata.deletion_timestamp is None:
+        try:
+            with suppress(NotFoundError, ConflictError):  # it has been deleted or replaced meanwhile
+                await client.evict(pod, preconditions=Preconditions(uid=pod.metadata.uid))
+        except ApiError as error:
+            if not is_too_many_requests(error):
+                raise
+            return " ".join((error.message, *(cause.message for cause in error.causes)))
+    return "it is terminating"

@@ -1,0 +1,150 @@
+"""The short form of a controller: an async function, which runs in a ``ControllerManager`` of its own."""
+
+import asyncio
+import inspect
+import signal
+import sys
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
+from functools import partial
+from typing import Any
+
+from kube.actors.controller_manager import ControllerManager
+from kube.actors.elected import Candidacy, Elected, new_identity
+from kube.actors.runtime.system import ActorSystem
+from kube.apimachinery.arguments import checked
+from kube.apimachinery.errors import ApiError
+from kube.apimachinery.meta.struct import EMPTY_MAP
+from kube.base.callbacks import require_sync
+from kube.base.chance import Chance
+from kube.base.checkpoints import loop_scheduler
+from kube.base.logging import USER, get_logger
+from kube.client.errors import KubeconfigError
+from kube.client.interface import Transport
+from kube.client.kinds import Kind
+from kube.client.leaderelection.elector import LeaderTransport
+from kube.client.reported import ReportingTransport
+from kube.sdk.client import Client
+from kube.sdk.reconciler import Concerns, FunctionReconciler, Reconcile
+
+
+@checked()
+class Controller:
+    """Calls ``await reconcile(obj, client)`` for each object of a kind: at the start, after each change of the object or of
+    one that it owns, and with a back-off after an exception. The function may return the time until its next call.
+
+    ``watches`` has a function for each other kind, which takes an object and a changed one of that kind, and says whether to
+    reconcile the first. ``finalizers`` are added to each object before it is reconciled. When the object is deleted, their
+    functions are called in place of ``reconcile``, each until it returns None. ``name`` is for the log and for ``apply``.
+    """
+
+    def __init__(
+        self,
+        kind: Kind[Any],
+        reconcile: Reconcile,
+        *,
+        owns: Sequence[Kind[Any]] = (),
+        watches: Mapping[Kind[Any], Concerns] = EMPTY_MAP,
+        finalizers: Mapping[str, Reconcile] = EMPTY_MAP,
+        workers: int = 1,
+        name: str = "",
+    ) -> None:
+        if isinstance(owns, str | type) or not (hasattr(watches, "items") and hasattr(finalizers, "items")):
+            raise TypeError(
+                "owns is a list, and watches and finalizers are dicts of functions, as in "
+                'owns=["pods"], watches={"secrets": uses_secret}, finalizers={"example.com/backup": back_up}'
+            )
+        for function in (reconcile, *finalizers.values()):
+            _require_async(function)
+        for concerns in watches.values():
+            require_sync("a function of watches", concerns)
+        if workers < 1:
+            raise ValueError(f"workers is 1 or more, not {workers}")
+        self._kind = kind
+        self._reconcile = reconcile
+        self._owns = owns
+        self._watches = watches
+        self._finalizers = finalizers
+        self._workers = workers
+        self._name = name
+
+    @asynccontextmanager
+    async def running(self, client: Client, *, lease: str = "") -> AsyncIterator[None]:
+        """Run during an ``async with`` block. Raises LookupError if the server lacks one of the kinds.
+
+        With the name of a ``lease`` in the client's namespace, the controller works only while this process holds it.
+        """
+        async with _new_system(client) as system:
+            await self._start(system, client, lease)
+            yield
+
+    async def run(self, client: Client, *, lease: str = "") -> None:
+        """Like ``running``, but until the task is cancelled."""
+        async with _new_system(client) as system:
+            await self._start(system, client, lease)
+            await system.wait()
+
+    def main(self, *, lease: str = "") -> None:
+        """Be the whole program: run with the kubeconfig or the pod's service account, until SIGTERM or Ctrl-C."""
+
+        async def serve() -> None:
+            task = asyncio.current_task()
+            assert task is not None
+            with suppress(NotImplementedError):  # on Windows
+                asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
+            async with Client.from_kubeconfig() as client:
+                await self.run(client, lease=lease)
+
+        try:
+            with suppress(asyncio.CancelledError, KeyboardInterrupt):
+                asyncio.run(serve())
+        except (ApiError, KubeconfigError, LookupError) as error:
+            sys.exit(f"the controller can't start: {error}")
+
+    async def _start(self, system: ActorSystem, client: Client, lease: str) -> None:
+        resource = await client.discover(self._kind)
+        name = self._name or f"{resource.plural}-controller"
+        new_reconciler = partial(
+            FunctionReconciler,
+            resource=resource,
+            reconcile=self._reconcile,
+            owns=[await client.discover(kind) for kind in self._owns],
+            watches=[(await client.discover(kind), concerns) for kind, concerns in self._watches.items()],
+            finalizers=self._finalizers,
+            name=name,
+            workers=self._workers,
+        )
+        reported = ReportingTransport(client.transport, get_logger(USER).bind(controller=name))
+
+        def manager(transport: Transport) -> ControllerManager:
+            # Failures of the function's own requests are for the function to handle, so they are not reported.
+            inner = (
+                transport.over(client.transport)
+                if isinstance(transport, LeaderTransport)
+                else client.transport
+            )
+            own = client._for_controller(name, inner)  # noqa: SLF001  # not for programs
+            initializers = {"function": partial(new_reconciler, client=own)}
+            return ControllerManager(transport, initializers, resources=client.resources, watch_crds=False)
+
+        if lease:
+            candidacy = Candidacy(
+                identity=new_identity(Chance.system()), lease=lease, namespace=client.namespace
+            )
+            await system.start(lambda: Elected("manager", manager, reported, candidacy), name="election")
+        else:
+            await system.start(lambda: manager(reported), name="manager")
+
+
+def _new_system(client: Client) -> ActorSystem:
+    """A fixed seed and the loop's own stopwatch keep a run on virtual time repeatable."""
+    return ActorSystem(clock=client.clock, chance=Chance(0), stopwatch=loop_scheduler().stopwatch)
+
+
+def _require_async(function: Any) -> None:
+    if not any(map(inspect.iscoroutinefunction, (function, type(function).__call__))):
+        raise TypeError(f"pass a function such as `async def reconcile(obj, client)`, not {function!r}")
+    try:
+        inspect.signature(function).bind("obj", "client")
+    except TypeError:
+        raise TypeError(f"{function!r} has to take two arguments, the object and a Client") from None

@@ -1,0 +1,48 @@
+"""Errors that name the right spelling when a program treats an API type like a dict or another client's model.
+
+A ``__getattr__`` would slow down every access to every attribute, so each wrong name gets a descriptor.
+"""
+
+from collections.abc import Iterable
+from typing import Any, Final, NoReturn
+
+from kube.apimachinery.meta.struct import ApiStruct
+
+_OF_OBJECTS: Final = {
+    "annotations": ".metadata.annotations",
+    "labels": ".metadata.labels",
+    "name": ".metadata.name",
+    "namespace": ".metadata.namespace",
+    "to_dict": "kube.to_dict(obj)",
+}
+
+
+class _WrongName:
+    __slots__ = ("_name", "_right")
+
+    def __init__(self, name: str, right: str) -> None:
+        self._name = name
+        self._right = right
+
+    def __get__(self, _: object, cls: type) -> NoReturn:
+        raise AttributeError(f"{cls.__name__!r} object has no attribute {self._name!r}: use {self._right}")
+
+
+def _refuse_assignment(obj: ApiStruct, name: str, _: object) -> NoReturn:
+    raise AttributeError(
+        f"{type(obj).__name__} is immutable: change the object in the cluster with client.patch, "
+        f"or make a copy with msgspec.structs.replace(obj, {name}=...)"
+    )
+
+
+def add_hints(values: Iterable[Any]) -> None:
+    """Add the hints to the API types among these values. msgspec would replace a ``__setattr__`` of their base class."""
+    for cls in values:
+        if isinstance(cls, type) and issubclass(cls, ApiStruct) and cls is not ApiStruct:
+            fields = cls.__struct_fields__
+            hints = dict(_OF_OBJECTS) if "metadata" in fields else {}
+            hints.update(zip(cls.__struct_encode_fields__, [f".{each}" for each in fields], strict=True))
+            for name, right in hints.items():
+                if name not in fields and name.isidentifier() and name[0] != "_":
+                    setattr(cls, name, _WrongName(name, right))
+            cls.__setattr__ = _refuse_assignment  # type: ignore[method-assign, assignment]  # see above

@@ -1,0 +1,59 @@
+"""Warns the client that creates a Helm test whose containers would only be simulated, and so succeed without testing anything.
+
+Kubernetes has no such plugin.
+"""
+
+from collections.abc import Callable, Coroutine, Sequence
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from kube.api.helpers.node_affinity import matches_node
+from kube.api.helpers.nodes import is_simulated
+from kube.api.types.core_v1 import Pod
+from kube.apimachinery.meta.v1 import OwnerReference
+from kube.apiserver.admission.context import AdmissionContext
+from kube.apiserver.admission.plugins.lookup import CREATE, ITSELF, Lookup, Stores
+
+Unscripted = Callable[[Pod], Sequence[str]]
+"""Returns the images of a pod for which a simulated node has neither a script nor a program."""
+
+_TEST_HOOKS: Final = frozenset(("test", "test-success"))
+
+
+class SimulatedTests:
+    name = "SimulatedTests"
+    operations = CREATE
+    resources = frozenset((("", "pods"), ("batch", "jobs")))
+    subresources = ITSELF
+
+    def __init__(self, stores: Stores, unscripted: Unscripted) -> None:
+        self._nodes = Lookup(stores["", "nodes"])
+        self._unscripted = unscripted
+
+    def validate(self, ctx: AdmissionContext) -> Coroutine[Any, Any, None] | None:
+        hooks = ctx.object.metadata.annotations.get("helm.sh/hook")
+        if not hooks or _TEST_HOOKS.isdisjoint(each.strip().lower() for each in hooks.split(",")):
+            return None
+        return self._warn(ctx, ctx.object if isinstance(ctx.object, Pod) else _pod_of(ctx.object))
+
+    async def _warn(self, ctx: AdmissionContext, pod: Pod) -> None:
+        nodes, spec = await self._nodes.list(), pod.spec
+        fitting = [
+            each for each in nodes if spec.node_name in ("", each.metadata.name) and matches_node(spec, each)
+        ]
+        simulated = sum(map(is_simulated, fitting))
+        if (simulated or not nodes) and (images := self._unscripted(pod)):
+            ctx.warn(
+                f"the Helm test {ctx.object.metadata.name} {'gets' if 0 < simulated == len(fitting) else 'may get'} a simulated node, "
+                f"which does not run {', '.join(images)}, so its result says nothing. "
+                "Give the pod a script, or start the cluster with --runtime auto"
+            )
+
+
+def _pod_of(job: Any) -> Pod:
+    """Like the pods that the Job will get, as far as rules can tell."""
+    meta, template = job.metadata, job.spec.template
+    owners = (OwnerReference(kind="Job", name=meta.name),)
+    own = replace(template.metadata, name=f"{meta.name}-", namespace=meta.namespace, owner_references=owners)
+    return Pod(metadata=own, spec=template.spec)

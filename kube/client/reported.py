@@ -1,0 +1,42 @@
+"""Shows a program why its controller does nothing. Informers and leader election retry forever, and log quietly."""
+
+from collections.abc import Awaitable
+from typing import Any, TypeVar
+
+from kube.apimachinery.errors import ApiError
+from kube.base.logging import Logger
+from kube.client.interface import Request, Transport, WatchHandle, WatchSink
+
+T = TypeVar("T")
+
+
+class ReportingTransport:
+    """Logs a failed request, unless the last one with its verb and resource has failed with the same status."""
+
+    def __init__(self, inner: Transport, log: Logger) -> None:
+        self._inner = inner
+        self._log = log
+        self._failures: dict[tuple[str, str], int] = {}
+
+    async def call(self, request: Request) -> Any:
+        return await self._reported(request, self._inner.call(request))
+
+    async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+        return await self._reported(request, self._inner.watch(request, sink))
+
+    async def aclose(self) -> None:
+        await self._inner.aclose()
+
+    async def _reported(self, request: Request, response: Awaitable[T]) -> T:
+        what = request.verb, request.resource.group_resource
+        try:
+            result = await response
+        except ApiError as error:
+            # Candidates race for a Lease that may not exist yet, and watches expire.
+            is_usual = error.code in (409, 410) or (error.code, request.verb) == (404, "get")
+            if not is_usual and self._failures.get(what) != error.code:
+                self._failures[what] = error.code
+                self._log.warning(f"cannot {' '.join(what)}", error=str(error))
+            raise
+        self._failures.pop(what, None)
+        return result

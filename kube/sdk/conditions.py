@@ -1,0 +1,26 @@
+"""Sets a condition in the status of any kind, like apimachinery's ``SetStatusCondition``. Pure."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from kube.apimachinery.time import from_seconds
+
+
+def status_patch(
+    tree: Mapping[str, Any], condition: Mapping[str, Any], fields: Mapping[str, Any], now: float
+) -> dict[str, Any] | None:
+    """A merge patch for the object's status, or None if it has the condition and the fields already."""
+    status = tree.get("status") or {}
+    conditions = {each.get("type"): each for each in status.get("conditions") or ()}
+    old = conditions.get(condition["type"], {})
+    since = old.get("lastTransitionTime") if old.get("status") == condition["status"] else None
+    new = {**condition, "lastTransitionTime": since or from_seconds(now)}
+    if all(old.get(key, "") == new[key] for key in new) and all(
+        status.get(key) == fields[key] for key in fields
+    ):
+        return None
+    # The patch replaces the whole list, so the version keeps it from dropping another writer's condition.
+    return {
+        "metadata": {"resourceVersion": tree["metadata"]["resourceVersion"]},
+        "status": {**fields, "conditions": list((conditions | {new["type"]: new}).values())},
+    }

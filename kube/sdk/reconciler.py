@@ -1,0 +1,117 @@
+"""Turns a program's reconcile function into a controller that a ``ControllerManager`` can run."""
+
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from functools import partial
+from typing import Any, Final
+
+from kube.api.resources import Resource
+from kube.apiserver.testbench.spans import Span, seconds_of
+from kube.base.logging import USER, get_logger
+from kube.client.keys import meta_namespace_key
+from kube.controllers.framework.interface import Environment, Result, Watch, own_key
+from kube.sdk.client import Client
+
+Reconcile = Callable[[Any, Client], Awaitable[Span | None]]
+"""Takes an object and a client. It may return the time after which it wants to be called again."""
+Concerns = Callable[[Any, Any], object]
+"""Takes an object of the controller's kind and a changed object of another, and says whether to reconcile the first."""
+
+_LOG: Final = get_logger(USER)
+
+
+class FunctionReconciler:
+    """The caches only say when to reconcile. The functions get the object from the server, so they never act on an old state
+    after a restart, and may change their copy.
+    """
+
+    def __init__(
+        self,
+        environment: Environment,
+        client: Client,
+        resource: Resource,
+        reconcile: Reconcile,
+        *,
+        owns: Sequence[Resource],
+        watches: Sequence[tuple[Resource, Concerns]],
+        finalizers: Mapping[str, Reconcile],
+        name: str,
+        workers: int,
+    ) -> None:
+        self.name = name
+        self.workers = workers
+        self._cache = environment.listers.lister(resource.gvr)
+        self._client = client
+        self._resource = resource
+        self._reconcile = reconcile
+        self._owns = owns
+        self._watches = watches
+        self._finalizers = finalizers
+        self._has_begun = False
+
+    def watches(self) -> Sequence[Watch[Any]]:
+        return (
+            Watch(self._resource.gvr, own_key),
+            *(Watch(each.gvr, self._owner_keys) for each in self._owns),
+            *(Watch(each.gvr, partial(self._concerned_keys, concerns)) for each, concerns in self._watches),
+        )
+
+    def _owner_keys(self, old: Any, new: Any) -> Iterator[str]:
+        resource = self._resource
+        for meta in (each.metadata for each in (old, new) if each is not None):
+            for owner in meta.owner_references:
+                if (owner.api_version.rpartition("/")[0], owner.kind) != (resource.group, resource.kind):
+                    continue
+                if not resource.namespaced:
+                    yield owner.name
+                elif meta.namespace:
+                    yield f"{meta.namespace}/{owner.name}"
+
+    def _concerned_keys(self, concerns: Concerns, old: Any, new: Any) -> list[str]:
+        if not self._has_begun:  # all objects are queued anyway, so the first lists need no comparisons
+            return []
+        states = [each for each in (old, new) if each is not None]
+        try:
+            found = [obj for obj in self._cache if any(concerns(obj, each) for each in states)]
+        except Exception:  # noqa: BLE001  # one object that breaks the function must not hide the change from the others
+            _LOG.exception(
+                "a function of watches failed, so all objects are reconciled", controller=self.name
+            )
+            found = list(self._cache)
+        return [meta_namespace_key(obj) for obj in found]
+
+    async def reconcile(self, key: str) -> Result:
+        self._has_begun = True
+        namespace, _, name = key.rpartition("/")
+        obj: Any = await self._client.get(self._resource, name, namespace=namespace, missing_ok=True)
+        if obj is None:
+            return Result()
+        if obj.metadata.deletion_timestamp is not None:
+            return await self._finalize(obj)
+        if missing := [each for each in self._finalizers if each not in obj.metadata.finalizers]:
+            obj = await self._set_finalizers(obj, [*obj.metadata.finalizers, *missing])
+        return await self._call(self._reconcile, obj)
+
+    async def _finalize(self, obj: Any) -> Result:
+        """Run one finalizer. Its removal is a change, which requeues the object for the next one."""
+        for name, clean_up in self._finalizers.items():
+            if name in obj.metadata.finalizers:
+                result = await self._call(clean_up, obj)
+                if result.requeue_after is None:
+                    await self._set_finalizers(
+                        obj, [each for each in obj.metadata.finalizers if each != name]
+                    )
+                return result
+        return Result()
+
+    async def _call(self, function: Reconcile, obj: Any) -> Result:
+        delay = await function(obj, self._client)
+        if delay is None:
+            return Result()
+        return Result(
+            seconds_of(delay, f"the result of {getattr(function, '__name__', function)}, if not None,")
+        )
+
+    async def _set_finalizers(self, obj: Any, finalizers: list[str]) -> Any:
+        """The patch replaces the whole list, so the version keeps it from dropping another controller's finalizer."""
+        metadata = {"finalizers": finalizers, "resourceVersion": obj.metadata.resource_version}
+        return await self._client.patch(obj, {"metadata": metadata}, type="merge")

@@ -1,0 +1,89 @@
+"""What ``Client.wait_for`` waits for, and what it says about a condition that never came."""
+
+import inspect
+from collections.abc import Callable, Collection, Mapping
+from difflib import get_close_matches
+from typing import Any, Final
+
+from kube.api.apiextensions.custom_object import CustomObject
+from kube.client.wait import condition_names, has_condition
+
+_OTHER_WAYS: Final = {
+    "delete": "use wait_for_deletion",
+    "jsonpath": "pass a function, as in lambda found: found.status.ready_replicas == 3",
+}
+_WORKLOADS: Final = {
+    "Deployment": "updated_replicas",
+    "StatefulSet": "updated_replicas",
+    "ReplicaSet": "replicas",
+    "ReplicationController": "replicas",
+}
+"""The field of the status that counts the pods with the current template."""
+_READY: Final[Mapping[str, str]] = {
+    "APIService": "Available",
+    "CustomResourceDefinition": "Established",
+    "Job": "Complete",
+    "Namespace": "Active",
+    "Node": "Ready",
+    "PersistentVolumeClaim": "Bound",
+    "Pod": "Ready",
+}
+
+
+class Goal:
+    """A function, a condition as ``kubectl wait --for`` takes it, or with None the kind's own way to be ready."""
+
+    def __init__(self, wanted: Callable[[Any], object] | str | None) -> None:
+        self._name = ""
+        self._seen: set[str] = set()
+        self._holds = self._parse(wanted) if isinstance(wanted, str) else wanted or _is_ready
+        self.unmet: Any = None
+        """An object of the last state that has not reached the goal."""
+
+    def _parse(self, text: str) -> Callable[[Any], object]:
+        if remedy := _OTHER_WAYS.get(text.partition("=")[0]):
+            raise ValueError(f"{text!r} is not a condition: {remedy}")
+        if text == "create":
+            return lambda _: True
+        self._name, _, status = text.removeprefix("condition=").partition("=")
+        if not self._name or status.capitalize() not in ("", "True", "False", "Unknown"):
+            raise ValueError(f'a condition is written "Ready" or "condition=Ready=False", not {text!r}')
+        return has_condition(self._name, status.capitalize() or "True")
+
+    async def is_met(self, objects: Collection[Any]) -> bool:
+        """Whether there are objects, and all of them have reached the goal."""
+        __tracebackhide__ = True
+        self.unmet = None
+        for obj in objects:
+            self.unmet = obj
+            if self._name:
+                self._seen.update(condition_names(obj))
+            verdict = self._holds(obj)
+            if not (await verdict if inspect.isawaitable(verdict) else verdict):
+                return False
+        return bool(objects)
+
+    def hint(self) -> str:
+        """A line that names the nearest condition, if the objects have had only others."""
+        seen = {name.lower(): name for name in sorted(self._seen)}
+        if not seen or self._name.lower() in seen:
+            return ""
+        (nearest,) = get_close_matches(self._name.lower(), seen, 1, 0)
+        return f'It has not had the condition "{self._name}". The nearest one that it has had is "{seen[nearest]}".\n'
+
+
+def _is_ready(obj: Any) -> bool:
+    """Workloads are ready when they are rolled out, and kinds without a state when they exist."""
+    if isinstance(obj, CustomObject):
+        return has_condition("Ready")(obj)
+    if obj.kind in _READY:
+        return has_condition(_READY[obj.kind])(obj)
+    if obj.kind == "DaemonSet":
+        status, wanted = obj.status, obj.status.desired_number_scheduled
+        counts = [status.updated_number_scheduled, status.number_available]
+    elif obj.kind in _WORKLOADS:
+        status, wanted = obj.status, obj.spec.replicas
+        counts = [status.replicas, getattr(status, _WORKLOADS[obj.kind]), status.available_replicas]
+    else:
+        return True
+    return status.observed_generation >= obj.metadata.generation and all(each == wanted for each in counts)

@@ -1,0 +1,299 @@
+"""The short form of a controller, and its example in all the places where it runs."""
+
+import asyncio
+import runpy
+import signal
+import sys
+from collections import Counter
+from contextlib import AsyncExitStack
+
+import pytest
+
+from kube import ApiError, Client, Cluster, ConflictError, Controller
+from kube.simulation import LoopClock, run
+from kube.testing import shake
+from tests.e2e.harness import READY, REPOSITORY
+from tests.real_apiserver import real_apiserver
+from tests.sdk.contract.world import CRD as WITHOUT_STATUS
+from tests.sdk.contract.world import manifest
+
+CRD = REPOSITORY / "examples/controller/crd.yaml"
+EXAMPLE = CRD.with_name("websites.py")
+EPOCH = 1_800_000_000
+
+
+def example():
+    return runpy.run_path(str(EXAMPLE))["controller"]
+
+
+def website(name="blog", **spec):
+    return manifest("example.com/v1", "Website", name, spec={"image": "nginx", **spec})
+
+
+def on_virtual_time(test):
+    async def main(caplog):
+        async with Cluster(clock=LoopClock(EPOCH), seed=1, manifests=CRD) as cluster:
+            await test(cluster, cluster.client, caplog)
+
+    return lambda caplog: run(main(caplog))
+
+
+async def create_scale_delete(client):
+    for replicas in (2, 1):
+        await client.apply(website(replicas=replicas))
+        assert (await client.wait_for("website/blog", "Ready", timeout=60)).status[
+            "readyReplicas"
+        ] == replicas
+        await client.get("configmap/blog.default", namespace="kube-public")
+    await client.delete("website/blog")
+    await client.wait_for_deletion("website/blog", timeout=60)
+    await client.wait_for_deletion("deployment/blog", timeout=60)
+    assert await client.get("configmap/blog.default", namespace="kube-public", missing_ok=True) is None
+
+
+def test_the_example_is_short_and_the_guide_shows_it():
+    text = EXAMPLE.read_text()
+    assert len(text.splitlines()) < 40
+    assert text.partition("\n")[2] in (REPOSITORY / "docs/guides/writing-controllers.md").read_text()
+
+
+@pytest.mark.parametrize("over_https", [False, True])
+async def test_the_example_runs_embedded(over_https, caplog):
+    async with (
+        Cluster(listen=("127.0.0.1", 0), manifests=CRD) as cluster,
+        Client.from_kubeconfig(cluster.kubeconfig()) as remote,
+        example().running(remote if over_https else cluster.client),
+    ):
+        await create_scale_delete(cluster.client)
+    assert [each for each in caplog.records if each.name == "kube.user"] == []
+
+
+@on_virtual_time
+async def test_the_example_runs_on_virtual_time_and_restores_what_it_owns(cluster, client, caplog):
+    async with example().running(client, lease="websites"):
+        await create_scale_delete(client)
+        await client.apply(website())
+        since = (await client.wait_for("website/blog")).status["conditions"][0]["lastTransitionTime"]
+        assert since.startswith("2027-01-15T08:0")
+        await client.scale("deployment/blog", 5)
+        await client.wait_for("deployment/blog", lambda found: found.spec.replicas == 1)
+    assert caplog.text == ""
+
+
+@pytest.mark.long
+def test_the_example_survives_a_shake():
+    result = shake(example().run, create_scale_delete, setup=CRD, only="kill", virtual_time=True)
+    assert result.trials
+
+
+@on_virtual_time
+async def test_only_the_holder_of_the_lease_works(cluster, client, caplog):
+    calls = []
+
+    def controller(name):
+        async def reconcile(*_):
+            calls.append(name)
+            return "1s"
+
+        return Controller("websites", reconcile)
+
+    await client.apply(website())
+    async with AsyncExitStack() as first:
+        await first.enter_async_context(controller("first").running(client, lease="a"))
+        async with controller("second").running(client, lease="a"):
+            await asyncio.sleep(60)
+            assert set(calls) == {"first"}
+            await first.aclose()
+            calls.clear()
+            await asyncio.sleep(5)  # less than the Lease lasts
+            assert set(calls) == {"second"}
+
+
+@on_virtual_time
+async def test_a_watched_object_requeues_those_that_it_concerns(cluster, client, caplog):
+    calls = Counter()
+
+    async def reconcile(site, _):
+        calls[site.metadata.name] += 1
+
+    def uses(site, config):
+        return site.metadata.name == config.data["site"]
+
+    await client.apply([website("a"), website("b")])
+    async with Controller("websites", reconcile, watches={"configmaps": uses}).running(client):
+        await asyncio.sleep(1)
+        await client.apply(manifest("v1", "ConfigMap", "one", data={"site": "a"}))
+        await asyncio.sleep(1)
+        assert calls == {"a": 2, "b": 1}
+        await client.apply(manifest("v1", "ConfigMap", "without-data"))
+        await asyncio.sleep(1)
+    assert calls == {"a": 3, "b": 2}
+    assert "KeyError: 'site'" in caplog.text
+
+
+@on_virtual_time
+async def test_a_finalizer_stays_until_its_function_is_done_and_others_are_kept(cluster, client, caplog):
+    async def clean_up(*_):
+        if (elapsed := client.clock.now() - EPOCH) < 10:
+            raise RuntimeError("not yet")
+        return "1m" if elapsed < 40 else None
+
+    async def reconcile(site, _):
+        assert site.metadata.finalizers == ("example.com/other", "example.com/mine")
+        assert not site.metadata.deletion_timestamp
+
+    await client.apply(website() | {"metadata": {"name": "blog", "finalizers": ["example.com/other"]}})
+    async with Controller("websites", reconcile, finalizers={"example.com/mine": clean_up}).running(client):
+        await client.delete(
+            await client.wait_for("website/blog", lambda found: found.metadata.finalizers[1:])
+        )
+        await asyncio.sleep(30)
+        assert "example.com/mine" in (await client.get("website/blog")).metadata.finalizers
+        await asyncio.sleep(60)
+        assert (await client.get("website/blog")).metadata.finalizers == ("example.com/other",)
+    assert "AssertionError" not in caplog.text
+
+
+async def test_a_requeue_follows_a_jump_of_the_clock():
+    calls = asyncio.Queue()
+
+    async def reconcile(site, _):
+        calls.put_nowait(site)
+        return "5m"
+
+    async with (
+        Cluster(nodes=0, manifests=[CRD, website()]) as cluster,
+        Controller("websites", reconcile).running(cluster.client),
+        asyncio.timeout(READY),
+    ):
+        await calls.get()
+        await cluster.advance("6m")
+        await calls.get()
+
+
+@on_virtual_time
+async def test_a_condition_keeps_its_time_and_the_other_conditions(cluster, client, caplog):
+    [first] = await client.apply(website())
+    site = await client.set_condition(first, "Ready", False, reason="Starting")
+    since = site.status["conditions"][0]["lastTransitionTime"]
+    await asyncio.sleep(10)
+    site = await client.set_condition(site, "Stalled", None)
+    site = await client.set_condition(site, "Ready", False, message="still")
+    assert await client.set_condition(site, "Stalled", None) is site
+    ready, stalled = site.status["conditions"]
+    assert (ready["reason"], ready["lastTransitionTime"], stalled["status"]) == ("NotReady", since, "Unknown")
+    site = await client.set_condition(site, "Ready", True)
+    assert site.status["conditions"][0]["lastTransitionTime"] > since
+    with pytest.raises(ConflictError):
+        await client.set_condition(first, "Ready", False)
+
+
+@on_virtual_time
+async def test_an_owner_is_refused_if_the_garbage_collector_would_not_follow_it(cluster, client, caplog):
+    [site] = await client.apply(website())
+    for obj, namespace in (
+        (manifest("v1", "Namespace", "a"), None),
+        (manifest("v1", "Secret", "a"), "other"),
+    ):
+        with pytest.raises(ApiError, match="outside of its namespace"):
+            await client.apply(obj, namespace=namespace, owner=site)
+    with pytest.raises(TypeError, match="owner needs a uid"):
+        await client.create(manifest("v1", "Secret", "a"), owner=website())
+
+
+async def _write_status(site, client):
+    await client.set_condition(site, "Ready", True)
+
+
+async def _read_namesake(site, client):
+    await client.get("secret", site.metadata.name)
+
+
+async def _take_field(site, client):
+    await client.apply(manifest("v1", "ConfigMap", "a", data={"key": "mine"}))
+
+
+async def _return_object(site, _):
+    return site
+
+
+@on_virtual_time
+async def test_no_lasting_failure_is_silent(cluster, client, caplog):
+    site = manifest("example.com/v1", "Site", "blog")
+    await client.apply([WITHOUT_STATUS, site, manifest("v1", "ConfigMap", "a", data={"key": "theirs"})])
+    for reconcile, message in {
+        _write_status: "add `subresources: {status: {}}` to the CRD sites.example.com",
+        _read_namesake: 'secrets \\"blog\\" not found',
+        _take_field: "pass force=True",
+        _return_object: "the result of _return_object, if not None, is a positive number",
+    }.items():
+        async with Controller("sites", reconcile).running(client):
+            await asyncio.sleep(1)
+        assert message in caplog.text
+    for resource in ("leases", "sites"):
+        with cluster.faults.fail(resource=resource, status=403), pytest.raises(TimeoutError):
+            await asyncio.wait_for(Controller("sites", _write_status).run(client, lease="a"), 60)
+        said = [each.message for each in caplog.records if each.name == "kube.user"]
+        assert len([each for each in said if each.startswith("cannot") and resource in each.split()[2]]) == 1
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ({"reconcile": lambda obj, client: None}, "async def reconcile"),
+        ({"reconcile": asyncio.Event.wait}, "two arguments"),
+        ({"owns": "pods"}, "owns is a list"),
+        ({"watches": ["pods"]}, "dicts of functions"),
+        ({"finalizers": ["example.com/a"]}, "dicts of functions"),
+        ({"watches": {"pods": _write_status}}, "without async"),
+    ],
+)
+def test_a_wrong_argument_is_refused_at_once(arguments, message):
+    with pytest.raises(TypeError, match=message):
+        Controller("sites", **{"reconcile": _write_status, **arguments})
+
+
+def _rights():
+    """Those that the guide lists."""
+    guide = (REPOSITORY / "docs/guides/writing-controllers.md").read_text()
+    role = guide.partition("```yaml\n")[2].partition("```")[0]
+    reference = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "websites"}
+    subjects = [{"kind": "User", "name": "websites"}]
+    kind = "rbac.authorization.k8s.io/v1", "ClusterRoleBinding"
+    return [role, manifest(*kind, "websites", roleRef=reference, subjects=subjects)]
+
+
+@pytest.mark.long
+async def test_two_processes_of_the_example_take_turns_on_a_real_api_server(tmp_path):
+    async def start():
+        environment = {"KUBECONFIG": str(server.kubeconfig_of("websites")), "HOME": str(tmp_path)}
+        process = await asyncio.create_subprocess_exec(sys.executable, EXAMPLE, env=environment, stderr=-1)
+        parts.push_async_callback(process.communicate)
+        parts.callback(lambda: process.returncode is None and process.kill())
+        return process
+
+    async def stop(process):
+        process.send_signal(signal.SIGTERM)
+        assert (await process.communicate(), process.returncode) == ((None, b""), 0)
+
+    plugin = "--enable-admission-plugins=OwnerReferencesPermissionEnforcement"
+    with real_apiserver(tmp_path, plugin) as server:
+        async with Client.from_kubeconfig(server.kubeconfig) as client, AsyncExitStack() as parts:
+            await client.apply([CRD, _rights(), website()])
+            first = await start()
+            await client.wait_for("website/blog", "condition=Ready=False", timeout=READY)
+            leader = (await client.get("lease/websites")).spec.holder_identity
+            second = await start()
+            await stop(first)
+            await client.wait_for(
+                "lease/websites",
+                lambda found: found.spec.holder_identity not in (None, "", leader),
+                timeout=READY,
+            )
+            # This server has no controllers, so the test reports the rollout.
+            counts = dict.fromkeys(("observedGeneration", "replicas", "updatedReplicas", "readyReplicas"), 1)
+            await client.patch("deployment/blog", {"status": counts}, subresource="status")
+            await client.delete(await client.wait_for("website/blog", "Ready", timeout=READY))
+            await client.wait_for_deletion("website/blog", timeout=READY)
+            assert await client.get("cm/blog.default", namespace="kube-public", missing_ok=True) is None
+            await stop(second)
