@@ -220,11 +220,8 @@ class Client(ObjectClient):
         is_many = label_selector is not None
         if name and predicate is None and (is_many or not _lacks_name(kind)):
             name, predicate = "", name
-        if (
-            not isinstance(name, str)
-            or (predicate and condition)
-            or _lacks_name(kind) != (bool(name) != is_many)
-        ):
+        is_named = bool(name) or not _lacks_name(kind)
+        if not isinstance(name, str) or is_named == is_many or (predicate and condition):
             raise TypeError(
                 'pass a kind, a name and a condition or function: wait_for("pod", "web", "Ready"), '
                 'or wait_for("pods", "Ready", label_selector="app=web")'

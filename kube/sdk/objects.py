@@ -307,10 +307,11 @@ class ObjectClient(TypedClient):
         """
         if not getattr(getattr(obj, "metadata", None), "resource_version", ""):
             raise TypeError("set_condition needs the object that the server has returned")
+        value = "Unknown" if status is None else str(bool(status))
         condition: dict[str, Any] = {
             "type": type,
-            "status": "Unknown" if status is None else str(bool(status)),
-            "reason": reason or {True: type, False: f"Not{type}", None: "Unknown"}[status],
+            "status": value,
+            "reason": reason or {"True": type, "False": f"Not{type}"}.get(value, value),
             "message": message,
         }
         if obj.metadata.generation:
