@@ -87,7 +87,7 @@ async def states_of(
 
 
 class Wait:
-    """One wait for an object, or without a name for all that the selectors match. After a timeout, ``objects`` and
+    """One wait for an object, or without a name for all that the selectors match. After a timeout, ``last`` and
     ``retries`` say what it saw.
     """
 
@@ -96,24 +96,24 @@ class Wait:
     ) -> None:
         self.resource, self.name, self.namespace = resource, name, namespace
         self.objects: Collection[Any] = ()
+        self.last: Any = None
+        """The object that ``until`` has looked at last."""
         self.retries = Retries()
         self.selectors = {"field_selector": fields.equals("metadata.name", name)} if name else selectors
         self._states = states_of(client, resource, namespace, self.selectors, self.retries)
 
-    @property
-    def last(self) -> Any:
-        """The first of the objects, or None if there is none."""
-        return next(iter(self.objects), None)
-
     async def until(self, done: Callable[[Any], object], seconds: float | None) -> bool:
-        """Whether ``done``, which gets ``last`` after each change and may be ``async``, held in time."""
+        """Whether ``done``, which may be ``async``, held for all objects in time. It gets None while there are none."""
         __tracebackhide__ = True
         limit = asyncio.timeout(seconds)
         try:
             async with aclosing(self._states), limit:
                 async for self.objects in self._states:  # noqa: B020  # the loop does not iterate over self
-                    verdict = done(self.last)
-                    if await verdict if inspect.isawaitable(verdict) else verdict:
+                    for self.last in self.objects or (None,):  # noqa: B020  # as above
+                        verdict = done(self.last)
+                        if not (await verdict if inspect.isawaitable(verdict) else verdict):
+                            break
+                    else:
                         break
         except TimeoutError:
             if not limit.expired():  # the predicate has raised it

@@ -234,8 +234,8 @@ class Client(ObjectClient):
             )
         else:
             wait = Wait(self, *await self._target(kind, name, namespace))
-        if not await wait.until(lambda _: goal.is_met(wait.objects), _seconds(timeout)):
-            raise await self._timeout_error(wait, goal.unmet, goal.hint())
+        if not await wait.until(goal.is_met, _seconds(timeout)):
+            raise await self._timeout_error(wait, goal.hint())
         return tuple(wait.objects) if is_many else cast("T", wait.last)
 
     async def wait_for_deletion(
@@ -253,10 +253,11 @@ class Client(ObjectClient):
         __tracebackhide__ = True
         wait = Wait(self, *await self._target(kind, name, namespace))
         if not await wait.until(is_deleted(_uid_of(kind)), _seconds(timeout)):
-            raise await self._timeout_error(wait, wait.last)
+            raise await self._timeout_error(wait)
 
-    async def _timeout_error(self, wait: Wait, last: Any, hint: str = "") -> TimeoutError:
-        resource, name = wait.resource, wait.name if last is None else last.metadata.name
+    async def _timeout_error(self, wait: Wait, hint: str = "") -> TimeoutError:
+        resource, last = wait.resource, wait.last
+        name = wait.name if last is None else last.metadata.name
         if (failure := wait.retries.failure) is not None:
             why = f"The last request failed: {failure}"
         elif name:

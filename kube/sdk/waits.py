@@ -1,7 +1,6 @@
 """What ``Client.wait_for`` waits for, and what it says about a condition that never came."""
 
-import inspect
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Mapping
 from difflib import get_close_matches
 from typing import Any, Final
 
@@ -37,8 +36,6 @@ class Goal:
         self._name = ""
         self._seen: set[str] = set()
         self._holds = self._parse(wanted) if isinstance(wanted, str) else wanted or _is_ready
-        self.unmet: Any = None
-        """An object of the last state that has not reached the goal."""
 
     def _parse(self, text: str) -> Callable[[Any], object]:
         if remedy := _OTHER_WAYS.get(text.partition("=")[0]):
@@ -50,18 +47,12 @@ class Goal:
             raise ValueError(f'a condition is written "Ready" or "condition=Ready=False", not {text!r}')
         return has_condition(self._name, status.capitalize() or "True")
 
-    async def is_met(self, objects: Collection[Any]) -> bool:
-        """Whether there are objects, and all of them have reached the goal."""
+    def is_met(self, obj: Any) -> object:
+        """The result may be awaitable."""
         __tracebackhide__ = True
-        self.unmet = None
-        for obj in objects:
-            self.unmet = obj
-            if self._name:
-                self._seen.update(condition_names(obj))
-            verdict = self._holds(obj)
-            if not (await verdict if inspect.isawaitable(verdict) else verdict):
-                return False
-        return bool(objects)
+        if self._name:
+            self._seen.update(condition_names(obj))
+        return obj is not None and self._holds(obj)
 
     def hint(self) -> str:
         """A line that names the nearest condition, if the objects have had only others."""

@@ -177,9 +177,9 @@ async def patch(client, world, unknown_field=False, **options):
     unknown_field=(True,),
 )
 async def apply(client, world, name="new", unknown_field=False, **options):
-    second = deployment(name, 5, **{"replica": 1} if unknown_field else {})
     if "subresource" in options:
-        return await client.apply(second | {"status": {"replicas": 4}}, **options)
+        return await client.apply(_changed(unknown_field=unknown_field), **options)
+    second = deployment(name, 5, **{"replica": 1} if unknown_field else {})
     return await client.apply([deployment("first"), second], **options)
 
 
