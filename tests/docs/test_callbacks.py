@@ -41,6 +41,7 @@ REFUSED = {
     "ClusterConfig(scheduler_plugins)": lambda _: start(scheduler_plugins={"Plugin": callback}),
     "Context.spawn(factory)": lambda cluster: cluster.system.spawn(callback, name="a"),
     "Context.start(factory)": lambda cluster: cluster.system.start(callback, name="a"),
+    "Controller(watches)": lambda _: kube.Controller("pods", callback, watches={"nodes": callback}),
     "ControllerManager(initializers)": lambda cluster: actors.ControllerManager(None, {"a": callback}),
     "Informer(indexes)": lambda cluster: kube.Informer(cluster.client, Pod, indexes={"a": callback}),
     "Informer.add_index(function)": lambda cluster: kube.Informer(cluster.client, Pod).add_index(

@@ -37,7 +37,7 @@ LIVE = {
         "Rule",
     ),
     *("LoopClock", "NodeInfo", "VectorPlugin", "Store", "WatchStream", "Actor", "ActorSystem", "Context"),
-    *("ControllerManager", "Environment", "InformerFactory", "Ref", "Reply", "because"),
+    *("Controller", "ControllerManager", "Environment", "InformerFactory", "Ref", "Reply", "because"),
 }
 """They stand for tasks, connections or a running cluster, like a socket or a thread, or are only base classes."""
 KEY = store.KeyValue(b"a", b"b", 1, 2, 3, 0)
