@@ -20,6 +20,7 @@ from kube.cri.linux import LinuxContainerConfig, LinuxContainerResources
 from kube.cri.streaming import StreamingService
 
 if TYPE_CHECKING:
+    from kube.cri.host_image_rules import HostImageRule
     from kube.cri.machine import Machine
     from kube.cri.network.node_network import NodeNetwork
     from kube.cri.programs.runner import HostPrograms
@@ -53,6 +54,8 @@ class NodeOptions(msgspec.Struct, frozen=True, kw_only=True):
     """What connects the nodes of this process. It has started."""
     programs: "HostPrograms | None" = None
     """The programs of this host that pods may run, if the cluster's owner has named some."""
+    host_images: "tuple[HostImageRule, ...]" = ()
+    """The images that this host stands in for, with the runtimes ``oci`` and ``process``."""
     endpoint: str = ""
     """The socket of a container engine that runs already: ``unix:///run/containerd/containerd.sock``."""
     lasting: bool = False

@@ -36,6 +36,14 @@ EVICTION_ON_SHARED_DISKS: Final[Mapping[str, str]] = {"nodefs.available": "1Gi",
 """The additions for nodes that share the disk with the other work of a machine, which may well be nearly full."""
 
 
+class ExtraMount(msgspec.Struct, frozen=True):
+    """For the hostPath and local volumes of a real node, ``node_path`` stands for ``host_path`` of this host."""
+
+    node_path: str
+    host_path: str
+    read_only: bool = False
+
+
 class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     """Fields that also exist in KubeletConfiguration (kubelet.config.k8s.io/v1beta1) have the same meaning.
 
@@ -94,6 +102,7 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     """Kernel settings that pods may have besides the safe ones. A name may end with ``*``."""
     container_backoff_initial: float = 10.0
     container_backoff_max: float = 300.0
+    extra_mounts: tuple[ExtraMount, ...] = ()
 
     @property
     def lease_renew_interval(self) -> float:

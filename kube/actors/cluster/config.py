@@ -136,7 +136,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     disable_admission_plugins: Collection[str] = ()
     """The admission plugins to leave out, by kube-apiserver's names."""
     service_cluster_ip_range: str = DEFAULT_CIDR
-    """The addresses of Services, IPv4. Only a cluster in memory with simulated nodes can have another range."""
+    """The addresses of Services, IPv4. Only a cluster in memory can have another range."""
     serving_certificate: tuple[bytes, bytes] | tuple[File, File] | None = None
     """The server's certificate and key, as PEM or files. Clients then need its authority instead of the one in
     ``kubeconfig()``.
@@ -172,13 +172,17 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """
     publish: Sequence[str] = ()
     """Ports of real nodes to open on 127.0.0.1: ``["8080:30080", "5353:30053/udp"]``. The host's port comes first. 0 picks
-    a free one, which ``Cluster.published`` then has.
+    a free one, which ``Cluster.published`` then has. ``8080:node-1:80`` leads to one node only.
     """
     load_balancers: bool = False
     """Whether Services of type LoadBalancer get an address. With real nodes it works from this host."""
     programs: Sequence[ImageRule] | Sequence[Mapping[str, Any]] | File = ()
     """The programs of this host, or coroutines, that run for simulated pods with certain images. Give ``listen``
     too, so that they can reach the API.
+    """
+    host_images: Sequence[str] = ()
+    """The images for which this machine's files and the current virtual environment stand in, with the runtimes
+    ``process`` and ``oci``: ``["python:*", "shop=python -m shop"]``. A command after ``=`` is the image's entry point.
     """
     simulation: ClusterScript | Configuration | None = None
     """What simulated nodes and pods do."""
@@ -244,6 +248,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         self._check_groups()
         self._check_api_server()
         self._check_publish()
+        self._check_host_images()
         for version in self.runtime_config:
             if version not in OPTIONAL_VERSIONS:
                 raise ValueError(f"runtime_config is for {', '.join(OPTIONAL_VERSIONS)}, not for {version!r}")
@@ -276,16 +281,27 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                 size = IPv4Network(addresses).num_addresses
             except ValueError as error:
                 raise ValueError(f"the service cluster IP range must be one IPv4 network: {error}") from None
-            if size < 8:
-                raise ValueError("the service cluster IP range must be at least 8 IP addresses")
-            if self.is_shared or self.data_dir is not None or self.runtimes() != {RUNTIMES[0]}:
-                raise ValueError("service_cluster_ip_range is for a cluster in memory with simulated nodes")
+            least = 8 if self.runtimes() == {RUNTIMES[0]} else 16  # the DNS server has the tenth
+            if size < least:
+                raise ValueError(f"the service cluster IP range must be at least {least} IP addresses")
+            if self.is_shared or self.data_dir is not None:
+                raise ValueError("service_cluster_ip_range is for a cluster in memory")
+
+    def _check_host_images(self) -> None:
+        if self.host_images:
+            from kube.cri.host_image_rules import parse_host_images  # noqa: PLC0415  # most clusters have none
+
+            parse_host_images(self.host_images)
+            if self.runtimes().isdisjoint(("process", "oci")):
+                raise ValueError("host images need the runtime process or oci: choose one of them")
 
     def _check_publish(self) -> None:
         if self.publish:
             from kube.actors.network.loopback_ports import parse_published  # noqa: PLC0415  # most clusters publish none
 
-            parse_published(self.publish)
+            names = {"", *(config.node_name for config in self.node_configs())}
+            if unknown := {port.node for port in parse_published(self.publish)} - names:
+                raise ValueError(f"cannot publish a port of {min(unknown)}: the cluster has no such node")
             if self.runtimes() == {RUNTIMES[0]}:
                 raise ValueError(
                     "simulated nodes have no ports to publish: choose a runtime with real containers, such as auto"

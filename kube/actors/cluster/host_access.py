@@ -41,6 +41,7 @@ class HostAccess:
         self._config = config
         self._system = system
         self._machines = machines
+        self._by_name = nodes
         self._nodes = RealNodes(partial(_real, nodes))
         self._has_real_nodes = config.runtimes() != {RUNTIMES[0]} and bool(self._nodes.ips())
         self._ports = LoopbackPorts("127.0.0.1", self._nodes, system.clock)
@@ -51,12 +52,17 @@ class HostAccess:
             why = self._machines.runtime[1] or "give one node a runtime such as oci"
             raise RuntimeUnavailableError(f"cannot publish ports, because no node has real containers: {why}")
         published = {}
-        for (protocol, number), of_host in parse_published(self._config.publish).items():
+        for (protocol, number, node), of_host in parse_published(self._config.publish).items():
+            ip = self._by_name[node].config.node_ip if node else ""
+            if node and ip not in self._nodes.ips():
+                raise RuntimeUnavailableError(
+                    f"cannot publish a port of {node}, because that node is simulated"
+                )
             try:
-                opened = await self._ports.open(Port(protocol, of_host), Target(number))
+                opened = await self._ports.open(Port(protocol, of_host), Target(number, ip))
             except PortError as error:
                 raise ListenError(self._ports.address, of_host, str(error.strerror)) from None
-            published[f"{number}/{protocol.lower()}"] = opened
+            published[f"{node}:{number}/{protocol.lower()}".removeprefix(":")] = opened
         return published
 
     def start_load_balancers(self, transport: Transport, candidacy: Candidacy | None) -> None:

@@ -16,7 +16,6 @@ from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import ApiError, is_too_many_requests
 from kube.apiserver.authentication.interface import NODE_REGISTRAR, PROXY, component_user, node_user
 from kube.apiserver.endpoints.pods import kubelets
-from kube.apiserver.registry.services.allocation import ServiceRange
 from kube.base.chance import Chance
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport
@@ -217,6 +216,7 @@ class ClusterNodes:
         if self._containers is None:
             from kube.actors.network.network import ClusterNetwork, host_address  # noqa: PLC0415  # most clusters are simulated
             from kube.actors.node.container_node import ContainerNodes  # noqa: PLC0415  # as above
+            from kube.cri.host_image_rules import parse_host_images  # noqa: PLC0415  # as above
             from kube.dns.service import cluster_ip  # noqa: PLC0415  # as above
 
             config, system = self._config, self._system
@@ -224,7 +224,8 @@ class ClusterNodes:
                 system,
                 self._loopback.admin(),
                 self._loopback.enter,
-                service_ip=cluster_ip(ServiceRange().cluster_ips),
+                service_ip=cluster_ip(config.service_cluster_ip_range),
+                service_cidr=config.service_cluster_ip_range,
                 upstreams=config.dns_upstreams,
                 host="" if config.listen is None else host_address(config.listen[0]),
                 cluster_cidr=config.cluster_cidr or default_range(len(self.configs), config.node_mask),
@@ -235,6 +236,7 @@ class ClusterNodes:
                 None if config.data_dir is None else Path(config.data_dir).expanduser() / "nodes",
                 self._programs,
                 registries=config.registries(),
+                host_images=parse_host_images(config.host_images),
                 network=network,
                 proxy=self._transport("kube-proxy", component_user(PROXY)),
                 make_api=self._kubelet_api,

@@ -23,7 +23,7 @@ from kube.proxy.userspace.udp import UdpListener
 if TYPE_CHECKING:
     from kube.cri.node_runtime import NodeRuntime
 
-_PUBLISHED: Final = re.compile(r"([0-9]{1,5}):([0-9]{1,5})(?:/(tcp|udp))?")
+_PUBLISHED: Final = re.compile(r"([0-9]{1,5}):(?:([a-z0-9.-]+):)?([0-9]{1,5})(?:/(tcp|udp))?")
 _LAST_PORT: Final = 65535
 _REASONS: Final = {
     errno.EADDRINUSE: "the port is in use",
@@ -35,6 +35,13 @@ class Port(NamedTuple):
     protocol: str
     """TCP or UDP."""
     number: int
+
+
+class NodePort(NamedTuple):
+    protocol: str
+    number: int
+    node: str
+    """The name of a node, or "" for all nodes."""
 
 
 class Target(NamedTuple):
@@ -54,17 +61,17 @@ class PortError(OSError):
         self.port = port
 
 
-def parse_published(texts: Iterable[str]) -> dict[Port, int]:
+def parse_published(texts: Iterable[str]) -> dict[NodePort, int]:
     """Read values of ``--publish``. Return the host's port for each port of the nodes. Raises ValueError."""
-    found: dict[Port, int] = {}
+    found: dict[NodePort, int] = {}
     for text in texts:
         match = _PUBLISHED.fullmatch(text.lower())
-        if match is None or int(match[1]) > _LAST_PORT or not 0 < int(match[2]) <= _LAST_PORT:
+        if match is None or int(match[1]) > _LAST_PORT or not 0 < int(match[3]) <= _LAST_PORT:
             raise ValueError(
                 f"cannot publish {text!r}: give a port of 127.0.0.1 and a port of the nodes, "
                 "as in 8080:30080 or 5353:30053/udp"
             )
-        port = Port((match[3] or "tcp").upper(), int(match[2]))
+        port = NodePort((match[4] or "tcp").upper(), int(match[3]), match[2] or "")
         if port in found:
             raise ValueError(f"the nodes' port {port.number} is published twice: leave out {text}")
         found[port] = int(match[1])

@@ -46,6 +46,7 @@ class ClusterNetwork:
         enter: Callable[[Entrance], Awaitable[None]],
         *,
         service_ip: str = "",
+        service_cidr: str = DEFAULT_CIDR,
         upstreams: Sequence[str] | None = None,
         host: str = "",
         node_ips: tuple[str, ...] = (),
@@ -57,6 +58,7 @@ class ClusterNetwork:
         self._transport = transport
         self._enter = enter
         self._service_ip = service_ip
+        self._service_cidr = service_cidr
         self._upstreams = upstreams
         number = number or system.chance.fork("host").randint(1, LARGEST_NUMBER)
         self._host = Host(host, number) if host else None
@@ -81,7 +83,7 @@ class ClusterNetwork:
                 network = NodeNetwork(
                     folder,
                     NODE_CIDRS[: len(self.families)],
-                    (DEFAULT_CIDR, *self._pod_cidrs),
+                    (self._service_cidr, *self._pod_cidrs),
                     node_ips=self._node_ips,
                     lasting=self._is_lasting,
                 )

@@ -53,6 +53,7 @@ from kube.proxy.proxy_health import ProxyHealth
 from kube.proxy.settings import PRIMARY
 
 if TYPE_CHECKING:
+    from kube.cri.host_image_rules import HostImageRule
     from kube.cri.machine import Machine
     from kube.cri.programs.runner import HostPrograms
     from kube.cri.registries import RegistrySettings
@@ -85,6 +86,7 @@ class ContainerNodes:
         programs: "HostPrograms | None" = None,
         *,
         registries: "RegistrySettings | None" = None,
+        host_images: "tuple[HostImageRule, ...]" = (),
         network: ClusterNetwork,
         proxy: Transport | None,
         make_api: Callable[[], KubeletApi],
@@ -97,6 +99,7 @@ class ContainerNodes:
         self._network = network
         self._is_lasting = lasting
         self._programs = programs
+        self._host_images = host_images
         self._proxy = proxy
         self._make_api = make_api
         self._machines: list[NodeRuntime] = []
@@ -134,6 +137,7 @@ class ContainerNodes:
                 network=network,
                 lasting=self._is_lasting,
                 programs=self._programs,
+                host_images=self._host_images,
             ),
         )
         self._machines.append(machine)
@@ -265,7 +269,13 @@ class ContainerNode(KubeletNode):
         manager = ContainerManager(self.config, self._root, machine, client, isolate=self._isolate)
         memory = Memory(manager.memory_folder, lambda path: machine.machine.path(path.absolute()))
         volumes = MountedVolumes(
-            manager.pod_folder, memory, client, reader, run=machine.machine.run, provisioned=self._volumes
+            manager.pod_folder,
+            memory,
+            client,
+            reader,
+            run=machine.machine.run,
+            provisioned=self._volumes,
+            extra_mounts=self.config.extra_mounts,
         )
         hooks = HandlerRunner(machine.runtime, machine.streams, system.clock.sleep)
         services = (

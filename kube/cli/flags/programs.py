@@ -1,14 +1,23 @@
-"""The flags ``--program`` and ``--programs``: programs of this host that run for pods."""
+"""The flags ``--program``, ``--programs`` and ``--host-image``: programs of this host that run for pods."""
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 import click
 
 from kube.cli.errors import CommandError
 
 C = TypeVar("C", bound=Callable[..., Any])
+
+host_image_option: Final = click.option(
+    "--host-image",
+    "host_images",
+    multiple=True,
+    metavar="IMAGE[=COMMAND]",
+    help="Let this machine's files and the current virtual environment stand in for an image, with the runtime process "
+    "or oci. * matches any text, and COMMAND is the image's entry point. Can be repeated.",
+)
 
 
 def program_options(function: C) -> C:

@@ -24,7 +24,7 @@ from kube.cli.flags.options import (
     registry_options,
     runtime_option,
 )
-from kube.cli.flags.programs import image_rules, program_options
+from kube.cli.flags.programs import host_image_option, image_rules, program_options
 from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.flags.text import HOST, listed
 from kube.cli.flags.tracing import tracing, tracing_options
@@ -34,7 +34,7 @@ from kube.etcd.protobuf.extra import MESSAGES_AND_CLIENT
 REPLICAS: Final = (1, 3, 5)
 GROUPS: Final = {
     "Common options": ("--nodes", "--port", "--name", "--detach", "--merge", "--kubeconfig", "--data-dir", "--dashboard", "--runtime"),
-    "Nodes and pods": ("--simulation", "--program*", "--dns-upstream"),
+    "Nodes and pods": ("--simulation", "--host-image", "--program*", "--dns-upstream"),
     "Reaching pods from this machine": ("--publish", "--load-balancers"),
     "Control plane": ("--host", "--controllers", "--test-bench", "--scheduler-config", "--runtime-config", "--*-admission-plugins", "--service-cluster-ip-range"),
     "Registries": ("--plain-http", "--registry-mirror"),
@@ -140,13 +140,15 @@ GROUPS: Final = {
     "--publish",
     multiple=True,
     metavar="PORT:NODE_PORT",
-    help="Open a port of real nodes on 127.0.0.1: 8080:30080, or 5353:30053/udp. 0 picks a free port. Can be repeated.",
+    help="Open a port of real nodes on 127.0.0.1: 8080:30080, or 5353:30053/udp. 0 picks a free port, and "
+    "8080:node-1:80 leads to one node only. Can be repeated.",
 )
 @click.option(
     "--load-balancers",
     is_flag=True,
     help="Give each Service of type LoadBalancer an address. With real nodes it works from this machine.",
 )
+@host_image_option
 @program_options
 @click.option(
     "--simulation",
@@ -175,7 +177,7 @@ GROUPS: Final = {
 @click.option(
     "--service-cluster-ip-range",
     metavar="CIDR",
-    help="The IPv4 addresses of Services, for a cluster in memory with simulated nodes.  [default: 10.96.0.0/12]",
+    help="The IPv4 addresses of Services, for a cluster in memory.  [default: 10.96.0.0/12]",
 )
 @click.option(
     "--enable-admission-plugins",
@@ -252,6 +254,7 @@ def up(  # noqa: PLR0917  # click passes them by name
         "dns_upstreams": dns_upstreams or None,
         "publish": publish,
         "load_balancers": load_balancers,
+        "host_images": others.pop("host_images"),
         "image_dir": image_directory(),
         "runtime_config": runtime_config,
         "enable_admission_plugins": enable_admission_plugins,

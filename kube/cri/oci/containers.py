@@ -23,7 +23,7 @@ from kube.cri.interface import (
 )
 from kube.cri.linux import LinuxContainerResources
 from kube.cri.machine import Machine, MachineError
-from kube.cri.oci import records, specifications
+from kube.cri.oci import host_images, records, specifications
 from kube.cri.oci.bundle import Bundler
 from kube.cri.oci.conmon import reopen_log
 from kube.cri.oci.container import Container
@@ -153,7 +153,11 @@ class Containers:
                 config = await mount_images(self._machine, self._images, folder, config)
                 await make_folders(self._machine, config.mounts)
                 users, given = self._shared.users(sandbox_id, sandbox.config), config
-                if users is None:
+                if config.image_ref.startswith(host_images.PREFIX):
+                    if users is not None:
+                        raise RuntimeServiceError("a host image can't run with hostUsers: false")
+                    await host_images.mount_host(self._machine, folder, config, image.config)
+                elif users is None:
                     await mount_rootfs(self._machine, folder, image.layers)
                 else:
                     config = mapped_volumes(self._machine, folder, config)

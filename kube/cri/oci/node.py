@@ -4,14 +4,14 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import closing
 from pathlib import Path
-from typing import Final, Protocol
+from typing import Final
 
 import msgspec
 
 from kube.base.chance import Chance
 from kube.cri.host import programs
 from kube.cri.host.cgroups import is_unified
-from kube.cri.images.image_root import ImageConfig, RootFileSystems
+from kube.cri.images.image_root import ImageConfig
 from kube.cri.images.store import ImageStore
 from kube.cri.interface import ContainerConfig, ImageService, Mount, RuntimeService, RuntimeServiceError
 from kube.cri.linux import LinuxContainerUser
@@ -22,6 +22,7 @@ from kube.cri.oci.bundle import own_rights
 from kube.cri.oci.conmon import SEARCH, ConmonWatch
 from kube.cri.oci.containers import Containers
 from kube.cri.oci.engine import Engine, find_engines
+from kube.cri.oci.host_images import HostImages, Images
 from kube.cri.oci.rootfs import overlay_option
 from kube.cri.oci.runtime import OciRuntime
 from kube.cri.oci.spec import Place, container_capabilities, runtime_spec
@@ -36,10 +37,6 @@ mkdir written/upper written/work
 mount -t overlay overlay -o "lowerdir=lower,upperdir=written/upper,workdir=written/work$0" rootfs
 cat >config.json
 """
-
-
-class Images(ImageService, RootFileSystems, Protocol):
-    """Images whose files the runtime mounts itself."""
 
 
 _PROGRAMS: Final = ("/bin", "/lib", "/lib64", "/usr")
@@ -108,7 +105,8 @@ class OciNode:
 
 
 def make(options: NodeOptions) -> NodeRuntime:
-    return OciNode(options, ImageStore(options.images, options.registries, options.clock))
+    store = ImageStore(options.images, options.registries, options.clock)
+    return OciNode(options, HostImages(options.host_images, store) if options.host_images else store)
 
 
 async def trial(folder: Path, *, in_memory: bool = False) -> str:

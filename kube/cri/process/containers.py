@@ -13,10 +13,12 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.cri.interface import ContainerConfig, Mount, PodSandboxConfig, RuntimeServiceError
+from kube.cri.oci import host_images
 from kube.cri.oci.containers import Containers
+from kube.cri.oci.host_files import other_file_systems
 from kube.cri.oci.records import file_errors
-from kube.cri.process.host_files import other_file_systems
 from kube.cri.process.stand_in import SCRIPT, StandIn
+from kube.cri.programs.file_names import is_renamed_file
 from kube.cri.programs.launcher import ACCOUNT_PATH
 from kube.cri.programs.references import HOST
 from kube.cri.programs.rewriting import Rewriting, is_safe
@@ -40,11 +42,14 @@ class ProgramContainers(Containers):
     async def create_container(
         self, sandbox_id: str, config: ContainerConfig, sandbox_config: PodSandboxConfig | None = None
     ) -> str:
+        if config.image_ref.startswith(host_images.PREFIX):
+            return await super().create_container(sandbox_id, config, sandbox_config)
         rule = self._programs.rule(config.image)
         if rule is None:
             raise RuntimeServiceError(f'no program of the host may run for the image "{config.image}"')
         environment = {name: value for name, value in os.environ.items() if name != "KUBECONFIG"}
-        possible = program_config(config, rule, environment, str(Path.cwd()))
+        files = [mount for mount in config.mounts if is_renamed_file(mount)]
+        possible = program_config(config, rule, environment, str(Path.cwd()), files)
         possible = replace(possible, mounts=(*_disks(), *possible.mounts))
         container_id = await super().create_container(sandbox_id, possible, sandbox_config)
         if not rule.command:
@@ -85,6 +90,8 @@ class ProgramContainers(Containers):
         self, container_id: str, command: Sequence[str], *, terminal: bool = False
     ) -> dict[str, object]:
         """Commands are programs of the host too, for example those of exec probes."""
+        if self.container(container_id).record.config.image_ref.startswith(host_images.PREFIX):
+            return super().process(container_id, command, terminal=terminal)
         program = command[0]
         names = (program, shutil.which(program) or program)
         if all(self._programs.rule(f"{HOST}{name}") is None for name in names):
@@ -102,12 +109,20 @@ def _disks() -> Iterator[Mount]:
 
 
 def program_config(
-    config: ContainerConfig, rule: ImageRule, environment: Mapping[str, str], folder: str
+    config: ContainerConfig,
+    rule: ImageRule,
+    environment: Mapping[str, str],
+    folder: str,
+    files: Sequence[Mount] = (),
 ) -> ContainerConfig:
-    """The container as the host can run it, with the variables and the working directory of this process. Pure."""
+    """The container as the host can run it, with the variables and the working directory of this process. ``files`` are
+    the mounts that must keep the name that they have in the container. Pure.
+    """
     folders = {
-        mount.container_path: mount.host_path
-        for mount in config.mounts
+        mount.container_path: f"/run/files/{number}/{Path(mount.container_path).name}"
+        if mount in files
+        else mount.host_path
+        for number, mount in enumerate(config.mounts)
         if mount.container_path not in _SYSTEM_FILES
     }
     rewrite = Rewriting((), int, folders)

@@ -31,7 +31,8 @@ class ProgramImages:
             )
         raise RuntimeServiceError(
             f'failed to resolve reference "{spec.image}": this node runs programs of its host, and has none for the image. '
-            f"Name one with kube up --program '{spec.image}=COMMAND', or with programs= of Cluster"
+            f"Let the host stand in for it with --host-image '{spec.image}', or name a program with "
+            f"kube up --program '{spec.image}=COMMAND'. Cluster has host_images= and programs="
         )
 
     async def list_images(self) -> tuple[Image, ...]:

@@ -18,6 +18,7 @@ from kube.cri.machine import Machine
 from kube.cri.oci.container import Container
 from kube.cri.oci.records import SandboxRecord
 from kube.cri.oci.sandbox import network_namespace
+from kube.cri.programs.file_names import with_file_names
 from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostPrograms, Program
 from kube.cri.relay import Passage, Streams
@@ -59,9 +60,8 @@ class StandIn:
             mounts = [
                 replace(mount, host_path=f"{self._machine.root}{mount.host_path}") for mount in config.mounts
             ]
-            program = await self._programs.start(
-                rule, sandbox.config, replace(config, mounts=tuple(mounts)), lambda _: None
-            )
+            config = with_file_names(replace(config, mounts=tuple(mounts)), self._container.bundle)
+            program = await self._programs.start(rule, sandbox.config, config, lambda _: None)
             self._program = program
             self._tasks.start(self._write(client, program), name="log")
             self._tasks.start(self._end_with(client, program), name="end")

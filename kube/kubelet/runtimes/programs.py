@@ -3,6 +3,7 @@
 from kube.api.types.core_v1 import Container, Pod
 from kube.client.typed import TypedClient
 from kube.cri.interface import ContainerConfig, PodStatus
+from kube.cri.programs.file_names import with_file_names
 from kube.cri.programs.runner import HostPrograms
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.objects.manager import ObjectReader
@@ -26,6 +27,7 @@ class ProgramHelper(FilesHelper[ProgramVolumes]):
         if self._programs.rule(container.image) is None:
             return config
         defaults = {"HOSTNAME": pod.spec.hostname or pod.metadata.name}  # real runtimes set it themselves
-        return await self._resolved(
+        config = await self._resolved(
             config, container, self._facts(pod, status), defaults=defaults, services={}
         )
+        return with_file_names(config, self._programs.folder(pod.metadata.uid))

@@ -16,6 +16,7 @@ from kube.api.types.core_v1 import Container, FileKeySelector, Pod, Volume, Volu
 from kube.apimachinery.errors import ApiError
 from kube.client.typed import TypedClient
 from kube.cri.interface import Device, Mount, MountPropagation, RuntimeServiceError
+from kube.kubelet.config import ExtraMount
 from kube.kubelet.container import RECURSIVE, VolumeError
 from kube.kubelet.containers.downward import PodFacts
 from kube.kubelet.objects import references
@@ -276,15 +277,24 @@ class MountedVolumes(VolumeManager):
         *,
         run: Run,
         provisioned: ProvisionedVolumes | None,
+        extra_mounts: tuple[ExtraMount, ...] = (),
     ) -> None:
         super().__init__(folder, memory, client, reader)
         self._run = run
         self._provisioned = provisioned
+        self._extra_mounts = extra_mounts
 
     async def _source(self, volume: Volume, facts: PodFacts, folder: Path) -> Source:
         group = self._group(facts.pod)
         context = SetUp(
-            facts.pod, folder, group, facts.allocatable, self._run, self._client, self._provisioned
+            facts.pod,
+            folder,
+            group,
+            facts.allocatable,
+            self._run,
+            self._client,
+            self._provisioned,
+            self._extra_mounts,
         )
         return await registry.set_up(volume, context)
 

@@ -100,7 +100,8 @@ async def test_the_list_of_admission_plugins_is_that_of_a_server(monkeypatch: py
         ({"enable_admission_plugins": ["AlwaysDeny"]}, "'AlwaysDeny' is not one of"),
         ({"service_cluster_ip_range": "fd00::/108"}, "one IPv4 network"),
         ({"service_cluster_ip_range": "10.0.0.0/30"}, "at least 8"),
-        ({"service_cluster_ip_range": "10.0.0.0/24", "runtime": "oci"}, "with simulated nodes"),
+        ({"service_cluster_ip_range": "10.0.0.0/29", "runtime": "oci"}, "at least 16"),
+        ({"service_cluster_ip_range": "10.0.0.0/24", "data_dir": "data"}, "in memory"),
     ],
 )
 def test_a_cluster_refuses_wrong_settings(settings: dict[str, Any], message: str) -> None:

@@ -3,8 +3,8 @@
 import pytest
 
 from kube.cri.interface import ContainerConfig, Mount, RuntimeServiceError
+from kube.cri.oci.host_files import other_file_systems
 from kube.cri.process.containers import program_config
-from kube.cri.process.host_files import other_file_systems
 from kube.cri.programs.references import is_reference
 from kube.cri.programs.rules import ImageRule, find_rule, parse_short_rule
 

@@ -7,10 +7,13 @@ import asyncio
 from pathlib import Path
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Volume
 from kube.client.typed import TypedClient
+from kube.kubelet.config import ExtraMount
 from kube.kubelet.volumes.ownership import give_to_group
-from kube.kubelet.volumes.plugins.host_path import host_path
+from kube.kubelet.volumes.plugins.host_path import find_on_host, host_path
 from kube.kubelet.volumes.plugins.interface import Run, SetUp, Source
 from kube.kubelet.volumes.plugins.unsupported import unsupported
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes, folder_name
@@ -20,7 +23,14 @@ async def set_up(volume: Volume, context: SetUp) -> Source:
     claim, metadata = volume.persistent_volume_claim, context.pod.metadata
     security = context.pod.spec.security_context
     name = f"{metadata.name}-{volume.name}" if claim is None else claim.claim_name
-    found = await claimed_folder(context.client, metadata.namespace, name, context.run, context.provisioned)
+    found = await claimed_folder(
+        context.client,
+        metadata.namespace,
+        name,
+        context.run,
+        context.provisioned,
+        extra_mounts=context.extra_mounts,
+    )
     read_only = found.read_only or (claim is not None and claim.read_only)
     if found.is_managed and not read_only:
         policy = None if security is None else security.fs_group_change_policy
@@ -38,7 +48,13 @@ class Claimed(NamedTuple):
 
 
 async def claimed_folder(
-    client: TypedClient, namespace: str, claim_name: str, run: Run, provisioned: ProvisionedVolumes | None
+    client: TypedClient,
+    namespace: str,
+    claim_name: str,
+    run: Run,
+    provisioned: ProvisionedVolumes | None,
+    *,
+    extra_mounts: tuple[ExtraMount, ...] = (),
 ) -> Claimed:
     """Raises ApiError, OSError, ValueError, RuntimeServiceError."""
     claim = await client.get(PersistentVolumeClaim, claim_name, namespace=namespace)
@@ -51,10 +67,12 @@ async def claimed_folder(
             return Claimed(former, read_only, is_managed=True)  # its pods can write only through fsGroup
         return Claimed(provisioned.make(name), read_only)
     if spec.host_path is not None:
-        return Claimed(await host_path(spec.host_path, run), read_only)
+        path, is_locked = find_on_host(spec.host_path.path, extra_mounts)
+        return Claimed(await host_path(replace(spec.host_path, path=path), run), read_only or is_locked)
     if spec.local is None:
         raise unsupported(spec)
-    return _local(Path(spec.local.path), read_only=read_only, is_device=spec.volume_mode == "Block")
+    path, is_locked = find_on_host(spec.local.path, extra_mounts)
+    return _local(Path(path), read_only=read_only or is_locked, is_device=spec.volume_mode == "Block")
 
 
 def _local(path: Path, *, read_only: bool, is_device: bool) -> Claimed:

@@ -1,9 +1,13 @@
 """The volume type hostPath. Semantics: pkg/volume/hostpath."""
 
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
+from msgspec.structs import replace
+
 from kube.api.types.core_v1 import HostPathVolumeSource, Volume
+from kube.kubelet.config import ExtraMount
 from kube.kubelet.volumes.plugins.interface import Run, SetUp, Source
 
 _TYPES: Final = {
@@ -25,7 +29,16 @@ _CREATE: Final = {
 
 async def set_up(volume: Volume, context: SetUp) -> Source:
     assert volume.host_path is not None
-    return Source(await host_path(volume.host_path, context.run))
+    path, read_only = find_on_host(volume.host_path.path, context.extra_mounts)
+    return Source(await host_path(replace(volume.host_path, path=path), context.run), read_only=read_only)
+
+
+def find_on_host(path: str, mounts: Iterable[ExtraMount]) -> tuple[str, bool]:
+    """Return where a path of the node is on this host, and whether it is read-only. The innermost mount counts."""
+    for mount in sorted(mounts, key=lambda each: len(each.node_path), reverse=True):
+        if Path(path).is_relative_to(mount.node_path):
+            return str(mount.host_path / Path(path).relative_to(mount.node_path)), mount.read_only
+    return path, False
 
 
 async def host_path(source: HostPathVolumeSource, run: Run) -> Path:

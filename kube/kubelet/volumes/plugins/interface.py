@@ -8,6 +8,7 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.quantity import Quantity
 from kube.client.typed import TypedClient
 from kube.cri.interface import ImageSpec
+from kube.kubelet.config import ExtraMount
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
 
 Run = Callable[..., Awaitable[bytes]]
@@ -26,6 +27,7 @@ class SetUp(NamedTuple):
     run: Run
     client: TypedClient
     provisioned: ProvisionedVolumes | None
+    extra_mounts: tuple[ExtraMount, ...] = ()
 
 
 class Source(NamedTuple):

@@ -1,0 +1,41 @@
+"""The values of ``--host-image``: the images that this host stands in for. Pure."""
+
+import shlex
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from kube.cri.programs.references import is_reference
+from kube.cri.programs.rules import image_names
+from kube.cri.wildcard import fits
+
+
+class HostImageRule(NamedTuple):
+    pattern: str
+    entrypoint: tuple[str, ...] = ()
+
+
+def parse_host_images(texts: Iterable[str]) -> tuple[HostImageRule, ...]:
+    """Each string is ``IMAGE`` or ``IMAGE=COMMAND``. Raises ValueError."""
+    rules = []
+    for text in texts:
+        pattern, equals, command = text.partition("=")
+        try:
+            entrypoint = tuple(shlex.split(command))
+        except ValueError as error:
+            raise ValueError(f"the command of the host image {text!r} can't be parsed: {error}") from None
+        if pattern.split() != [pattern] or "://" in pattern or (equals and not entrypoint):
+            raise ValueError(f"a host image is IMAGE or IMAGE=COMMAND, such as python:*, not {text!r}")
+        rules.append(HostImageRule(pattern, entrypoint))
+    return tuple(rules)
+
+
+def find_host_image(rules: Iterable[HostImageRule], image: str) -> HostImageRule | None:
+    """The first rule that matches any spelling of the name: ``python:*`` also matches ``docker.io/library/python``."""
+    if is_reference(image):
+        return None
+    names = {
+        name.removeprefix(prefix)
+        for name in image_names(image)
+        for prefix in ("", "docker.io/", "docker.io/library/")
+    }
+    return next((rule for rule in rules if any(fits(rule.pattern, name) for name in names)), None)

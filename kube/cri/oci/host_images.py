@@ -1,0 +1,128 @@
+"""Images that consist of this host's files and its current virtual environment (``--host-image``)."""
+
+import json
+import os
+import site
+import sys
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Final, Protocol
+
+from kube.cri.host_image_rules import HostImageRule, find_host_image
+from kube.cri.images.image_root import ImageConfig, ImageRoot, RootFileSystems
+from kube.cri.interface import (
+    AuthConfig,
+    ContainerConfig,
+    Image,
+    ImageService,
+    ImageSpec,
+    RuntimeServiceError,
+)
+from kube.cri.machine import Machine
+from kube.cri.oci import host_root
+from kube.cri.oci.host_files import other_file_systems
+from kube.cri.oci.rootfs import HOST, overlay_option
+from kube.cri.stats import ImageFsInfo
+
+PREFIX: Final = "host-image://"
+"""The ID of such an image is this prefix and its name."""
+INHERITED: Final = ("PATH", "LD_LIBRARY_PATH", "PYTHONPATH", "PYTHONHOME", "LANG", "LC_ALL", "LC_CTYPE")
+"""The only environment variables that containers get from this process. Others may hold credentials."""
+
+
+class Images(ImageService, RootFileSystems, Protocol):
+    """Images whose files the runtime mounts itself."""
+
+
+class HostImages:
+    """Implements Images. It adds the images of ``rules`` to ``others``, except those for which ``has_program`` is true."""
+
+    def __init__(
+        self,
+        rules: Sequence[HostImageRule],
+        others: Images,
+        has_program: Callable[[str], object] = lambda _: False,
+    ) -> None:
+        self._rules = rules
+        self._others = others
+        self._has_program = has_program
+        self._environment = tuple(f"{name}={value}" for name, value in environment(os.environ).items())
+        self._working_dir = str(Path.cwd())
+
+    def _find(self, name: str) -> Image | None:
+        if find_host_image(self._rules, name) is None or self._has_program(name):
+            return None
+        return Image(id=PREFIX + name)
+
+    async def image_status(self, spec: ImageSpec) -> Image | None:
+        return self._find(spec.image) or await self._others.image_status(spec)
+
+    async def pull_image(self, spec: ImageSpec, auth: AuthConfig | None = None) -> Image:
+        return self._find(spec.image) or await self._others.pull_image(spec, auth)
+
+    async def list_images(self) -> tuple[Image, ...]:
+        return await self._others.list_images()
+
+    async def remove_image(self, spec: ImageSpec) -> None:
+        await self._others.remove_image(spec)
+
+    async def image_fs_info(self) -> ImageFsInfo:
+        return await self._others.image_fs_info()
+
+    async def rootfs(self, image_id: str, holder: str = "") -> ImageRoot:
+        name = image_id.removeprefix(PREFIX)
+        rule = None if name == image_id else find_host_image(self._rules, name)
+        if rule is None:
+            return await self._others.rootfs(image_id, holder)
+        if "/" in holder:
+            raise RuntimeServiceError(f"{name} is a host image, which can't be mounted as a volume")
+        config = ImageConfig(entrypoint=rule.entrypoint, env=self._environment, working_dir=self._working_dir)
+        return ImageRoot(config, (HOST,))
+
+    async def release(self, holder: str) -> None:
+        await self._others.release(holder)
+
+
+def environment(host: Mapping[str, str]) -> dict[str, str]:
+    """The environment variables of a host image. The activated virtual environment takes precedence over that of this
+    process, because ``kube`` may have been installed with pipx.
+    """
+    variables = {name: host[name] for name in INHERITED if name in host}
+    path = variables.get("PATH", os.defpath).split(os.pathsep)
+    if virtual := host.get("VIRTUAL_ENV") or (sys.prefix if sys.prefix != sys.base_prefix else ""):
+        variables["VIRTUAL_ENV"] = virtual
+    elif site.ENABLE_USER_SITE:
+        variables["PYTHONUSERBASE"] = site.getuserbase()  # its default depends on HOME
+    programs = f"{virtual}/bin" if virtual else str(Path(sys.executable).parent)
+    variables["PATH"] = os.pathsep.join(dict.fromkeys((programs, *path)))
+    # In the user's own home directory, clients would find ~/.kube/config and prefer it to the pod's service account.
+    return variables | {"HOME": host_root.HOME}
+
+
+async def mount_host(machine: Machine, bundle: Path, config: ContainerConfig, image: ImageConfig) -> None:
+    """Mount the files of this host at ``rootfs`` in the bundle. Raises RuntimeServiceError."""
+    if not (config.command or config.args or image.entrypoint):
+        raise RuntimeServiceError(
+            "no command specified: give the container a command, or give its host image an entry point "
+            f"with --host-image '{config.image}=COMMAND'"
+        )
+    variables = dict(entry.split("=", 1) for entry in image.env)
+    places = (variables.get(name, "").split(os.pathsep) for name in ("PATH", "PYTHONPATH", "PYTHONUSERBASE"))
+    python = Path(variables["PATH"].partition(os.pathsep)[0], "python3")
+    code = [*(each for paths in places for each in paths if each.startswith("/")), str(python)]
+    mountinfo = Path("/proc/self/mountinfo").read_text()  # noqa: ASYNC240  # it is in memory
+    plan: host_root.Plan = {
+        "mountinfo": mountinfo,
+        "disks": list(other_file_systems(mountinfo)),
+        "code": [*code, image.working_dir],
+        "targets": {
+            config.working_dir or image.working_dir: "/",
+            "/etc/hostname": os.devnull,
+            "/etc/resolv.conf": os.devnull,
+            **{mount.container_path: mount.host_path for mount in config.mounts},
+        },
+        "options": overlay_option(machine),
+        "readonly": config.linux.security_context.readonly_rootfs,
+    }
+    program = (sys.executable, "-I", "-S", host_root.__file__)
+    await machine.run(*program, str(bundle.resolve()), stdin=json.dumps(plan).encode())

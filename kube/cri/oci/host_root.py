@@ -1,0 +1,187 @@
+"""Mounts the root file system of a container with a host image: the host's files, with all changes kept in memory.
+
+It runs as a program in the node's machine: ``python host_root.py BUNDLE``, with a ``Plan`` as JSON on standard input.
+
+One overlay over ``/`` is not enough in a user namespace. There the kernel refuses an overlay over a folder that contains
+a mount of the host, so such a folder is rebuilt entry by entry. It also refuses changes in folders that belong to
+the host's root, so the folders that lead to the container's mount points are created in the upper layer beforehand.
+"""
+
+import ctypes
+import json
+import os
+import stat
+import sys
+from contextlib import suppress
+from itertools import count
+from pathlib import Path
+from typing import Final, TypedDict
+
+HOME: Final = "/home/pod"
+_ROOT: Final = Path("/")
+_EMPTY: Final = tuple(map(Path, ("/dev", "/proc", "/run", "/sys")))
+_READ_ONLY, _REMOUNT, _BIND, _PRIVATE = 0x1, 0x20, 0x1000, 0x4_0000
+_LOCKED: Final = 0xE
+"""The flags nosuid, nodev and noexec, which a remount in a user namespace must keep."""
+_DETACH: Final = 2
+_LIBC: Final = ctypes.CDLL(None, use_errno=True) if sys.platform == "linux" else None
+
+
+class Plan(TypedDict):
+    mountinfo: str
+    """The host's ``/proc/self/mountinfo``, which lacks the node's own mounts."""
+    disks: list[str]
+    """The mount points of the file systems to show besides the root file system."""
+    code: list[str]
+    """Paths that every user of the container must reach, even below a private home directory or on a tmpfs."""
+    targets: dict[str, str]
+    """The source of each mount of the container, by its path there."""
+    options: str
+    readonly: bool
+
+
+class _Builder:
+    def __init__(self, bundle: Path, plan: Plan) -> None:
+        self._plan = plan
+        self._root = bundle / "rootfs"
+        self._scratch = bundle / "upper"
+        self._numbers = count()
+        self._overlays: list[Path] = []
+        self._mounts = {
+            Path(os.fsdecode(os.fsencode(line.split()[4]).decode("unicode_escape").encode("latin-1")))
+            for line in plan["mountinfo"].splitlines()
+        }
+        self._targets = {_resolved(path): source for path, source in plan["targets"].items()}
+        code = set(map(_resolved, plan["code"]))
+        self._open = {each for path in code for each in (path, *path.parents) if os.path.isdir(each)}  # noqa: PTH112  # it never raises
+        self._shown = set(map(Path, plan["disks"])) | (self._mounts & self._open)
+        needed = (*self._targets, _resolved(HOME), Path("/var/tmp/-"))  # noqa: S108  # containers write there
+        self._writable = sorted(self._open.union(*(path.parents for path in needed)))
+
+    def build(self) -> None:
+        for folder in (self._root, self._scratch):
+            folder.mkdir()
+            _mount("tmpfs", folder, "tmpfs", 0, "mode=755")
+            _mount("none", folder, "", _PRIVATE)
+        for entry in _ROOT.iterdir():
+            self._show(entry)
+        self._create(_resolved(HOME), 0o777)
+        for path, source in self._targets.items():
+            with suppress(OSError):  # the engine tries again, and its error names the mount
+                self._create(path, 0o755 if Path(source).is_dir() else None)
+        if self._plan["readonly"]:  # the engine only remounts the root itself
+            for place in self._overlays:
+                _make_read_only(place)
+        _call("umount2", os.fsencode(self._scratch), _DETACH)  # the overlays keep it alive
+
+    def _place(self, path: Path) -> Path:
+        return self._root / path.relative_to(_ROOT)
+
+    def _show(self, path: Path) -> None:
+        """Add an entry of the host to its parent folder, which is in the tmpfs."""
+        place = self._place(path)
+        # Other processes may remove the entry meanwhile. One that the user can't read stays empty or absent.
+        with suppress(FileNotFoundError, PermissionError):
+            mode = path.lstat().st_mode
+            if stat.S_ISLNK(mode):
+                place.symlink_to(path.readlink())
+            elif stat.S_ISREG(mode):
+                place.touch()
+                _bind_read_only(path, place)
+            elif stat.S_ISDIR(mode):
+                self._copy_folder(path, place)
+                if path not in _EMPTY and os.access(path, os.X_OK):
+                    self._show_folder(path)
+
+    def _show_folder(self, path: Path) -> None:
+        inner = sorted(each for each in self._mounts if path in each.parents)
+        try:
+            self._overlay(path)
+        except OSError:
+            if not inner:  # overlayfs does not support this file system
+                _bind_read_only(path, self._place(path))
+                return
+            for entry in path.iterdir():
+                self._show(entry)
+            return
+        # An overlay shows only one file system.
+        shown = [each for each in inner if each in self._shown and each.is_dir()]
+        for each in shown:
+            if not any(parent in shown for parent in each.parents):
+                self._create(each, 0o755)
+                self._show_folder(each)
+
+    def _overlay(self, path: Path) -> None:
+        own = self._scratch / str(next(self._numbers))
+        (own / "work").mkdir(parents=True)
+        self._copy_folder(path, own / "upper")
+        for folder in self._writable:
+            if path in folder.parents and os.path.isdir(folder):  # noqa: PTH112  # it never raises
+                self._copy_folder(folder, own / "upper" / folder.relative_to(path))
+        os.chdir(own)
+        lower = os.open(path, os.O_RDONLY)  # a descriptor, because a path in the options would need escapes
+        try:
+            options = f"lowerdir=/proc/self/fd/{lower},upperdir=upper,workdir=work{self._plan['options']}"
+            _mount("overlay", self._place(path), "overlay", 0, options)
+        finally:
+            os.close(lower)
+        self._overlays.append(self._place(path))
+
+    def _copy_folder(self, path: Path, place: Path) -> None:
+        found = path.stat()
+        place.mkdir(parents=True, exist_ok=True)
+        with suppress(OSError):  # an owner outside of the user namespace becomes the container's root
+            os.chown(place, found.st_uid, found.st_gid)
+        place.chmod(stat.S_IMODE(found.st_mode) | (0o055 if path in self._open else 0))
+
+    def _create(self, path: Path, mode: int | None) -> None:
+        """Create a missing folder, or a missing file if ``mode`` is None."""
+        place = self._place(path)
+        if place == place.resolve() and not place.exists():  # a symlink would lead to the host's own files
+            place.parent.mkdir(parents=True, exist_ok=True)
+            if mode is None:
+                place.touch()
+            else:
+                place.mkdir(mode)
+                place.chmod(mode)
+
+
+def _resolved(path: str) -> Path:
+    return Path(os.path.realpath(_ROOT / path))
+
+
+def _call(name: str, *arguments: object) -> None:
+    """Call a function of the C library. Raises OSError."""
+    if getattr(_LIBC, name)(*arguments) != 0:
+        number = ctypes.get_errno()
+        raise OSError(number, os.strerror(number))
+
+
+def _mount(source: Path | str, target: Path, kind: str, flags: int, options: str = "") -> None:
+    paths = map(os.fsencode, (source, target, kind))
+    _call("mount", *paths, ctypes.c_ulong(flags), options.encode() or None)
+
+
+def _bind_read_only(path: Path, place: Path) -> None:
+    _mount(path, place, "", _BIND)
+    try:
+        _make_read_only(place)
+    except OSError:
+        _call("umount2", os.fsencode(place), _DETACH)
+        raise
+
+
+def _make_read_only(place: Path) -> None:
+    _mount("none", place, "", _REMOUNT | _BIND | _READ_ONLY | os.statvfs(place).f_flag & _LOCKED)
+
+
+def main() -> None:
+    os.umask(0o022)
+    try:
+        _Builder(Path(sys.argv[1]), json.load(sys.stdin)).build()
+    except OSError as error:
+        sys.exit(f"failed to mount the files of the host: {error}")
+
+
+if __name__ == "__main__":
+    main()

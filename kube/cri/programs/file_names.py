@@ -1,0 +1,26 @@
+"""Keeps the names of mounted files, such as those of ``subPath``: many programs choose a parser by a file's extension."""
+
+import os
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from kube.cri.interface import ContainerConfig, Mount
+
+
+def is_renamed_file(mount: Mount) -> bool:
+    """Whether a mount is a file that has another name on the host than in the container."""
+    return Path(mount.host_path).name != Path(mount.container_path).name and os.path.isfile(mount.host_path)  # noqa: PTH113  # it never raises
+
+
+def with_file_names(container: ContainerConfig, pod_folder: Path) -> ContainerConfig:
+    """Replace each such file by a symlink that has its name in the container. Raises OSError."""
+    mounts = list(container.mounts)
+    for number, mount in enumerate(mounts):
+        if is_renamed_file(mount):
+            link = pod_folder / f"{container.name}.files" / str(number) / Path(mount.container_path).name
+            link.parent.mkdir(parents=True, exist_ok=True)
+            link.unlink(missing_ok=True)
+            link.symlink_to(mount.host_path)
+            mounts[number] = replace(mount, host_path=str(link))
+    return replace(container, mounts=tuple(mounts))
