@@ -36,6 +36,7 @@ COMMANDS: Final = {
         "kube.cli.envtest.command",
         "Print a folder that replaces envtest's etcd and kube-apiserver.",
     ),
+    "kind": ("kube.cli.kind.command", "Print a folder with a program that replaces kind."),
     "fault": ("kube.cli.testbench", "Let requests and watches fail, for tests."),
     "requests": ("kube.cli.testbench", "List what clients have done, or the role that they need."),
     "settled": ("kube.cli.testbench", "Wait until nothing writes to the cluster."),

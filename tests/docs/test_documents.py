@@ -108,7 +108,7 @@ def test_python_snippet(block: Block, tmp_path: Path) -> None:
 def test_files_that_pages_name(tmp_path: Path) -> None:
     """Readers copy them into one folder, and run all tests there in one process."""
     for block in SNIPPETS:
-        if name := NAMED.match(block.text):
+        if (name := NAMED.match(block.text)) and block.document.name != "kind.md":  # see test_kind.py
             assert not (tmp_path / name[1]).exists(), f"{block.name} has the name of another page's file"
             (tmp_path / name[1]).write_text(block.text)
     run_pytest(tmp_path)

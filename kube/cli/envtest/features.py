@@ -25,7 +25,7 @@ _MISSING_PLUGINS: Final = (
 
 def settings(runtime_config: str, feature_gates: str, enable: str, disable: str) -> dict[str, Any]:
     """The arguments of ``Cluster`` for these flags and ``--enable-`` and ``--disable-admission-plugins``."""
-    versions = _versions(runtime_config)
+    versions = optional_versions(runtime_config, "--runtime-config")
     enabled, disabled = _plugins(listed(enable), listed(disable))
     for name, is_on in _switches("--feature-gates", feature_gates):
         if name in _GANG_GATES:
@@ -56,22 +56,22 @@ def _plugins(enable: Sequence[str], disable: Sequence[str]) -> tuple[set[str], s
     return set(enable), {"NodeRestriction", *disable}.difference(enable)
 
 
-def _versions(text: str) -> dict[str, bool]:
-    """The optional versions that ``--runtime-config`` chooses."""
+def optional_versions(text: str, flag: str) -> dict[str, bool]:
+    """The optional versions that ``--runtime-config`` chooses. Messages call it ``flag``."""
     served = {"api/v1", "api/ga", "v1"}
     served |= {f"{group}/{version}" for group, version in builtin_table().group_versions()}
     chosen = dict[str, bool]()
-    for name, is_on in _switches("--runtime-config", text):
+    for name, is_on in _switches(flag, text):
         if name in OPTIONAL_VERSIONS:
             chosen[name] = is_on
         elif name == "api/beta" or (name == "api/all" and is_on):
             chosen = dict.fromkeys(OPTIONAL_VERSIONS, is_on) | chosen
             if is_on:
-                warn([f"--runtime-config: {name} adds only {', '.join(OPTIONAL_VERSIONS)}"])
+                warn([f"{flag}: {name} adds only {', '.join(OPTIONAL_VERSIONS)}"])
         elif not is_on and (name == "api/all" or name in served or name.rpartition("/")[0] in served):
-            raise click.UsageError(f"--runtime-config: {name} can't be turned off here")
+            raise click.UsageError(f"{flag}: {name} can't be turned off here")
         elif is_on and name not in served:  # a test that does use it fails with the version's name
-            warn([f"--runtime-config: {name} does not exist here, so requests for it get 404"])
+            warn([f"{flag}: {name} does not exist here, so requests for it get 404"])
     return chosen
 
 

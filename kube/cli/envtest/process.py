@@ -1,7 +1,9 @@
-"""What the program ``kube-apiserver`` runs in its process: a cluster until SIGTERM."""
+"""What the programs ``kube-apiserver`` and ``kind`` run in their process: a cluster until SIGTERM."""
 
 import asyncio
 import gc
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +17,7 @@ from kube.base.wire.pem import PEMError
 from kube.cli.errors import CommandError
 from kube.cli.runner import at_signals, until
 from kube.cli.up.process import GC_THRESHOLDS
+from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 
 
 def serving_certificate(folder: Path, host: str) -> tuple[bytes, bytes]:
@@ -34,8 +37,10 @@ def serving_certificate(folder: Path, host: str) -> tuple[bytes, bytes]:
     return pair.certificate, pair.key
 
 
-async def serve(settings: dict[str, Any]) -> None:
-    """``settings`` are the arguments of ``Cluster``. Raises CommandError."""
+async def serve(
+    settings: dict[str, Any], when_ready: Callable[[Cluster], AbstractContextManager[object]] = nullcontext
+) -> None:
+    """``settings`` are the arguments of ``Cluster``, which runs in the context of ``when_ready``. Raises CommandError."""
     stopped = asyncio.Event()
     at_signals(stopped.set)
     try:
@@ -47,8 +52,9 @@ async def serve(settings: dict[str, Any]) -> None:
             gc.freeze()
             gc.set_threshold(*GC_THRESHOLDS)
             gc.enable()
-            await until(stopped, cluster.wait())
-    except (ListenError, TimeoutError) as error:
+            with when_ready(cluster):
+                await until(stopped, cluster.wait())
+    except (ListenError, TimeoutError, RuntimeServiceError, RuntimeUnavailableError) as error:
         raise CommandError(str(error)) from None
     finally:
         await cluster.stop()

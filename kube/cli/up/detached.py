@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import click
 
-from kube.cli.clusters import NamedCluster
+from kube.cli.clusters import Facts, NamedCluster
 from kube.cli.up.announcement import announce
 
 FLAG: Final = "--is-detached"
@@ -28,8 +28,17 @@ else:
 def start(path: Path | None, *, as_json: bool) -> None:
     """Return when the cluster is ready. If it fails, print its messages and exit with its exit code."""
     arguments = [FLAG if each == "--detach" else each for each in sys.orig_argv[1:]]
-    process = subprocess.Popen(  # noqa: S603  # this command itself
-        [sys.executable, *arguments],
+    cluster, facts = launch([sys.executable, *arguments])
+    announce(facts, path or cluster.kubeconfig, as_json=as_json, detached=True)
+    if not as_json:
+        click.echo(f"Stop: kube down {cluster.name}")
+        click.echo(f"Log:  {cluster.log}")
+
+
+def launch(command: list[str]) -> tuple[NamedCluster, Facts]:
+    """Start a process that calls ``switch_to_log``, and wait until its cluster is listed. Exits if it fails."""
+    process = subprocess.Popen(  # noqa: S603  # a program of this package
+        command,
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
@@ -54,10 +63,7 @@ def start(path: Path | None, *, as_json: bool) -> None:
     for line in takewhile(lambda each: not each.startswith(("Kubernetes ", "{")), lines):
         click.echo(line, err=True)
     assert facts is not None
-    announce(facts, path or cluster.kubeconfig, as_json=as_json, detached=True)
-    if not as_json:
-        click.echo(f"Stop: kube down {cluster.name}")
-        click.echo(f"Log:  {cluster.log}")
+    return cluster, facts
 
 
 def _read_name(process: subprocess.Popen[str]) -> NamedCluster:

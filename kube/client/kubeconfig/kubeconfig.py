@@ -239,6 +239,20 @@ def merge_into(path: str | os.PathLike[str], config: Kubeconfig, *, make_current
         write_tree(path, tree)
 
 
+def remove_from(path: Path, name: str) -> None:
+    """Remove the cluster, user and context with this name from a file, if it has them. Raises KubeconfigError."""
+    if not path.exists():
+        return
+    with locked(path):
+        tree, config = _read(path, alone=True)
+        if name in (*config.clusters, *config.users, *config.contexts):
+            for section in ("clusters", "users", "contexts"):
+                tree[section] = [entry for entry in tree.get(section) or [] if entry["name"] != name]
+            if config.current_context == name:
+                tree["current-context"] = ""
+            write_tree(path, tree)
+
+
 # Reading
 
 

@@ -178,7 +178,7 @@ def _make_read_only(place: Path) -> None:
 def main() -> None:
     os.umask(0o022)
     try:
-        _Builder(Path(sys.argv[1]), json.load(sys.stdin)).build()
+        _Builder(Path(sys.argv[1]).resolve(), json.load(sys.stdin)).build()
     except OSError as error:
         sys.exit(f"failed to mount the files of the host: {error}")
 

@@ -1,0 +1,45 @@
+"""``kube kind``: a folder for the PATH with a program ``kind``."""
+
+import json
+
+import click
+
+from kube.cli.flags.programs import host_image_option
+from kube.cli.stand_ins import PYTHON, write_programs
+
+
+@click.command()
+@click.option(
+    "--runtime",
+    type=click.Choice(("oci", "process", "simulated")),
+    default="oci",
+    show_default=True,
+    help="What runs the containers: oci pulls images, process runs only host images, and simulated runs nothing.",
+)
+@host_image_option
+@click.option(
+    "--skip-docker-build",
+    is_flag=True,
+    help="Also add a program docker that skips docker build for host images, and passes other commands to Docker.",
+)
+def kind(runtime: str, host_images: tuple[str, ...], skip_docker_build: bool) -> None:
+    """Print a folder with a program kind that creates clusters of this project.
+
+    Use it as: PATH=$(kube kind):$PATH
+    """
+    if host_images:
+        from kube.cri.host_image_rules import parse_host_images  # noqa: PLC0415  # only this flag needs it
+
+        if runtime == "simulated":
+            raise click.UsageError("--host-image needs the runtime process or oci")
+        try:
+            parse_host_images(host_images)
+        except ValueError as error:
+            raise click.UsageError(str(error)) from None
+    elif skip_docker_build:
+        raise click.UsageError("--skip-docker-build is for host images: name them with --host-image")
+    chosen = json.dumps({"runtime": runtime, "host_images": host_images})
+    programs = {"kind": (*PYTHON, "kube.cli.kind.program", chosen)}
+    if skip_docker_build:
+        programs["docker"] = (*PYTHON, "kube.cli.kind.docker", json.dumps(host_images))
+    click.echo(write_programs("kind", programs))

@@ -1,0 +1,235 @@
+"""Translates kind's configuration file to arguments of ``Cluster``. Source: pkg/apis/config/v1alpha4 of kind."""
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+from ipaddress import IPv4Network
+from pathlib import Path
+from typing import Annotated, Any, Final, Literal
+
+from msgspec import Meta, Struct, field
+
+from kube.apimachinery.config_files import ConfigFile, ConfigFileError, FieldError
+from kube.base.version import KUBERNETES_GIT_VERSION
+from kube.cli.envtest import gates
+from kube.cli.errors import warn
+from kube.cri.network.node_network import NODE_CIDRS
+
+CONTROL_PLANE: Final = "node-role.kubernetes.io/control-plane"
+_NO_LOAD_BALANCER: Final = "node.kubernetes.io/exclude-from-external-load-balancers"
+_NODE_FILES: Final = ("/etc/containerd", "/etc/kubernetes", "/var/lib/containerd", "/var/lib/etcd", "/var/lib/kubelet")  # fmt: skip
+"""Folders of the programs in kind's nodes, none of which runs here."""
+_REMEDY: Final = "leave it out, or use the real kind"
+
+
+class _Part(Struct, rename="camel"):
+    def refuse(self, *names: str) -> None:
+        """Raises FieldError if one of these fields is set."""
+        for name, written in zip(self.__struct_fields__, self.__struct_encode_fields__, strict=True):
+            if written in names and getattr(self, name):
+                raise FieldError(written, f"this is not supported: {_REMEDY}")
+
+
+class Mount(_Part):
+    host_path: str
+    container_path: Annotated[str, Meta(pattern="^/")]
+    read_only: bool = False
+    selinux_relabel: bool = False
+    propagation: Literal["None", "HostToContainer"] = "None"
+
+    def __post_init__(self) -> None:
+        self.refuse("selinuxRelabel")
+
+
+class PortMapping(_Part):
+    container_port: Annotated[int, Meta(ge=1, le=65535)]
+    host_port: Annotated[int, Meta(ge=-1, le=65535)] = 0
+    listen_address: Literal["127.0.0.1", "0.0.0.0"] = "127.0.0.1"
+    protocol: Literal["TCP", "UDP", "tcp", "udp"] = "TCP"
+
+
+class _KubeletFlag(_Part):
+    name: Literal["node-labels"]
+    value: str
+
+
+class _Registration(_Part):
+    kubelet_extra_args: dict[Literal["node-labels"], str] | list[_KubeletFlag]
+
+
+class _LabelPatch(_Part):
+    """The only patch that is honoured. kind's guide to Ingress has spread it."""
+
+    kind: Literal["InitConfiguration", "JoinConfiguration"]
+    node_registration: _Registration
+    api_version: str = ""
+
+
+def _patched_labels(patches: list[str]) -> dict[str, dict[str, str]]:
+    """The labels that each kind of kubeadm's configuration gets. Raises FieldError."""
+    labels: dict[str, dict[str, str]] = {}
+    for index, text in enumerate(patches):
+        try:
+            patch = ConfigFile(text.encode()).decode(_LabelPatch)
+        except ConfigFileError:
+            why = f"the only supported patch sets node-labels in kubeletExtraArgs: {_REMEDY}"
+            raise FieldError("kubeadmConfigPatches", why, index) from None
+        flags = patch.node_registration.kubelet_extra_args
+        for value in flags.values() if isinstance(flags, dict) else [flag.value for flag in flags]:
+            pairs = (each.strip().partition("=")[::2] for each in value.split(","))
+            labels.setdefault(patch.kind, {}).update(pairs)
+    return labels
+
+
+class Node(_Part):
+    role: Literal["control-plane", "worker"] = "control-plane"
+    image: str = ""
+    labels: dict[str, str] = {}
+    extra_mounts: list[Mount] = []
+    extra_port_mappings: list[PortMapping] = []
+    kubeadm_config_patches: list[str] = []
+    kubeadm_config_patches_json: list[Any] = field(default=[], name="kubeadmConfigPatchesJSON6902")
+
+    def __post_init__(self) -> None:
+        self.refuse("kubeadmConfigPatchesJSON6902")
+        _patched_labels(self.kubeadm_config_patches)
+
+
+class Networking(_Part):
+    ip_family: Literal["ipv4"] = "ipv4"
+    api_server_address: str = "127.0.0.1"
+    api_server_port: Annotated[int, Meta(ge=-1, le=65535)] = 0
+    pod_subnet: str = "10.244.0.0/16"
+    service_subnet: str = "10.96.0.0/16"
+    disable_default_cni: bool = field(default=False, name="disableDefaultCNI")
+    kube_proxy_mode: Literal["iptables", "ipvs", "nftables"] = "nftables"
+    dns_search: list[str] | None = None
+
+    def __post_init__(self) -> None:
+        self.refuse("disableDefaultCNI", "dnsSearch")
+        used = {"the nodes' network": IPv4Network(NODE_CIDRS[0])}
+        for name, text in (("podSubnet", self.pod_subnet), ("serviceSubnet", self.service_subnet)):
+            try:
+                subnet = IPv4Network(text)
+            except ValueError as error:
+                raise FieldError(name, f"this must be one IPv4 network: {error}") from None
+            for other, network in used.items():
+                if subnet.overlaps(network):
+                    raise FieldError(name, f"{subnet} overlaps with {other}, {network}: choose another range")
+            used[name] = subnet
+
+
+class KindConfig(_Part):
+    kind: str = ""
+    api_version: str = ""
+    name: str = ""
+    nodes: list[Node] = []
+    networking: Networking = field(default_factory=Networking)
+    feature_gates: dict[str, bool] = {}
+    runtime_config: dict[str, str] = {}
+    kubeadm_config_patches: list[str] = []
+    kubeadm_config_patches_json: list[Any] = field(default=[], name="kubeadmConfigPatchesJSON6902")
+    containerd_config_patches: list[str] = []
+    containerd_config_patches_json: list[str] = field(default=[], name="containerdConfigPatchesJSON6902")
+
+    def __post_init__(self) -> None:
+        self.nodes = self.nodes or [Node()]
+        self.refuse(
+            "kubeadmConfigPatchesJSON6902", "containerdConfigPatches", "containerdConfigPatchesJSON6902"
+        )
+        _patched_labels(self.kubeadm_config_patches)
+        if all(node.role == "worker" for node in self.nodes):
+            raise FieldError("nodes", "must have at least one control-plane node")
+        if IPv4Network(self.networking.pod_subnet).num_addresses < 256 * len(self.nodes):
+            raise FieldError("networking", "it is too small: each node needs a /24 of it", "podSubnet")
+        for name, is_on in self.feature_gates.items():
+            if gates.DEFAULTS.get(name) != is_on:
+                why = f"a gate can only have its default of Kubernetes {KUBERNETES_GIT_VERSION}: {_REMEDY}"
+                raise FieldError("featureGates", why, name)
+
+
+def read(data: bytes, source: str) -> KindConfig:
+    """Raises ConfigFileError."""
+    return ConfigFile(data, source, verbatim=True).decode_kind(
+        KindConfig, "Cluster", ("kind.x-k8s.io/v1alpha4",)
+    )
+
+
+def settings(config: KindConfig, name: str, image: str, runtime: str) -> dict[str, Any]:
+    """The arguments of ``Cluster`` as JSON values, with the fields of KubeletConfig for each node. It warns about what has no
+    effect. Raises UsageError.
+    """
+    warn(dict.fromkeys(_without_effect(config, image, runtime)))
+    nodes, publish, roles = [], [], Counter[str]()
+    for node in config.nodes:
+        roles[node.role] += 1
+        number = roles[node.role]
+        node_name = f"{name}-{node.role}{number if number > 1 else ''}"
+        nodes.append({"node_name": node_name, **_node_fields(config, node, is_first=number == 1)})
+        publish += [
+            f"{max(port.host_port, 0)}:{node_name}:{port.container_port}/{port.protocol}"
+            for port in node.extra_port_mappings
+            if runtime != "simulated"
+        ]
+    network = config.networking
+    return {
+        "nodes": nodes,
+        "publish": publish,
+        "listen": (network.api_server_address, max(network.api_server_port, 0)),
+        "cluster_cidr": network.pod_subnet,
+        "service_cluster_ip_range": network.service_subnet,
+        "runtime_config": _versions(config.runtime_config),
+    }
+
+
+def _node_fields(config: KindConfig, node: Node, *, is_first: bool) -> dict[str, Any]:
+    is_control_plane = node.role == "control-plane"
+    patched = _patched_labels(config.kubeadm_config_patches + node.kubeadm_config_patches)
+    labels = node.labels | patched.get(
+        "InitConfiguration" if is_control_plane and is_first else "JoinConfiguration", {}
+    )
+    is_reserved = is_control_plane and len(config.nodes) > 1
+    if is_control_plane:
+        labels[CONTROL_PLANE] = ""
+    if is_reserved:
+        labels[_NO_LOAD_BALANCER] = ""
+    return {
+        "labels": labels,
+        "taints": [{"key": CONTROL_PLANE, "effect": "NoSchedule"}] if is_reserved else [],
+        "extra_mounts": [
+            {
+                "node_path": each.container_path,
+                "host_path": str(Path(each.host_path).absolute()),
+                "read_only": each.read_only,
+            }
+            for each in node.extra_mounts
+        ],
+    }
+
+
+def _versions(given: dict[str, str]) -> dict[str, bool]:
+    if not given:
+        return {}
+    from kube.cli.envtest.features import optional_versions  # noqa: PLC0415  # it imports the API
+
+    return optional_versions(",".join(f"{name}={value}" for name, value in given.items()), "runtimeConfig")
+
+
+def _without_effect(config: KindConfig, image: str, runtime: str) -> Iterator[str]:
+    minor = re.escape(KUBERNETES_GIT_VERSION.rpartition(".")[0])
+    for node in config.nodes:
+        if (wanted := image or node.image) and not re.search(rf"kindest/node:{minor}\.", wanted):
+            yield f"the node image {wanted} has no effect: this cluster is Kubernetes {KUBERNETES_GIT_VERSION}"
+        if runtime == "simulated" and (node.extra_mounts or node.extra_port_mappings):
+            yield "extraMounts and extraPortMappings have no effect on simulated nodes"
+        if any(port.listen_address != "127.0.0.1" for port in node.extra_port_mappings):
+            yield "listenAddress has no effect: the ports are open on 127.0.0.1 only"
+        for mount in node.extra_mounts:
+            if any(map(Path(mount.container_path).is_relative_to, _NODE_FILES)):
+                yield f"extraMounts: only pods can read {mount.container_path}: it does not configure the node"
+    if sum(node.role == "control-plane" for node in config.nodes) > 1:
+        yield "the control-plane nodes share one API server, so there is no failover"
+    if config.networking.kube_proxy_mode != "nftables":
+        yield "kubeProxyMode has no effect: Services work with nftables"
+    if config.networking.dns_search is not None:
+        yield "dnsSearch has no effect: pods get the search domains of this machine"

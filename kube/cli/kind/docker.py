@@ -1,0 +1,41 @@
+"""The program ``docker`` of ``kube kind --skip-docker-build``. Its first argument has the host images as JSON."""
+
+import json
+import os
+import shutil
+import sys
+from collections.abc import Sequence
+from itertools import pairwise
+from pathlib import Path
+
+from kube.cri.host_image_rules import find_host_image, parse_host_images
+
+
+def find_docker() -> str | None:
+    """The first ``docker`` on the PATH that ``kube kind`` has not written."""
+    folders = [each for each in os.get_exec_path() if Path(each).parent.parts[-2:] != ("kube-actors", "kind")]
+    return shutil.which("docker", path=os.pathsep.join(folders))
+
+
+def built_tags(arguments: Sequence[str]) -> list[str]:
+    """The tags of a command that builds an image and does not push it."""
+    command = arguments[1:] if arguments and arguments[0] in ("buildx", "image") else arguments
+    words = [part for each in command for part in (each.split("=", 1) if each.startswith("-") else (each,))]
+    if words[:1] != ["build"] or not {"--push", "--output", "-o"}.isdisjoint(words):
+        return []
+    return [value for flag, value in pairwise(words) if flag in ("-t", "--tag")]
+
+
+def main() -> None:
+    rules, arguments = parse_host_images(json.loads(sys.argv[1])), sys.argv[2:]
+    tags = built_tags(arguments)
+    if tags and all(find_host_image(rules, tag) for tag in tags):
+        sys.stderr.write(f"Skipped the build of {', '.join(tags)}: this machine stands in for the image.\n")
+    elif docker := find_docker():
+        os.execv(docker, (docker, *arguments))  # noqa: S606  # the program that the user has called
+    else:
+        sys.exit("docker is not installed, and kube kind only skips docker build -t IMAGE for a host image")
+
+
+if __name__ == "__main__":
+    main()

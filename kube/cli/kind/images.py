@@ -1,0 +1,57 @@
+"""``kind load``: adds images to the image store that the nodes of this machine share."""
+
+import asyncio
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import click
+
+from kube.cli.clusters import Facts
+from kube.cli.errors import CommandError, warn
+from kube.cli.kind.docker import find_docker
+from kube.cri.host_image_rules import find_host_image, parse_host_images
+from kube.cri.interface import RuntimeServiceError
+
+
+def load_docker_image(facts: Facts, image: str) -> None:
+    """Raises CommandError."""
+    if find_host_image(parse_host_images(facts["hostImages"]), image):
+        click.echo(f'Image: "{image}" is not loaded, because this machine stands in for it.', err=True)
+        return
+    remedy = f"let this machine stand in for it with: kube kind --host-image '{image}'"
+    if facts["runtime"] == "simulated":
+        warn([f"{image} is not loaded, because simulated nodes run no images"])
+        return
+    if facts["runtime"] == "process":
+        raise CommandError(f"the runtime process can't load {image}: choose the runtime oci, or {remedy}")
+    if (docker := find_docker()) is None:
+        raise CommandError(
+            f"docker is not installed, so {image} can't be loaded: use kind load image-archive, or {remedy}"
+        )
+    click.echo(f'Image: "{image}" loading...', err=True)
+    with TemporaryDirectory(prefix="images-tar") as folder:
+        archive = Path(folder, "images.tar")
+        command = (docker, "save", "-o", archive, image)
+        done = subprocess.run(command, capture_output=True, errors="replace", check=False)  # noqa: S603  # as kind does
+        if done.returncode:
+            raise CommandError(f'image: "{image}" not present locally: {done.stderr.strip()}')
+        load_archives(facts, (archive,))
+
+
+def load_archives(facts: Facts, archives: Sequence[Path]) -> None:
+    """Raises CommandError."""
+    if facts["runtime"] != "oci":
+        warn(
+            f"{each} is not loaded, because the runtime {facts['runtime']} uses no image files"
+            for each in archives
+        )
+        return
+    from kube.cri.images.store import ImageStore  # noqa: PLC0415  # it imports aiohttp
+
+    for archive in archives:
+        try:
+            asyncio.run(ImageStore(Path(facts["imageDir"])).import_archive(archive, ""))
+        except RuntimeServiceError as error:
+            raise CommandError(f"failed to load image: {error}") from None

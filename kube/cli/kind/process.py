@@ -1,0 +1,78 @@
+"""The process that ``kind create cluster`` leaves running. Its arguments are the cluster's name, and its settings as JSON."""
+
+import gc
+import json
+import os
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from kube.base import logging
+from kube.cli.clusters import NamedCluster, take
+from kube.cli.errors import CommandError
+from kube.cli.flags.options import image_directory
+from kube.cli.kind.clusters import PREFIX
+from kube.cli.runner import run
+from kube.cli.up.detached import switch_to_log
+from kube.client.errors import KubeconfigError
+from kube.client.kubeconfig import kubeconfig
+
+if TYPE_CHECKING:
+    from kube.actors.cluster.cluster import Cluster
+    from kube.kubelet.config import KubeletConfig
+
+
+def _node(number: int, fields: dict[str, Any]) -> "KubeletConfig":
+    from kube.actors.cluster.config import node_config  # noqa: PLC0415  # after the collector is off
+
+    default = node_config(number)
+    return msgspec.convert(msgspec.to_builtins(default) | fields, type(default))
+
+
+@contextmanager
+def _listed(named: NamedCluster, cluster: "Cluster") -> Iterator[None]:
+    path = named.folder / "kubeconfig"
+    name, config = named.name, cluster.kubeconfig(named.name)
+    (user,) = config.users.values()  # kind names it like the context
+    contexts = {name: {"cluster": name, "user": name}}
+    kubeconfig.write(path, kubeconfig.Kubeconfig(config.clusters, {name: user}, contexts, name))
+    facts = {
+        "name": name,
+        "server": cluster.url,
+        "kubeconfig": str(path),
+        "nodes": len(cluster.nodes),
+        "store": "memory",
+        "runtime": cluster.config.runtime,
+        "published": cluster.published,
+        "pid": os.getpid(),
+        "nodeNames": list(cluster.nodes),
+        "hostImages": cluster.config.host_images,
+        "imageDir": str(cluster.config.image_dir),
+    }
+    with named.listed(facts):
+        yield
+
+
+def main() -> None:
+    gc.disable()  # as in kube up
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+    settings = json.loads(sys.argv[2])
+    try:
+        named = take(PREFIX + sys.argv[1])
+        switch_to_log(named)
+        from kube.cli.envtest.process import serve  # noqa: PLC0415  # after the collector is off
+
+        logging.configure(level="WARNING")
+        settings["nodes"] = [_node(number, fields) for number, fields in enumerate(settings["nodes"])]
+        settings |= {"listen": tuple(settings["listen"]), "image_dir": image_directory().absolute()}
+        run(serve(settings, partial(_listed, named)))
+    except (CommandError, KubeconfigError, msgspec.ValidationError) as error:
+        sys.exit(f"ERROR: failed to create cluster: {error}")
+
+
+if __name__ == "__main__":
+    main()

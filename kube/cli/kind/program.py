@@ -1,0 +1,322 @@
+"""The program ``kind``, with kind's commands, flags and messages. Its first argument has the options of ``kube kind``
+as JSON. Source: pkg/cmd/kind of kind.
+"""
+
+import asyncio
+import io
+import json
+import platform
+import re
+import shlex
+import shutil
+import sys
+from contextlib import redirect_stdout
+from pathlib import Path
+from tempfile import mkdtemp
+from typing import IO, Any, Final
+
+import click
+
+from kube.apimachinery.config_files import ConfigFileError
+from kube.apimachinery.time import TimeError, duration_nanoseconds
+from kube.base.version import VERSION
+from kube.cli.clusters import Facts, down
+from kube.cli.errors import CommandError
+from kube.cli.flags.text import listed, with_checked_texts
+from kube.cli.kind import config as configs
+from kube.cli.kind.clusters import PREFIX, named, running_clusters
+from kube.cli.stand_ins import PYTHON
+from kube.cli.up.detached import launch
+from kube.client.errors import KubeconfigError
+from kube.client.kubeconfig import kubeconfig
+
+KIND_VERSION: Final = "0.32.0"
+"""The release of kind whose command line this is. Scripts compare it."""
+_MACHINE: Final = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
+_VERSION_LINE: Final = f"kind v{KIND_VERSION} kube-actors-{VERSION} {sys.platform}/{_MACHINE}"
+
+
+def _check_name(name: str) -> str:
+    """With its prefix, the name must suit ``kube down``. Raises CommandError."""
+    if not re.fullmatch(r"[a-z0-9]([a-z0-9.-]{0,43}[a-z0-9])?", name):
+        raise CommandError(
+            f"'{name}' is not a valid cluster name: use up to 45 of a-z, 0-9, '-' and '.', with a letter or digit at both ends"
+        )
+    return name
+
+
+def _name_option(default: str = "kind") -> Any:
+    return click.option(
+        "--name",
+        "-n",
+        default=default,
+        envvar="KIND_CLUSTER_NAME",
+        help="The cluster's name.  [default: kind]",
+    )
+
+
+_kubeconfig_option: Final = click.option(
+    "--kubeconfig", "path", default="", help="The file to change instead of $KUBECONFIG or ~/.kube/config."
+)
+_nodes_option: Final = click.option(
+    "--nodes", multiple=True, help="All nodes share their images, so all get them."
+)
+
+
+def _say(text: str) -> None:
+    click.echo(text, err=True)
+
+
+def _quoted(names: list[str]) -> str:
+    """Go's %q of a list."""
+    return f"[{' '.join(map(json.dumps, names))}]"
+
+
+def _find(name: str, nodes: tuple[str, ...] = ()) -> Facts:
+    """Raises CommandError if the cluster, or one of its ``nodes``, does not exist."""
+    facts = running_clusters().get(name)
+    if facts is None:
+        raise CommandError(f'no nodes found for cluster "{name}"')
+    if unknown := set(listed(",".join(nodes))).difference(facts["nodeNames"]):
+        raise CommandError(f'unknown node: "{min(unknown)}"')
+    return facts
+
+
+def _paths(path: str) -> tuple[Path, ...]:
+    return (Path(path),) if path else kubeconfig.default_paths()
+
+
+def _export(name: str, path: str) -> None:
+    paths = _paths(path)
+    target = next((each for each in paths if each.is_file()), paths[-1])
+    kubeconfig.merge_into(target, kubeconfig.load(_find(name)["kubeconfig"]))
+    _say(f'Set kubectl context to "{PREFIX}{name}"')
+
+
+def _stop(name: str) -> None:
+    with redirect_stdout(io.StringIO()):
+        click.get_current_context().invoke(down, names=(PREFIX + name,))
+
+
+def _delete(name: str, path: str) -> None:
+    cluster = named(_check_name(name))
+    facts = cluster.facts()
+    if facts is not None:
+        _stop(name)
+        _say(f"Deleted nodes: {_quoted(facts.get('nodeNames', []))}")
+    if cluster.folder.exists():  # otherwise a context with this name belongs to the real kind
+        for each in _paths(path):
+            kubeconfig.remove_from(each, cluster.name)
+
+
+@click.group(context_settings={"help_option_names": ["-h", "--help"]})
+@click.version_option(KIND_VERSION, message="kind version %(version)s")
+def kind() -> None:
+    """Manages local clusters of kube-actors with kind's commands. -q silences standard error."""
+
+
+create = click.Group("create", help="Creates a cluster.")
+delete = click.Group("delete", help="Deletes clusters.")
+get = click.Group("get", help="Prints clusters, nodes or a kubeconfig.")
+export = click.Group("export", help="Exports a kubeconfig or logs.")
+load = click.Group("load", help="Loads images into the nodes.")
+for _group in (create, delete, get, export, load):
+    kind.add_command(_group)
+
+
+@create.command("cluster")
+@_name_option(default="")
+@click.option(
+    "--config", "file", type=click.File("rb"), help="kind's configuration file, or - for standard input."
+)
+@click.option(
+    "--image", default="", help="Has no effect, and is reported unless it has this cluster's version."
+)
+@click.option("--wait", default="0s", help="The nodes are always Ready when this command returns.")
+@click.option("--retain", is_flag=True, help="The log of a failed start is always kept.")
+@_kubeconfig_option
+@click.pass_obj
+def create_cluster(
+    chosen: dict[str, Any], *, name: str, file: IO[bytes] | None, image: str, wait: str, path: str, **_: bool
+) -> None:
+    """Creates a local cluster."""
+    try:
+        duration_nanoseconds(wait)
+    except TimeError as error:
+        raise CommandError(f'invalid argument "{wait}" for "--wait" flag: {error}') from None
+    config = configs.KindConfig() if file is None else configs.read(file.read(), file.name)
+    name = _check_name(name or config.name or "kind")
+    if name in running_clusters():
+        raise CommandError(
+            f'failed to create cluster: node(s) already exist for a cluster with the name "{name}"'
+        )
+    settings = chosen | configs.settings(config, name, image, chosen["runtime"])
+    _say(f'Creating cluster "{name}" ...')
+    facts = launch([*PYTHON, "kube.cli.kind.process", name, json.dumps(settings)])[1]
+    _say(f" ✓ Preparing nodes {'📦 ' * facts['nodes']}\n ✓ Starting control-plane 🕹️")
+    _say(f" • This is kube-actors {VERSION} with the runtime {facts['runtime']}")
+    for of_node, port in facts["published"].items():
+        _say(f" • 127.0.0.1:{port} leads to {of_node}")
+    try:
+        _export(name, path)
+    except KubeconfigError:
+        _stop(name)
+        raise
+    flag = f" --kubeconfig {shlex.quote(path)}" if path else ""
+    _say(f"You can now use your cluster with:\n\nkubectl cluster-info --context {PREFIX}{name}{flag}")
+
+
+@delete.command("cluster")
+@_name_option()
+@_kubeconfig_option
+def delete_cluster(name: str, path: str) -> None:
+    """Deletes a cluster, if it exists."""
+    _say(f'Deleting cluster "{name}" ...')
+    _delete(name, path)
+
+
+@delete.command("clusters")
+@click.argument("names", nargs=-1)
+@click.option("--all", "-A", "everything", is_flag=True, help="Delete all clusters.")
+@_kubeconfig_option
+def delete_clusters(names: tuple[str, ...], everything: bool, path: str) -> None:
+    """Deletes one or more clusters."""
+    if not names and not everything:
+        raise CommandError("no cluster names provided")
+    chosen = list(running_clusters() if everything else names)
+    for name in chosen:
+        _delete(name, path)
+    _say(f"Deleted clusters: {_quoted(chosen)}")
+
+
+@get.command("clusters")
+def get_clusters() -> None:
+    """Lists the clusters by name."""
+    names = "\n".join(running_clusters())
+    click.echo(names or "No kind clusters found.", err=not names)
+
+
+@get.command("nodes")
+@_name_option()
+@click.option("--all-clusters", "-A", is_flag=True, help="List the nodes of all clusters.")
+def get_nodes(name: str, all_clusters: bool) -> None:
+    """Lists the nodes by name."""
+    clusters = [facts for each, facts in running_clusters().items() if all_clusters or each == name]
+    nodes = "\n".join(node for facts in clusters for node in facts["nodeNames"])
+    nothing = (
+        "No kind nodes for any cluster." if all_clusters else f'No kind nodes found for cluster "{name}".'
+    )
+    click.echo(nodes or nothing, err=not nodes)
+
+
+@get.command("kubeconfig")
+@_name_option()
+def get_kubeconfig(name: str) -> None:
+    """Prints the cluster's kubeconfig."""
+    click.echo(Path(_find(name)["kubeconfig"]).read_bytes())
+
+
+@export.command("kubeconfig")
+@_name_option()
+@_kubeconfig_option
+def export_kubeconfig(name: str, path: str) -> None:
+    """Adds the cluster to a kubeconfig, as its current context."""
+    _export(name, path)
+
+
+@export.command("logs")
+@click.argument("folder", required=False, type=click.Path(path_type=Path, file_okay=False))
+@_name_option()
+def export_logs(folder: Path | None, name: str) -> None:
+    """Exports the logs to FOLDER, or to a temporary folder."""
+    from kube.apimachinery.errors import ApiError  # noqa: PLC0415  # only this command needs a client
+    from kube.cli.kind import logs  # noqa: PLC0415  # as above
+
+    facts = running_clusters().get(name)
+    log = named(name).log.expanduser()
+    if facts is None and not log.exists():
+        raise CommandError(f'unknown cluster "{name}"')
+    folder = folder or Path(mkdtemp())
+    _say(f'Exporting logs for cluster "{name}" to:')
+    click.echo(folder)
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / "kind-version.txt").write_text(_VERSION_LINE)
+    shutil.copyfile(log, folder / "kube-actors.log")
+    if facts is None:
+        raise CommandError(f'the cluster "{name}" is not running, so only its own log was exported')
+    try:
+        asyncio.run(logs.export_logs(facts["kubeconfig"], facts["nodeNames"], folder))
+    except ApiError as error:
+        raise CommandError(f"failed to list the pods: {error}") from None
+
+
+@load.command("docker-image")
+@click.argument("names", metavar="IMAGE...", nargs=-1, required=True)
+@_name_option()
+@_nodes_option
+def load_docker_image(names: tuple[str, ...], name: str, nodes: tuple[str, ...]) -> None:
+    """Loads images from Docker, except host images."""
+    from kube.cli.kind import images  # noqa: PLC0415  # only kind load needs it
+
+    facts = _find(name, nodes)
+    for image in dict.fromkeys(names):
+        images.load_docker_image(facts, image)
+
+
+@load.command("image-archive")
+@click.argument(
+    "archives", nargs=-1, required=True, type=click.Path(path_type=Path, exists=True, dir_okay=False)
+)
+@_name_option()
+@_nodes_option
+def load_image_archive(archives: tuple[Path, ...], name: str, nodes: tuple[str, ...]) -> None:
+    """Loads images from archives."""
+    from kube.cli.kind import images  # noqa: PLC0415  # only kind load needs it
+
+    images.load_archives(_find(name, nodes), archives)
+
+
+@kind.command()
+def version() -> None:
+    """Prints the version."""
+    click.echo(KIND_VERSION if click.get_current_context().meta.get("quiet") else _VERSION_LINE)
+
+
+def _be_quiet(context: click.Context, _: click.Parameter, is_quiet: bool) -> None:
+    if is_quiet:
+        context.meta["quiet"] = True
+        sys.stderr = io.StringIO()
+
+
+def _add_global_options(command: click.Command) -> None:
+    """Kind accepts them before and after each word of a command."""
+    command.params += [
+        click.Option(["--quiet", "-q"], is_flag=True, expose_value=False, callback=_be_quiet, hidden=True),
+        click.Option(["--verbosity", "-v"], type=int, expose_value=False, hidden=True),
+    ]
+    for each in command.commands.values() if isinstance(command, click.Group) else ():
+        _add_global_options(each)
+
+
+def main() -> None:
+    """As in kind, every failure is a line with ERROR, and the exit code 1."""
+    _add_global_options(kind)
+    try:
+        with_checked_texts(kind).main(
+            sys.argv[2:] or ["--help"], "kind", standalone_mode=False, obj=json.loads(sys.argv[1])
+        )
+    except click.ClickException as error:
+        _fail(error.format_message())
+    except (ConfigFileError, KubeconfigError, OSError) as error:
+        _fail(str(error))
+    except (click.Abort, KeyboardInterrupt):
+        sys.exit(130)
+
+
+def _fail(message: str) -> None:
+    _say(f"ERROR: {message}")
+    sys.exit(1)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,163 @@
+"""The programs of ``kube kind``, called as scripts call them."""
+
+import asyncio
+import json
+import os
+import socket
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from kube import Client
+from kube.cli.kind.docker import built_tags
+from kube.client.kubeconfig import kubeconfig
+from tests.cli.kind.harness import Shell, require_runtime
+from tests.docs.test_real_containers import save
+from tests.e2e.harness import READY
+
+pytestmark = pytest.mark.skipif(os.name == "nt", reason="the programs are shell scripts")
+HEAD = "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n"
+
+
+@pytest.fixture
+def shell(tmp_path: Path) -> Iterator[Shell]:
+    made = Shell(tmp_path)
+    yield made
+    made.run("kube down --all")
+
+
+@pytest.mark.long
+def test_the_life_of_a_cluster(shell: Shell) -> None:
+    other = kubeconfig.for_cluster("kind-real", "https://127.0.0.1:1", ca=b"", token="t")
+    kubeconfig.write(shell.kubeconfig, other)
+    shell.install("--runtime simulated")
+    assert shell.run("kind get clusters").stderr == "No kind clusters found.\n"
+    config = HEAD + "name: shop\nnodes: [{role: control-plane}, {role: worker}, {role: worker}]"
+    said = shell.run("kind create cluster --config - --wait 1m --image kindest/node:v1.30.0", config).stderr
+    assert "Warning: the node image kindest/node:v1.30.0 has no effect" in said
+    assert 'Set kubectl context to "kind-shop"' in said
+    written = kubeconfig.load(shell.kubeconfig)
+    assert written.contexts[written.current_context] == {"cluster": "kind-shop", "user": "kind-shop"}
+    assert shell.run("kind get clusters").stdout == "shop\n"
+    nodes = shell.run("KIND_CLUSTER_NAME=shop kind get nodes").stdout
+    assert nodes == "shop-control-plane\nshop-worker\nshop-worker2\n"
+    assert "already exist" in shell.run("kind create cluster -n shop", code=1).stderr
+    assert "is not loaded" in shell.run("kind load docker-image web -n shop").stderr
+    assert 'unknown node: "x"' in shell.run("kind load docker-image web -n shop --nodes x", code=1).stderr
+    shell.run("kind get kubeconfig -n shop >printed; kind -q export kubeconfig -n shop --kubeconfig exported")
+    assert kubeconfig.load(shell.home / "printed").users == kubeconfig.load(shell.home / "exported").users
+
+    said = shell.run("kind delete clusters shop real").stderr
+    assert 'Deleted nodes: ["shop-control-plane" "shop-worker" "shop-worker2"]' in said
+    left = kubeconfig.load(shell.kubeconfig)
+    assert (left.clusters, left.users, left.contexts) == (other.clusters, other.users, other.contexts)
+    assert shell.run("kind delete cluster -n shop -q").stderr == ""
+    assert shell.run("kind get nodes -n shop").stdout == ""
+
+
+@pytest.mark.long
+def test_a_failed_start_leaves_no_cluster(shell: Shell) -> None:
+    shell.install("--runtime simulated")
+    with socket.create_server(("127.0.0.1", 0)) as busy:
+        config = HEAD + f"networking: {{apiServerPort: {busy.getsockname()[1]}}}"
+        said = shell.run("kind create cluster --config -", config, code=1).stderr
+    assert "ERROR: failed to create cluster: " in said
+    shell.kubeconfig.write_text("[")
+    assert "ERROR: error loading config file" in shell.run("kind create cluster", code=1).stderr
+    assert shell.run("kind get clusters").stdout == ""
+
+
+@pytest.mark.long
+def test_mistakes_are_named(shell: Shell) -> None:
+    shell.install("--runtime simulated")
+    for command, message in {
+        "build node-image": "No such command 'build'",
+        "create cluster --name ../x": "not a valid cluster name",
+        "create cluster --wait 5": 'invalid argument "5" for "--wait"',
+        "get kubeconfig --internal": "--internal",
+        "export logs": 'unknown cluster "kind"',
+    }.items():
+        said = shell.run(f"kind {command}", code=1).stderr
+        assert said.startswith("ERROR: ")
+        assert message in said
+    assert shell.run("kind version").stdout.startswith("kind v0.")
+    assert "needs the runtime" in shell.run("kube kind --runtime simulated --host-image a", code=2).stderr
+
+
+@pytest.mark.long
+def test_docker_skips_only_the_builds_of_host_images(shell: Shell) -> None:
+    shell.install("--host-image shop --skip-docker-build")
+    assert "Skipped the build of shop:dev" in shell.run("docker build -t shop:dev .").stderr
+    shell.run("docker build -t shop -t other . && docker ps")
+    assert (shell.home / "calls").read_text() == "build -t shop -t other .\nps\n"
+
+
+@pytest.mark.parametrize(
+    ("command", "tags"),
+    [
+        ("buildx build --tag=a -t b .", ["a", "b"]),
+        ("build -t a --push .", []),
+        ("build -t a --output=type=tar .", []),
+        ("run -t a", []),
+        ("", []),
+    ],
+)
+def test_builds_are_recognized(command: str, tags: list[str]) -> None:
+    assert built_tags(command.split()) == tags
+
+
+NETWORKED = """
+networking: {podSubnet: 10.50.0.0/16, serviceSubnet: 10.60.0.0/24}
+nodes:
+- extraPortMappings: [{containerPort: 80}]
+- role: worker
+  extraPortMappings: [{containerPort: 80}]
+  extraMounts: [{hostPath: data, containerPath: /files, readOnly: true}]
+"""
+PODS = """
+apiVersion: v1
+kind: Pod
+metadata: {name: web}
+spec:
+  volumes: [{name: files, hostPath: {path: /files/www, type: Directory}}]
+  containers:
+  - name: web
+    image: busybox:1.36
+    imagePullPolicy: Never
+    command: [sh, -c, 'touch /www/new; nslookup kubernetes.default.svc.cluster.local; exec httpd -f -h /www']
+    ports: [{containerPort: 80, hostPort: 80}]
+    readinessProbe: {tcpSocket: {port: 80}, periodSeconds: 1}
+    volumeMounts: [{name: files, mountPath: /www}]
+"""
+
+
+def test_real_nodes_have_the_ports_mounts_subnets_and_images(real_node: None, shell: Shell) -> None:
+    require_runtime("oci")
+    (shell.home / "data/www").mkdir(parents=True)
+    (shell.home / "data/www/index.html").write_text("hello")
+    save(shell.home / "image.tar")
+    shell.install("")
+    shell.run("kind create cluster --config - && kind load docker-image busybox:1.36", HEAD + NETWORKED)
+    shell.run("kind load image-archive image.tar")
+
+    async def start_pod() -> str:
+        async with Client.from_kubeconfig(shell.kubeconfig) as client:
+            await client.apply(PODS)
+            return (await client.wait_for("pod", "web", "Ready", timeout=READY)).status.pod_ip
+
+    def get(port: int) -> bytes:
+        with socket.create_connection(("127.0.0.1", port), READY) as connection, suppress(ConnectionError):
+            connection.sendall(b"GET / HTTP/1.0\r\n\r\n")
+            return b"".join(iter(lambda: connection.recv(4096), b""))
+        return b""
+
+    assert asyncio.run(start_pod()).startswith("10.50.")
+    ports = json.loads(shell.run("kube list -o json").stdout)[0]["published"]
+    assert get(ports["kind-worker:80/tcp"]).endswith(b"hello")
+    assert get(ports["kind-control-plane:80/tcp"]) == b""
+    assert shell.run("kind export logs logs").stdout == "logs\n"
+    (log,) = shell.home.glob("logs/kind-worker/pods/default_web_*/web/0.log")
+    assert "Read-only file system" in log.read_text()
+    assert "10.60.0.1\n" in log.read_text()

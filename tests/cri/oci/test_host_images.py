@@ -1,0 +1,168 @@
+"""Pods whose image is this host."""
+
+import json
+import os
+import sys
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kube import Client, Cluster, ImageRule
+from kube.cri.host_image_rules import find_host_image, parse_host_images
+from kube.cri.interface import RuntimeUnavailableError
+from tests.cri.gate import refuse
+
+PROGRAM = """
+import json, os, sys
+
+def can_write(path):
+    try:
+        open(path, "w").close()
+    except OSError:
+        return False
+    return True
+
+files = ("/etc/shop/a.py", "/usr/share/doc/shop/deep/b.py", "/var/run/shop/a.py")
+print(json.dumps({
+    "arguments": sys.argv[1:],
+    "prefix": sys.prefix,
+    "variables": [os.environ.get(name) for name in ("OWN", "CI_TOKEN")],
+    "files": [open(path).read() for path in files],
+    "home": os.listdir(os.path.expanduser("~")),
+    "writes": [can_write(os.path.expanduser(path)) for path in ("~/new", "/tmp/kube-new", "/var/tmp/kube-new", "new")],
+}))
+"""
+MOUNTS = [
+    {"name": "files", "mountPath": "/etc/shop"},
+    {"name": "files", "mountPath": "/usr/share/doc/shop/deep/b.py", "subPath": "a.py"},
+    {"name": "files", "mountPath": "/var/run/shop"},
+]
+
+
+@asynccontextmanager
+async def running(**settings: Any) -> AsyncIterator[Client]:
+    cluster = Cluster(dns_upstreams=(), **settings)
+    try:
+        await cluster.start()
+    except RuntimeUnavailableError as error:
+        refuse(error)
+    try:
+        await cluster.client.apply(
+            "{apiVersion: v1, kind: ConfigMap, metadata: {name: files}, data: {a.py: hello}}"
+        )
+        yield cluster.client
+    finally:
+        await cluster.stop()
+
+
+async def create(client: Client, name: str, **container: Any) -> None:
+    spec = {
+        "restartPolicy": "Never",
+        "volumes": [{"name": "files", "configMap": {"name": "files"}}],
+        "containers": [{"name": "main", "volumeMounts": MOUNTS, **container}],
+    }
+    await client.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec})
+
+
+async def output(client: Client, name: str, **container: Any) -> str:
+    await create(client, name, **container)
+    pod = await client.wait_for(
+        "pod", name, lambda pod: pod.status.phase in ("Succeeded", "Failed"), timeout=120
+    )
+    log = await client.logs(name)
+    assert pod.status.phase == "Succeeded", (log, pod.status.container_statuses)
+    return log
+
+
+@pytest.mark.parametrize("runtime", ["process", "oci"])
+async def test_a_pod_with_a_host_image_is_a_container(
+    runtime: str, real_node: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    project = tmp_path / "my project:1,2"
+    project.mkdir(mode=0o700)
+    (project / "shop.py").write_text(PROGRAM)
+    (project / "shop.py").chmod(0o644)
+    monkeypatch.chdir(project)
+    monkeypatch.setenv("CI_TOKEN", "secret")
+    monkeypatch.delenv("VIRTUAL_ENV", raising=False)
+    images = ["python:*", "shop=python3 -m shop first"]
+    async with running(runtime=runtime, host_images=images, image_dir=tmp_path / "images") as client:
+        own = [{"name": "OWN", "value": "own"}]
+        assert json.loads(await output(client, "entry", image="shop:dev", args=["second"], env=own)) == {
+            "arguments": ["first", "second"],
+            "prefix": sys.prefix,
+            "variables": ["own", None],
+            "files": ["hello"] * 3,
+            "home": [],
+            "writes": [True] * 4,
+        }
+        assert not any(map(os.path.exists, ("new", "/tmp/kube-new", "/etc/shop", "/usr/share/doc/shop")))
+
+        user = await output(client, "user", image="shop", securityContext={"runAsUser": 1234})
+        assert json.loads(user)["writes"] == [True, True, True, False]
+        locked = await output(
+            client, "locked", image="shop", securityContext={"readOnlyRootFilesystem": True}
+        )
+        assert json.loads(locked)["writes"] == [False] * 4
+
+        await create(client, "shell", image="shop", command=["sleep", "1000"], workingDir="/usr/lib/shop/new")
+        await client.wait_for("pod", "shell", "Ready", timeout=120)
+        assert (await client.exec("shell", ["pwd"])).stdout == "/usr/lib/shop/new\n"
+
+        await create(client, "nothing", image="python")
+        await client.wait_for(
+            "pod", "nothing", lambda pod: "--host-image 'python=COMMAND'" in str(pod.status), timeout=120
+        )
+
+
+async def print_name(pod: Any) -> None:
+    pod.log(f"{pod.path(pod.args[0]).name}")
+
+
+@pytest.mark.parametrize("runtime", ["process", "simulated"])
+async def test_a_mounted_file_keeps_its_name_for_a_program(runtime: str, real_node: None) -> None:
+    """With ``process``, the rules also take precedence over a host image."""
+    programs = [
+        ImageRule(image="command", command=["sh", "-c", 'basename "$0"; cat "$0"']),
+        ImageRule(image="coroutine", run=print_name),
+    ]
+    images = ["*"] if runtime == "process" else []
+    async with running(runtime=runtime, programs=programs, host_images=images) as client:
+        arguments = [MOUNTS[1]["mountPath"]]
+        assert (await output(client, "command", image="command", args=arguments)).split() == ["b.py", "hello"]
+        assert await output(client, "coroutine", image="coroutine", args=arguments) == "b.py\n"
+
+
+@pytest.mark.parametrize(
+    ("pattern", "image", "matches"),
+    [
+        ("python:*", "python", True),
+        ("python:*", "docker.io/library/python:3", True),
+        ("python", "python:3", True),
+        ("a/b:*", "docker.io/a/b", True),
+        ("python:3", "python:2", False),
+        ("python", "example.com/python", False),
+        ("*", "host:///bin/sh", False),
+    ],
+)
+def test_patterns(pattern: str, image: str, matches: bool) -> None:
+    assert (find_host_image(parse_host_images([pattern]), image) is not None) == matches
+
+
+@pytest.mark.parametrize("text", ["", "=a", "a=", "a='", "a b", "host://a"])
+def test_a_malformed_host_image_is_refused(text: str) -> None:
+    with pytest.raises(ValueError, match="host image"):
+        Cluster(runtime="process", host_images=[text])
+
+
+def test_simulated_nodes_refuse_host_images() -> None:
+    with pytest.raises(ValueError, match="need the runtime process or oci"):
+        Cluster(host_images=["python"])
+
+
+def test_a_port_of_an_unknown_node_is_refused() -> None:
+    with pytest.raises(ValueError, match="node-1: the cluster has no such node"):
+        Cluster(runtime="process", publish=["0:node-1:80"])
