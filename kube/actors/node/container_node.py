@@ -103,6 +103,7 @@ class ContainerNodes:
         self._proxy = proxy
         self._make_api = make_api
         self._machines: list[NodeRuntime] = []
+        self._names: dict[int, str] = {}
         self._apis: list[KubeletApi] = []
         self._router: Machine | None = None
         self._volumes: ProvisionedVolumes | None = None
@@ -128,7 +129,7 @@ class ContainerNodes:
             name,
             NodeOptions(
                 name=config.node_name,
-                number=_number(config.node_name),
+                number=self._assign_number(config.node_name),
                 root=root,
                 clock=self._system.clock,
                 images=self._images,
@@ -157,6 +158,13 @@ class ContainerNodes:
             self._apis.append(self._make_api())
             await node.listen(self._apis[-1])
         return node
+
+    def _assign_number(self, name: str) -> int:
+        """The numbers of two names may be equal, which would give both nodes the same address."""
+        number = _number(name)
+        while self._names.setdefault(number, name) != name:
+            number += 1
+        return number
 
     def _provisioned_volumes(self, router: "Machine", transport: Transport) -> ProvisionedVolumes:
         if self._volumes is None:

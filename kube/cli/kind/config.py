@@ -39,6 +39,8 @@ class Mount(_Part):
 
     def __post_init__(self) -> None:
         self.refuse("selinuxRelabel")
+        if Path(self.host_path).resolve().is_relative_to("/run"):
+            raise FieldError("hostPath", f"nodes have a /run of their own, and can't see yours: {_REMEDY}")
 
 
 class PortMapping(_Part):

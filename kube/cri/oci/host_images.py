@@ -125,4 +125,4 @@ async def mount_host(machine: Machine, bundle: Path, config: ContainerConfig, im
         "readonly": config.linux.security_context.readonly_rootfs,
     }
     program = (sys.executable, "-I", "-S", host_root.__file__)
-    await machine.run(*program, str(Path.cwd() / bundle), stdin=json.dumps(plan).encode())
+    await machine.run(*program, stdin=json.dumps(plan).encode(), cwd=bundle)

@@ -1,6 +1,6 @@
 """Mounts the root file system of a container with a host image: the host's files, with all changes kept in memory.
 
-It runs as a program in the node's machine: ``python host_root.py BUNDLE``, with a ``Plan`` as JSON on standard input.
+It runs as a program in the node's machine, in the container's bundle, with a ``Plan`` as JSON on standard input.
 
 One overlay over ``/`` is not enough in a user namespace. There the kernel refuses an overlay over a folder that contains
 a mount of the host, so such a folder is rebuilt entry by entry. It also refuses changes in folders that belong to
@@ -17,9 +17,10 @@ from itertools import count
 from pathlib import Path
 from typing import Final, TypedDict
 
-HOME: Final = "/home/pod"
+HOME: Final = "/run/home"
 _ROOT: Final = Path("/")
 _EMPTY: Final = tuple(map(Path, ("/dev", "/proc", "/run", "/sys")))
+_TEMPORARY: Final = (Path("/var"), Path("/var/tmp"))  # noqa: S108  # containers write there
 _READ_ONLY, _REMOUNT, _BIND, _PRIVATE = 0x1, 0x20, 0x1000, 0x4_0000
 _LOCKED: Final = 0xE
 """The flags nosuid, nodev and noexec, which a remount in a user namespace must keep."""
@@ -55,8 +56,7 @@ class _Builder:
         code = set(map(_resolved, plan["code"]))
         self._open = {each for path in code for each in (path, *path.parents) if os.path.isdir(each)}  # noqa: PTH112  # it never raises
         self._shown = set(map(Path, plan["disks"])) | (self._mounts & self._open)
-        needed = (*self._targets, _resolved(HOME), Path("/var/tmp/-"))  # noqa: S108  # containers write there
-        self._writable = sorted(self._open.union(*(path.parents for path in needed)))
+        self._writable = sorted(self._open.union(_TEMPORARY, *(path.parents for path in self._targets)))
 
     def build(self) -> None:
         for folder in (self._root, self._scratch):
@@ -65,7 +65,7 @@ class _Builder:
             _mount("none", folder, "", _PRIVATE)
         for entry in _ROOT.iterdir():
             self._show(entry)
-        self._create(_resolved(HOME), 0o777)
+        self._create(Path(HOME), 0o777)
         for path, source in self._targets.items():
             with suppress(OSError):  # the engine tries again, and its error names the mount
                 self._create(path, 0o755 if Path(source).is_dir() else None)
@@ -178,7 +178,7 @@ def _make_read_only(place: Path) -> None:
 def main() -> None:
     os.umask(0o022)
     try:
-        _Builder(Path(sys.argv[1]).resolve(), json.load(sys.stdin)).build()
+        _Builder(Path.cwd(), json.load(sys.stdin)).build()
     except OSError as error:
         sys.exit(f"failed to mount the files of the host: {error}")
 

@@ -49,6 +49,7 @@ def test_labels_come_from_the_node_and_its_patches(flags: str) -> None:
             "nodes: [{extraMounts: [{hostPath: a, containerPath: /a, selinuxRelabel: true}]}]",
             "selinuxRelabel",
         ),
+        ("nodes: [{extraMounts: [{hostPath: /run/a, containerPath: /a}]}]", "hostPath"),
         ("containerdConfigPatches: [a]", "containerdConfigPatches"),
         ("containerdConfigPatchesJSON6902: [a]", "containerdConfigPatchesJSON6902"),
         ("featureGates: {NodeSwap: false}", "featureGates.NodeSwap"),

@@ -139,6 +139,7 @@ def test_real_nodes_have_the_ports_mounts_subnets_and_images(real_node: None, sh
     (shell.home / "data/www/index.html").write_text("hello")
     save(shell.home / "image.tar")
     shell.install("")
+    shell.environment["KIND_CLUSTER_NAME"] = "shop8140"  # the hashes of its two node names are equal
     shell.run("kind create cluster --config - && kind load docker-image busybox:1.36", HEAD + NETWORKED)
     shell.run("kind load image-archive image.tar")
 
@@ -155,9 +156,9 @@ def test_real_nodes_have_the_ports_mounts_subnets_and_images(real_node: None, sh
 
     assert asyncio.run(start_pod()).startswith("10.50.")
     ports = json.loads(shell.run("kube list -o json").stdout)[0]["published"]
-    assert get(ports["kind-worker:80/tcp"]).endswith(b"hello")
-    assert get(ports["kind-control-plane:80/tcp"]) == b""
+    assert get(ports["shop8140-worker:80/tcp"]).endswith(b"hello")
+    assert get(ports["shop8140-control-plane:80/tcp"]) == b""
     assert shell.run("kind export logs logs").stdout == "logs\n"
-    (log,) = shell.home.glob("logs/kind-worker/pods/default_web_*/web/0.log")
+    (log,) = shell.home.glob("logs/shop8140-worker/pods/default_web_*/web/0.log")
     assert "Read-only file system" in log.read_text()
     assert "10.60.0.1\n" in log.read_text()

@@ -32,7 +32,7 @@ print(json.dumps({
     "variables": [os.environ.get(name) for name in ("OWN", "CI_TOKEN")],
     "files": [open(path).read() for path in files],
     "home": os.listdir(os.path.expanduser("~")),
-    "writes": [can_write(os.path.expanduser(path)) for path in ("~/new", "/tmp/kube-new", "/var/tmp/kube-new", "new")],
+    "writes": [can_write(f"{path}/kube-new") for path in (os.environ["HOME"], "/tmp", "/var/tmp", ".")],
 }))
 """
 MOUNTS = [
@@ -99,7 +99,8 @@ async def test_a_pod_with_a_host_image_is_a_container(
             "home": [],
             "writes": [True] * 4,
         }
-        assert not any(map(os.path.exists, ("new", "/tmp/kube-new", "/etc/shop", "/usr/share/doc/shop")))
+        written = [f"{folder}/kube-new" for folder in (".", "/tmp", "/var/tmp")]
+        assert not any(map(os.path.exists, (*written, "/etc/shop", "/usr/share/doc/shop")))
 
         user = await output(client, "user", image="shop", securityContext={"runAsUser": 1234})
         assert json.loads(user)["writes"] == [True, True, True, False]
