@@ -380,6 +380,7 @@ ROWS: dict[str, Row | str] = {
     "down": "the fixture checks it, the complete log of up, and all traces",
     "bench": bench,
     "envtest": envtest,
+    "kind": commands("kind"),
     "doctor": commands("doctor"),
     "version": commands("version"),
     "image import": image_import,

@@ -1,8 +1,8 @@
 """The programs of ``kube kind``, called as scripts call them."""
 
-import asyncio
 import json
 import os
+import shlex
 import socket
 from collections.abc import Iterator
 from contextlib import suppress
@@ -10,12 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from kube import Client
 from kube.cli.kind.docker import built_tags
 from kube.client.kubeconfig import kubeconfig
 from tests.cli.kind.harness import Shell, require_runtime
 from tests.docs.test_real_containers import save
-from tests.e2e.harness import READY
+from tests.e2e.harness import READY, first_kubectl
 
 pytestmark = pytest.mark.skipif(os.name == "nt", reason="the programs are shell scripts")
 HEAD = "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n"
@@ -143,10 +142,10 @@ def test_real_nodes_have_the_ports_mounts_subnets_and_images(real_node: None, sh
     shell.run("kind create cluster --config - && kind load docker-image busybox:1.36", HEAD + NETWORKED)
     shell.run("kind load image-archive image.tar")
 
-    async def start_pod() -> str:
-        async with Client.from_kubeconfig(shell.kubeconfig) as client:
-            await client.apply(PODS)
-            return (await client.wait_for("pod", "web", "Ready", timeout=READY)).status.pod_ip
+    kubectl = shlex.quote(first_kubectl())
+    shell.run(
+        f"{kubectl} apply -f - && {kubectl} wait pod/web --for condition=Ready --timeout {READY}s", PODS
+    )
 
     def get(port: int) -> bytes:
         with socket.create_connection(("127.0.0.1", port), READY) as connection, suppress(ConnectionError):
@@ -154,7 +153,7 @@ def test_real_nodes_have_the_ports_mounts_subnets_and_images(real_node: None, sh
             return b"".join(iter(lambda: connection.recv(4096), b""))
         return b""
 
-    assert asyncio.run(start_pod()).startswith("10.50.")
+    assert shell.run(f"{kubectl} get pod web -o jsonpath={{.status.podIP}}").stdout.startswith("10.50.")
     ports = json.loads(shell.run("kube list -o json").stdout)[0]["published"]
     assert get(ports["shop8140-worker:80/tcp"]).endswith(b"hello")
     assert get(ports["shop8140-control-plane:80/tcp"]) == b""
