@@ -10,6 +10,7 @@ import re
 import shlex
 import shutil
 import sys
+from collections.abc import Callable
 from contextlib import redirect_stdout
 from pathlib import Path
 from tempfile import mkdtemp
@@ -22,6 +23,7 @@ from kube.apimachinery.time import TimeError, duration_nanoseconds
 from kube.base.version import VERSION
 from kube.cli.clusters import Facts, down
 from kube.cli.errors import CommandError
+from kube.cli.flags.options import F
 from kube.cli.flags.text import listed, with_checked_texts
 from kube.cli.kind import config as configs
 from kube.cli.kind.clusters import PREFIX, named, running_clusters
@@ -45,7 +47,7 @@ def _check_name(name: str) -> str:
     return name
 
 
-def _name_option(default: str = "kind") -> Any:
+def _name_option(default: str = "kind") -> Callable[[F], F]:
     return click.option(
         "--name",
         "-n",
@@ -137,7 +139,15 @@ for _group in (create, delete, get, export, load):
 @_kubeconfig_option
 @click.pass_obj
 def create_cluster(
-    chosen: dict[str, Any], *, name: str, file: IO[bytes] | None, image: str, wait: str, path: str, **_: bool
+    chosen: dict[str, Any],
+    /,
+    *,
+    name: str,
+    file: IO[bytes] | None,
+    image: str,
+    wait: str,
+    path: str,
+    **_: bool,
 ) -> None:
     """Creates a local cluster."""
     try:
