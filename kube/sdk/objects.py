@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import nullcontext
 from copy import copy
 from functools import partial
-from typing import TYPE_CHECKING, Any, Self, TypeAlias, cast, overload
+from typing import TYPE_CHECKING, Any, Literal, Self, TypeAlias, cast, overload
 
 from msgspec.structs import replace
 
@@ -296,7 +296,7 @@ class ObjectClient(TypedClient):
         self,
         obj: T,
         type: str,  # noqa: A002  # the condition's field
-        status: bool | None,
+        status: bool | Literal["True", "False", "Unknown"] | None,
         *,
         reason: str = "",
         message: str = "",
@@ -307,7 +307,9 @@ class ObjectClient(TypedClient):
         """
         if not getattr(getattr(obj, "metadata", None), "resource_version", ""):
             raise TypeError("set_condition needs the object that the server has returned")
-        value = "Unknown" if status is None else str(bool(status))
+        value = status if isinstance(status, str) else "Unknown" if status is None else str(bool(status))
+        if value not in ("True", "False", "Unknown"):
+            raise ValueError(f"the status of a condition is True, False or None, not {status!r}")
         condition: dict[str, Any] = {
             "type": type,
             "status": value,

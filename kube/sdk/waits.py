@@ -64,7 +64,7 @@ class Goal:
 
 
 def _is_ready(obj: Any) -> bool:
-    """Workloads are ready when they are rolled out, and kinds without a state when they exist."""
+    """Workloads are ready when they are rolled out, and kinds without a status when they exist. Raises ValueError."""
     if isinstance(obj, CustomObject):
         return has_condition("Ready")(obj)
     if obj.kind in _READY:
@@ -75,6 +75,10 @@ def _is_ready(obj: Any) -> bool:
     elif obj.kind in _WORKLOADS:
         status, wanted = obj.status, obj.spec.replicas
         counts = [status.replicas, getattr(status, _WORKLOADS[obj.kind]), status.available_replicas]
+    elif hasattr(obj, "status"):
+        raise ValueError(
+            f'there is no rule for when a {obj.kind} is ready: pass a condition or a function, or "create" to wait until it exists'
+        )
     else:
         return True
     return status.observed_generation >= obj.metadata.generation and all(each == wanted for each in counts)

@@ -178,7 +178,7 @@ async def test_a_condition_keeps_its_time_and_the_other_conditions(cluster, clie
     since = site.status["conditions"][0]["lastTransitionTime"]
     await asyncio.sleep(10)
     site = await client.set_condition(site, "Stalled", None)
-    site = await client.set_condition(site, "Ready", False, message="still")
+    site = await client.set_condition(site, "Ready", "False", message="still")
     assert await client.set_condition(site, "Stalled", None) is site
     ready, stalled = site.status["conditions"]
     assert (ready["reason"], ready["lastTransitionTime"], stalled["status"]) == ("NotReady", since, "Unknown")

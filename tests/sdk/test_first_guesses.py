@@ -57,6 +57,8 @@ WRONG = {
     "await c.wait_for('pods', 'web', 'Ready', label_selector='app=web')": 'label_selector="app=web"',
     "await c.wait_for('pods', label_selector='app=none')": "No Pod in the namespace default matches app=none",
     "await c.wait_for(site)": "timed out",
+    "await c.wait_for('service/kubernetes')": "pass a condition or a function",
+    "await c.set_condition(site, 'Ready', 'false')": "True, False or None",
     "await cluster.add_node('node-0')": "is running already",
     "cluster.faults.fail(status=200)": "from 400 to 599",
     "kube.Cluster(node=3)": "did you mean nodes?",
