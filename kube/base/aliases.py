@@ -60,7 +60,7 @@ def _present_name(earlier: str) -> str:
 
 
 class AliasFinder:
-    """The last entry of ``sys.meta_path``, which is asked only for modules that don't exist."""
+    """It is at the end of ``sys.meta_path``, so it is asked only for modules that don't exist."""
 
     @classmethod
     def find_spec(

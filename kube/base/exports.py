@@ -18,16 +18,24 @@ def lazy_exports(package: str, origins: Mapping[str, str]) -> Callable[[str], An
 
     def find(name: str) -> Any:
         if name not in origins:
-            if name[0].isupper() and (home := _home_of(name)):
-                # ``from package import name`` would replace the message of an AttributeError.
-                raise ImportError(
-                    f"cannot import name {name!r} from {package!r}: use from {home} import {name}"
-                )
             raise AttributeError(f"module {package!r} has no attribute {name!r}")
         module, _, original = origins[name].partition(":")
         return getattr(import_module(module), original or name)
 
     return find
+
+
+class HintFinder:
+    """An entry of ``sys.meta_path`` that names the right module for ``from kube import Pod``.
+
+    Python discards the message of an AttributeError there, and then looks for a submodule with that name.
+    """
+
+    @staticmethod
+    def find_spec(full_name: str, _path: object, _target: object = None, /) -> None:
+        package, _, name = full_name.rpartition(".")
+        if package in _PUBLIC and name[:1].isupper() and (home := _home_of(name)):
+            raise ImportError(f"cannot import name {name!r} from {package!r}: use from {home} import {name}")
 
 
 def _home_of(name: str) -> str:

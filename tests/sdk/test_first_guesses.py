@@ -76,6 +76,7 @@ async def test_a_wrong_guess_names_the_right_spelling(cluster, c):
         exec(f"async def guess(): {guess}", names)
         with pytest.raises(Exception, match=re.escape(hint)):
             await names["guess"]()
+    assert not hasattr(kube, "Pod")
 
 
 def test_every_kind_has_the_hints_and_completion_does_not_offer_them():
