@@ -326,8 +326,10 @@ class Tap:
 
     def catch_up(self, kind: str = "") -> None:
         """Deliver the held events of one kind or all. For the fault ``hide`` they are lost, and the watches expire."""
-        for late in [each for each in self._late if not each.over]:
-            call = cast("OpenWatch", late.handle).call
+        # The kinds of the test go first. Otherwise a race would decide whether an old spec meets new children.
+        first = {each.ref.kind for each in self._injection.writes if each.by == "test"}
+        held = [(each, cast("OpenWatch", each.handle).call) for each in self._late if not each.over]
+        for late, call in sorted(held, key=lambda each: each[1].request.resource.kind not in first):
             if kind not in ("", call.request.resource.kind):
                 continue
             if self._injection.action == "hide":
