@@ -72,9 +72,14 @@ class Operator:
             if name not in pages:
                 await self.create(site, name=name, namespace=meta.namespace, ownerReferences=[owner])
         for name, uid in pages.items():
-            if name not in wanted:
+            if name not in wanted and await self.is_current(site):
                 # If the cache is old, a newer page may have this name.
                 await self.delete(name, namespace=meta.namespace, preconditions=Preconditions(uid=uid))
+
+    async def is_current(self, site: Any) -> bool:
+        """The cache of sites may be older than that of pages."""
+        live = await self.client.get("site", site.metadata.name, namespace=site.metadata.namespace)
+        return bool(live.metadata.generation == site.metadata.generation)
 
     async def report(self, site: Any) -> None:
         """The status is written last, so it never claims more than there is."""

@@ -82,7 +82,7 @@ BUGS = {
     "a child deleted by name without its uid": Bug(
         "stale:delete ConfigMap default/blog-1",
         "ConfigMap default/blog-1 was deleted and created again",
-        (", preconditions=Preconditions(uid=uid)", ""),
+        (", preconditions=Preconditions(uid=uid)", "", " and await self.is_current(site)", ""),
     ),
     "clean-up on a delete event without a finalizer": Bug(
         "kill:test delete Site default/blog",
