@@ -21,12 +21,13 @@ from tests.store.contract.conftest import World
 async def test_status(world: World) -> None:
     store = world.store
     revision = (await store.put(world(b"k"), b"x")).revision
-    status = await store.status()
+    async with asyncio.timeout(60):
+        while (status := await store.status()).revision < revision:  # noqa: ASYNC110  # the member that answers may lag
+            await asyncio.sleep(0.01)
     members = await store.members()
     assert status.member in status.members
     assert status.leader in status.members
     assert status.members == tuple(member.id for member in members)
-    assert status.revision >= revision - 1  # the member that answers may be a little behind
     assert status.raft_index >= status.raft_applied_index > 0
     assert status.raft_term > 0
     assert status.keys >= 1
