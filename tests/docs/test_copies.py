@@ -59,6 +59,7 @@ VALUES = {
     "NodeFailure": lambda: simulation.NodeFailure(at="1m", node="node-0"),
     "Weighted": lambda: simulation.Weighted(weights={1: 1}),
     "Normal": lambda: simulation.Normal(mean=1, deviation=1),
+    "Outcome": lambda: testing.Outcome("kill:a", "clean"),
     "Prepare": lambda: testing.Prepare(Path("a")),
     "Put": lambda: store.Put(b"a", b"b"),
     "Range": lambda: store.Range(b"a"),

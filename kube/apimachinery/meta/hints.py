@@ -3,6 +3,7 @@
 A ``__getattr__`` would slow down every access to every attribute, so each wrong name gets a descriptor.
 """
 
+import builtins
 from collections.abc import Iterable
 from typing import Any, Final, NoReturn
 
@@ -43,6 +44,12 @@ def add_hints(values: Iterable[Any]) -> None:
             hints = dict(_OF_OBJECTS) if "metadata" in fields else {}
             hints.update(zip(cls.__struct_encode_fields__, [f".{each}" for each in fields], strict=True))
             for name, right in hints.items():
-                if name not in fields and name.isidentifier() and name[0] != "_":
+                # Annotations are resolved in the class first, so a hint named ``int`` would hide that type.
+                if (
+                    name not in fields
+                    and name.isidentifier()
+                    and name[0] != "_"
+                    and not hasattr(builtins, name)
+                ):
                     setattr(cls, name, _WrongName(name, right))
             cls.__setattr__ = _refuse_assignment  # type: ignore[method-assign, assignment]  # see above

@@ -9,7 +9,7 @@ from kube import Cluster
 async def test_a_method_names_the_mistake() -> None:
     async with Cluster(nodes=0, controllers=(), scheduler=False) as cluster:
         for call, error, message in (
-            (cluster.add_node("big"), TypeError, "Cluster.add_node: config: pass KubeletConfig, not str"),
+            (cluster.add_node(3), TypeError, "Cluster.add_node: config: pass KubeletConfig or str, not int"),
             (cluster.kill_node(0), TypeError, "name: pass str, not int"),
             (cluster.kill_node("node0"), KeyError, "no node 'node0' is running"),
             (cluster.mend_node("node0"), KeyError, "no node 'node0' is running"),
