@@ -103,7 +103,10 @@ class Wait:
         self._states = states_of(client, resource, namespace, self.selectors, self.retries)
 
     async def until(self, done: Callable[[Any], object], seconds: float | None) -> bool:
-        """Whether ``done``, which may be ``async``, held for all objects in time. It gets None while there are none."""
+        """Wait until ``done`` is true for every object, and return False on a timeout.
+
+        ``done`` may be ``async``. While no object exists, it is called with None.
+        """
         __tracebackhide__ = True
         limit = asyncio.timeout(seconds)
         try:

@@ -180,7 +180,7 @@ class Trial:
         patience = settings.learning_quiet if fault is None else settings.patience
         limits = Limits(
             quiet=settings.quiet,
-            # The margin lets it see an operator whose period is just the time ``patience``.
+            # Wait a little longer than --patience, to catch an operator that polls at exactly that interval.
             patience=max(settings.patience + settings.quiet, patience) if is_patient else patience,
             timeout=settings.timeout,
             pace=pace,

@@ -135,7 +135,7 @@ class _Builder:
         place.chmod(stat.S_IMODE(found.st_mode) | (0o055 if path in self._open else 0))
 
     def _create(self, path: Path, mode: int | None) -> None:
-        """Create a missing folder, or a missing file if ``mode`` is None."""
+        """Create the path unless it exists: a directory with this mode, or an empty file if ``mode`` is None."""
         place = self._place(path)
         if place == place.resolve() and not place.exists():  # a symlink would lead to the host's own files
             place.parent.mkdir(parents=True, exist_ok=True)

@@ -18,7 +18,7 @@ class Stage(Enum):
 
 
 class Injection:
-    """``fault`` is None in a run without faults."""
+    """Tracks the fault of one run. Learning runs inject nothing, and pass None as ``fault``."""
 
     def __init__(self, fault: Fault | None, names: Names) -> None:
         self.fault = fault

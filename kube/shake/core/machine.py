@@ -76,7 +76,7 @@ class Command(Enum):
 
 
 class Limits(Struct, frozen=True, kw_only=True):
-    """In seconds. ``patience`` is the silence after which a state that is not the learned one counts as settled."""
+    """Timeouts in seconds. An unexpected state counts as final once nothing has changed for ``patience``."""
 
     quiet: float
     patience: float
@@ -87,7 +87,10 @@ class Limits(Struct, frozen=True, kw_only=True):
 
 
 class Observation(Struct, frozen=True, kw_only=True):
-    """An ending is None while the program runs, and "" if it has succeeded."""
+    """What the trial sees at one tick.
+
+    An ``*_ending`` field is None while that program runs, "" after a success, and otherwise describes the failure.
+    """
 
     has_called: bool = True
     """Whether the operator has sent a request since its last start."""

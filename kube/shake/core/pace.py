@@ -22,7 +22,9 @@ def learned_pace(runs: Sequence[Run]) -> Pace:
 
 
 class PaceMeter:
-    """A pause ends with a request of the operator that no recent change explains. ``known`` is None in the first run.
+    """Measures how long the operator stays idle before it sends a request without any change having triggered it.
+
+    ``known`` is what earlier runs have measured, or None in the first run.
 
     A pause is a period if work follows it, or if it recurs. The back-off of an operator whose database never responds is
     neither, and would grow for as long as it is waited for.

@@ -23,7 +23,7 @@ LOG = b'{"kind": "Pod"\n\xff\xfe==== END logs for container other of pod shop/we
 
 
 def listed(kind, *objects):
-    """As in kubectl cluster-info dump, the items don't name their kind, and are null if there are none."""
+    """A list as kubectl cluster-info dump writes it: items have no kind, and an empty list has ``items: null``."""
     items = [{key: each[key] for key in each.keys() - {"kind", "apiVersion"}} for each in objects] or None
     return json.dumps({"kind": f"{kind}List", "apiVersion": "v1", "items": items}, indent=4).encode() + b"\n"
 
