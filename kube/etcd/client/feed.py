@@ -115,6 +115,9 @@ class Feed:
             return True
         subscription.give(_of(subscription, events), revision)
         if revision >= self.position:
+            if 0 < subscription.wanted <= revision:  # the history may be ahead of the feed
+                self._stop_waiting(subscription)
+                subscription.tell(WatchBatch((), revision))
             self._join(subscription)
         return subscription.joined or subscription.over
 
@@ -166,13 +169,16 @@ class Feed:
     def progress(self, subscription: FeedSubscription, target: int) -> None:
         """Send progress to the watch when it has reached ``target``, which may be now."""
         if subscription.joined and self.position >= target:
-            subscription.wanted = 0
-            self._waiting.pop(subscription, None)
+            self._stop_waiting(subscription)
             if subscription.next_revision <= self.position + 1:  # as in etcd, none for a future revision
                 subscription.tell(WatchBatch((), self.position))
         elif subscription in self._all:
             subscription.wanted = max(target, 1)
             self._waiting[subscription] = None
+
+    def _stop_waiting(self, subscription: FeedSubscription) -> None:
+        subscription.wanted = 0
+        self._waiting.pop(subscription, None)
 
     def waiting(self) -> list[FeedSubscription]:
         """The watches that wait for progress."""

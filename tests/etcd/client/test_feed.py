@@ -148,6 +148,17 @@ def test_progress_waits_for_the_requested_revision() -> None:
     assert feed.waiting() == []
 
 
+def test_a_history_that_overtakes_the_feed_answers_a_request_for_progress() -> None:
+    """etcd sends the history and the feed on different streams, so either can be ahead."""
+    feed, receiver = Feed(5), Receiver(b"a", b"", 5)
+    assert not feed.add(receiver.subscription)
+    receiver.ask(5)
+    assert feed.history(receiver.subscription, [event(b"b", 6)], 6)
+    feed.receive([event(b"b", 6)], 6)
+    assert [(batch.events, batch.revision) for batch in receiver.batches] == [((), 6)]
+    assert feed.waiting() == []
+
+
 def test_recent_events_are_bounded_by_number_and_by_size() -> None:
     feed = Feed(0)
     for revision in range(1, module.RECENT + 11):
