@@ -1,67 +1,68 @@
-"""Objects in JSON, converted to Kubernetes' protobuf format.
+"""Objects in Kubernetes' protobuf format.
 
-Fields that are absent from the JSON are left out of the message, which decodes to the same object.
+A field with its zero value is left out of the message, unless it is a pointer. That decodes to the same object.
 """
 
-from collections.abc import Mapping
 from struct import pack
 from typing import Any, Final
 
-import msgspec
-
 from kube.api.protobuf.generator import ENCODERS, LATIN_1
-from kube.api.protobuf.messages import MAGIC, message_type
+from kube.api.protobuf.messages import MAGIC, struct_of
 from kube.apimachinery.json.text import parse
+from kube.apimachinery.serializer import decode
+from kube.base.cache import memoize
 from kube.base.wire.protowire import BYTES, bytes_field, field_tag, string_field, varint
 
 _NO_CONTENT: Final = b"\x1a\x00\x22\x00"
 """The end of a `runtime.Unknown`: its empty contentEncoding and contentType."""
 
 
-def json_to_protobuf(data: bytes) -> bytes:
-    """An object with kind and apiVersion, in the format's envelope."""
-    tree = _parse(data)
-    return envelope(tree["apiVersion"], tree["kind"], _encode(tree))
-
-
-def message(data: bytes) -> bytes:
-    """The message of an object with kind and apiVersion, without the envelope, as lists contain it."""
-    return _encode(_parse(data))
+def message(obj: Any) -> bytes:
+    """An object without the envelope, as lists contain it."""
+    return ENCODERS[obj.__class__](obj).encode(LATIN_1)
 
 
 def envelope(api_version: str, kind: str, raw: bytes) -> bytes:
     """An object from its message."""
-    names = string_field(1, api_version) + string_field(2, kind)
-    return b"".join((MAGIC, bytes_field(1, names), bytes_field(2, raw), _NO_CONTENT))
+    return b"".join((_envelope_start(api_version, kind), varint(len(raw)), raw, _NO_CONTENT))
+
+
+def json_to_protobuf(data: bytes) -> bytes:
+    """An object with kind and apiVersion, in the format's envelope. Raises DecodeError."""
+    return envelope(*_from_json(data))
 
 
 def list_item(raw: bytes) -> bytes:
     """An item's message as a part of its list. Items are field 2 of every list."""
-    return bytes_field(2, raw)
+    return b"\x12%b%b" % (varint(len(raw)), raw)
 
 
 def around_items(head: bytes, size: int) -> tuple[bytes, bytes]:
     """The bytes before and after the items of a list, from the JSON of an empty one and the size of all items."""
-    tree = _parse(head)
-    names = string_field(1, tree["apiVersion"]) + string_field(2, tree["kind"])
-    raw = _encode(tree)
-    before = (MAGIC, bytes_field(1, names), field_tag(2, BYTES), varint(len(raw) + size), raw)
-    return b"".join(before), _NO_CONTENT
+    api_version, kind, raw = _from_json(head)
+    return b"".join((_envelope_start(api_version, kind), varint(len(raw) + size), raw)), _NO_CONTENT
 
 
 def watch_event(type_: str, obj: bytes) -> bytes:
     """A frame of a watch: the length in four bytes, and the event with the object in its envelope."""
-    event = string_field(1, type_) + bytes_field(2, bytes_field(1, obj))
-    return pack(">I", len(event)) + event
+    start, inner = _event_start(type_), varint(len(obj))
+    size = 1 + len(inner) + len(obj)
+    outer = varint(size)
+    return b"".join((pack(">I", len(start) + len(outer) + size), start, outer, b"\x0a", inner, obj))
 
 
-def _parse(data: bytes) -> Any:
-    """The tree, in whose strings each character is a byte of their UTF-8, as the generated encoders need it."""
-    if b"\\u" in data:  # an escape may stand for several bytes
-        data = msgspec.json.encode(parse(data))
-    return parse(data if data.isascii() else data.decode(LATIN_1).encode())
+@memoize(1024)
+def _envelope_start(api_version: str, kind: str) -> bytes:
+    names = string_field(1, api_version) + string_field(2, kind)
+    return MAGIC + bytes_field(1, names) + field_tag(2, BYTES)
 
 
-def _encode(tree: Mapping[str, Any]) -> bytes:
-    package, name = message_type(tree["apiVersion"], tree["kind"])
-    return ENCODERS[f"{package}.{name}"](tree).encode(LATIN_1)
+@memoize(8)
+def _event_start(type_: str) -> bytes:
+    return string_field(1, type_) + field_tag(2, BYTES)
+
+
+def _from_json(data: bytes) -> tuple[str, str, bytes]:
+    tree = parse(data)
+    api_version, kind = tree["apiVersion"], tree["kind"]
+    return api_version, kind, message(decode(struct_of(api_version, kind), data))

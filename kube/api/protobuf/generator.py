@@ -1,38 +1,39 @@
-r"""Generates the function that encodes one type of the field table as a protobuf message.
+r"""Generates the function that encodes one API type as a protobuf message.
 
 For a LocalObjectReference it is::
 
-    def encode(tree):
+    def encode(obj):
         out = ""
-        if "name" in tree and (value := tree["name"]) is not None:
+        if value := obj.name:
+            if not value.isascii(): value = utf_8(value)
             out += f"\x0a{V[len(value)]}{value}"
         return out
 
 These functions work on Latin-1 text, in which each character is a byte. An f-string then writes a field in one step, where
-bytes would need four. The strings of the tree must be in this form too.
+bytes would need four.
 """
 
-from base64 import b64decode
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime, timedelta
 from struct import pack
 from typing import Any, Final
 
-import msgspec
-
+from kube.api.protobuf.messages import package_of
 from kube.api.schema import Field, GoType, message_of
-from kube.apimachinery.time import duration_nanoseconds
-from kube.base.cache import memoize
+from kube.apimachinery.time import ZERO_TIME, duration_nanoseconds
+from kube.base.cache import memoize, once_for_equals
 from kube.base.wire.protowire import BYTES, FIXED64, VARINT, field_tag, varint
 
 LATIN_1: Final = "latin-1"
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _SECOND: Final = timedelta(seconds=1)
 _CACHED_VARINTS: Final = 4096
+_IN_EVERY_POD: Final = ("ProjectedVolumeSource", "Toleration")
+"""Admission gives nearly all pods the same values of these types."""
 _WIRE_TYPES: Final = {"bool": VARINT, "int": VARINT, "int32": VARINT, "int64": VARINT, "float64": FIXED64}
 
 Encoder = Callable[[Any], str]
-"""Returns the message of a JSON value, without its length."""
+"""Returns the message of a value, without its length."""
 
 
 class _Varints(dict[int, str]):
@@ -43,48 +44,58 @@ class _Varints(dict[int, str]):
         return text
 
 
-class _Encoders(dict[str, Encoder]):
-    """By ``package.Name``. Types contain themselves, and an object has few of those that it may have, so each is
-    generated at its first use.
-    """
+class _Encoders(dict[type[Any], Encoder]):
+    """Types contain themselves, and an object has few of those that it may have, so each is generated at its first use."""
 
-    def __missing__(self, key: str) -> Encoder:
-        package, _, name = key.rpartition(".")
-        scope: dict[str, Any] = {"V": _V, "E": self, "double": _double}
-        exec(compile(_source(package, name), f"<protobuf {key}>", "exec"), scope)  # noqa: S102  # only the table goes in
+    def __missing__(self, cls: type[Any]) -> Encoder:
+        attributes = dict(zip(cls.__struct_encode_fields__, cls.__struct_fields__, strict=True))
+        lines = [*_message("out", package_of(cls), cls.__name__, attributes), "return out"]
+        source = "\n".join(("def encode(obj):", *_indented(lines)))
+        scope: dict[str, Any] = {"V": _V, "E": self, "utf_8": _utf_8, "double": _double, **_SPECIAL}
+        exec(compile(source, f"<protobuf {cls.__name__}>", "exec"), scope)  # noqa: S102  # only the table goes in
         encoder: Encoder = scope["encode"]
-        self[key] = encoder
+        if cls.__name__ in _IN_EVERY_POD:
+            encoder = once_for_equals(encoder)
+        self[cls] = encoder
         return encoder
 
 
-def _source(package: str, name: str) -> str:
-    fields = sorted(message_of(package, name), key=lambda field: field.proto)
-    lines = ['out = ""', *(line for field in fields if field.proto for line in _field(field)), "return out"]
-    return "def encode(tree):\n" + "".join(f"    {line}\n" for line in lines)
+def _message(target: str, package: str, name: str, attributes: Mapping[str, str]) -> Iterator[str]:
+    """The statements that set the variable ``target`` to the message. ``attributes`` are keyed by JSON name."""
+    yield f'{target} = ""'
+    for field in sorted(message_of(package, name), key=lambda field: field.proto):
+        if not field.proto:
+            continue
+        if field.json:
+            is_optional = field.type.wrappers[:1] == ("*",) and field.type.name != "Raw"
+            value = f"value := obj.{attributes[field.json]}"
+            yield f"if ({value}) is not None:" if is_optional else f"if {value}:"
+            yield from _indented(_field(target, field))
+        else:  # an embedded struct shares the attributes of the outer one, but has a message of its own
+            inner = f"{target}_"
+            yield from _message(inner, field.type.package, field.type.name, attributes)
+            yield f"if {inner}: {_append_sized(target, field.proto, inner)}"
 
 
-def _field(field: Field) -> Iterator[str]:
+def _field(target: str, field: Field) -> list[str]:
     kind = field.type
-    if not field.json:  # the struct's fields are those of the outer JSON object, but a message of their own
-        yield f'if value := E["{kind.package}.{kind.name}"](tree):'
-        yield f"    {_append_sized('out', field.proto, 'value')}"
-        return
     wrappers = [wrapper for wrapper in kind.wrappers if wrapper != "*"]
     if kind.name == "byte":  # []byte is one value
         wrappers.pop()
     if field.is_message and wrappers == ["[]"]:
-        lines = _list_as_message("out", field.proto, kind)
-    elif wrappers == ["[]"]:
-        lines = _each("out", field.proto, kind)
-    elif wrappers:
-        entry = _list_as_message if wrappers[1:] else _value
-        body = ['entry = ""', _append_sized("entry", 1, "key"), *entry("entry", 2, kind)]
-        body.append(_append_sized("out", field.proto, "entry"))
-        lines = ["for key, value in sorted(value.items()):", *_indented(body)]
-    else:
-        lines = _value("out", field.proto, kind)
-    yield f'if "{field.json}" in tree and (value := tree["{field.json}"]) is not None:'
-    yield from _indented(lines)
+        return _list_as_message(target, field.proto, kind)
+    if wrappers == ["[]"]:
+        return _each(target, field.proto, kind)
+    if not wrappers:
+        return _value(target, field.proto, kind)
+    entry = _list_as_message if wrappers[1:] else _value
+    body = [
+        "if not key.isascii(): key = utf_8(key)",
+        f'entry = f"{_tag(1, BYTES)}{{V[len(key)]}}{{key}}"',
+        *entry("entry", 2, kind),
+        _append_sized(target, field.proto, "entry"),
+    ]
+    return ["for key, value in sorted(value.items()):", *_indented(body)]
 
 
 def _indented(lines: list[str]) -> list[str]:
@@ -106,8 +117,13 @@ def _value(target: str, number: int, kind: GoType) -> list[str]:
     if wire_type != BYTES:
         content = "V[value]" if wire_type == VARINT else "double(value)"
         return [f'{target} += f"{_tag(number, wire_type)}{{{content}}}"']
-    conversion = [] if kind.name == "string" else [f'value = E["{kind.package}.{kind.name}"](value)']
-    return [*conversion, _append_sized(target, number, "value")]
+    if kind.name == "string":
+        conversion = "if not value.isascii(): value = utf_8(value)"
+    elif kind.name in _SPECIAL:
+        conversion = f"value = {kind.name}(value)"
+    else:
+        conversion = "value = E[value.__class__](value)"
+    return [conversion, _append_sized(target, number, "value")]
 
 
 def _append_sized(target: str, number: int, variable: str) -> str:
@@ -121,7 +137,11 @@ def _tag(number: int, wire_type: int) -> str:
     )
 
 
-# ---- types whose JSON differs from their message
+# ---- types whose attributes differ from their message
+
+
+def _utf_8(text: str) -> str:
+    return text.encode().decode(LATIN_1)
 
 
 def _sized(number: int, text: str) -> str:
@@ -133,7 +153,9 @@ def _double(value: float) -> str:
 
 
 @memoize(1024)
-def _time(text: str) -> str:
+def _time(text: str | None) -> str:
+    if text is None or text == ZERO_TIME:
+        return ""
     moment = datetime.fromisoformat(text)
     return f"\x08{_V[(moment - _EPOCH) // _SECOND]}\x10{_V[moment.microsecond * 1000]}"
 
@@ -142,16 +164,16 @@ def _int_or_string(value: int | str) -> str:
     return (
         f"\x08\x00\x10{_V[value]}\x1a\x00"
         if isinstance(value, int)
-        else f"\x08\x01\x10\x00{_sized(3, value)}"
+        else f"\x08\x01\x10\x00{_sized(3, _utf_8(value))}"
     )
 
 
 def _schema(number: int, value: Any) -> str:
-    return _sized(number, ENCODERS["apiextensions/v1.JSONSchemaProps"](value))
+    return _sized(number, ENCODERS[value.__class__](value))
 
 
 def _schema_or_array(value: Any) -> str:
-    return "".join(_schema(2, item) for item in value) if isinstance(value, list) else _schema(1, value)
+    return "".join(_schema(2, item) for item in value) if isinstance(value, tuple) else _schema(1, value)
 
 
 def _schema_or_bool(value: Any) -> str:
@@ -159,21 +181,22 @@ def _schema_or_bool(value: Any) -> str:
 
 
 def _schema_or_strings(value: Any) -> str:
-    return "".join(_sized(2, item) for item in value) if isinstance(value, list) else _schema(1, value)
+    return (
+        "".join(_sized(2, _utf_8(item)) for item in value) if isinstance(value, tuple) else _schema(1, value)
+    )
 
 
 _V: Final = _Varints()
-ENCODERS: Final = _Encoders(
-    {
-        ".byte": lambda value: b64decode(value).decode(LATIN_1),
-        ".Quantity": lambda value: _sized(1, value),
-        ".Time": _time,
-        ".MicroTime": _time,
-        ".Duration": lambda value: f"\x08{_V[duration_nanoseconds(value)]}",
-        ".IntOrString": _int_or_string,
-        ".Raw": lambda value: _sized(1, msgspec.json.encode(value).decode()),
-        "apiextensions/v1.JSONSchemaPropsOrArray": _schema_or_array,
-        "apiextensions/v1.JSONSchemaPropsOrBool": _schema_or_bool,
-        "apiextensions/v1.JSONSchemaPropsOrStringArray": _schema_or_strings,
-    }
-)
+_SPECIAL: Final[Mapping[str, Encoder]] = {
+    "byte": lambda value: value.decode(LATIN_1),
+    "Quantity": lambda value: f"\x0a{_V[len(value)]}{value}",
+    "Time": _time,
+    "MicroTime": _time,
+    "Duration": lambda value: f"\x08{_V[duration_nanoseconds(value)]}",
+    "IntOrString": _int_or_string,
+    "Raw": lambda value: _sized(1, str(value, LATIN_1)),
+    "JSONSchemaPropsOrArray": _schema_or_array,
+    "JSONSchemaPropsOrBool": _schema_or_bool,
+    "JSONSchemaPropsOrStringArray": _schema_or_strings,
+}
+ENCODERS: Final = _Encoders()

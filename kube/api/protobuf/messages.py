@@ -1,6 +1,7 @@
 """The protobuf message of each kind."""
 
-from typing import Final
+from importlib import import_module
+from typing import Any, Final
 
 from kube.api.resources import FOLDERS
 from kube.api.schema import message_of
@@ -9,6 +10,7 @@ from kube.base.cache import memoize
 MAGIC: Final = b"k8s\x00"
 """The first bytes of every object."""
 
+_META: Final = "kube.apimachinery.meta.v1"
 _OF_EVERY_GROUP: Final = frozenset({"DeleteOptions", "WatchEvent"})
 _OF_THE_MACHINERY: Final = frozenset({"Status", "APIVersions", "APIGroupList", "APIGroup", "APIResourceList"})
 """Kinds with apiVersion v1 whose types are not in the core group's package."""
@@ -21,6 +23,20 @@ def message_type(api_version: str, kind: str) -> tuple[str, str]:
     if kind in _OF_EVERY_GROUP or (not group and kind in _OF_THE_MACHINERY) or group == "meta.k8s.io":
         return ("meta/v1", kind)
     return (f"{FOLDERS.get(group, group)}/{version}", kind)
+
+
+def struct_of(api_version: str, kind: str) -> type[Any]:
+    """The Struct of a kind that has a message."""
+    package, name = message_type(api_version, kind)
+    module = _META if package == "meta/v1" else f"kube.api.types.{package.replace('/', '_')}"
+    found: type[Any] = getattr(import_module(module), name)
+    return found
+
+
+def package_of(cls: type[Any]) -> str:
+    """The package under which the field table has a Struct."""
+    module = cls.__module__
+    return "meta/v1" if module == _META else "/".join(module.rpartition(".")[2].rsplit("_", 1))
 
 
 @memoize(1024)

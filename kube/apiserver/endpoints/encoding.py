@@ -47,6 +47,8 @@ _SHORT_KEY: Final = 100
 """Longer keys have another syntax."""
 _YAML_PIECE: Final = 12 * 1024
 """Bytes of JSON that become YAML in one turn of the event loop."""
+_PROTOBUF_BYTES: Final = 2
+"""The bytes of JSON whose object becomes protobuf in one unit of `kube.base.cost`."""
 _PROTOBUF_PIECE: Final = 64 * 1024
 """Bytes of JSON that become protobuf in one turn of the event loop."""
 _ITEM: Final = 4 * 1024
@@ -159,6 +161,10 @@ def _encode_object(
         return encode_document(encode(partial_metadata(obj, f"{META_GROUP}/{form.version}")), form)
     if form.transform:
         raise no_list_is_metadata(list_wanted=True, kind=_go_type(resource, obj.kind, "Unstructured"))
+    if form.media == "protobuf":
+        stored = 0 if result.entry is None else result.entry.size
+        spend((stored or len(result.encoded)) // _PROTOBUF_BYTES)
+        return protobuf.envelope(obj.api_version, obj.kind, protobuf.message(obj))
     return encode_document(result.encoded, form)
 
 
@@ -189,8 +195,11 @@ def _encode_list(
     head, item = _list_parts(resource, form, include, now, metadata, entries=entries)
     if form.media == "protobuf":
         if form.transform:
-            return _protobuf_list(head, entries, lambda entry: partial(protobuf.message, item(entry)))
-        return _protobuf_list(head, entries, lambda entry: partial(protobuf_item, entry))
+            version = f"{META_GROUP}/{form.version}"
+            return _protobuf_list(
+                head, entries, lambda entry: protobuf.message(partial_metadata(entry.object, version))
+            )
+        return _protobuf_list(head, entries, protobuf_item)
     if form.media == "yaml":
         load("kube.apimachinery.yaml.writer")
         return _yaml_list(head, entries, item)
@@ -238,28 +247,28 @@ def _list_parts(
 
 def protobuf_item(entry: Entry) -> bytes:
     """An object's protobuf message, which all readers and watches share."""
-    return entry.view(protobuf.message, lambda entry: protobuf.message(entry.encoded))
+    return entry.view(_message, _message)
+
+
+def _message(entry: Entry) -> bytes:
+    return protobuf.message(entry.object)
 
 
 def _protobuf_list(
-    head: bytes, entries: Sequence[Entry], item: Callable[[Entry], Callable[[], bytes]]
+    head: bytes, entries: Sequence[Entry], message: Callable[[Entry], bytes]
 ) -> Iterator[Piece]:
-    """A list begins with its size, so all items are made before the first piece. The pieces are empty until then.
+    """A list begins with its size, so all items are made before the first piece. The pieces are empty until then."""
+    made: dict[int, bytes] = {}
 
-    ``item`` returns a function that makes the message of an entry.
-    """
-    made: dict[int, list[bytes]] = {}
-
-    def make(number: int, size: int, messages: list[Callable[[], bytes]]) -> bytes:
-        spend(size)
-        made[number] = [protobuf.list_item(message()) for message in messages]
+    def make(number: int, batch: Sequence[Entry]) -> bytes:
+        spend(sum(map(_size, batch)) // _PROTOBUF_BYTES)
+        made[number] = b"".join(map(protobuf.list_item, map(message, batch)))
         return b""
 
     for number, batch in enumerate(_batches(entries, _PROTOBUF_PIECE)):
-        yield partial(make, number, sum(map(_size, batch)), list(map(item, batch)))
-    items = [each for number in range(len(made)) for each in made[number]]
-    before, after = protobuf.around_items(head, sum(map(len, items)))
-    yield from _in_pieces((before, *items, after))
+        yield partial(make, number, batch)
+    before, after = protobuf.around_items(head, sum(map(len, made.values())))
+    yield from _in_pieces((before, *made.values(), after))
 
 
 def _size(entry: Entry) -> int:

@@ -234,7 +234,7 @@ def _call(info: RequestInfo, route: Route, options: Options, body: Any) -> Reque
 
 def _has_protobuf(resource: Resource) -> bool:
     """Custom resources have no protobuf messages."""
-    return protobuf.has_message(resource.api_version, resource.kind)
+    return not resource.is_custom and protobuf.has_message(resource.api_version, resource.kind)
 
 
 def status_of(result: Result) -> int:

@@ -9,14 +9,19 @@ from hypothesis import strategies as st
 
 from kube.api.protobuf import (
     around_items,
+    envelope,
+    has_message,
     json_to_protobuf,
     list_item,
     message,
     protobuf_to_json,
     watch_event,
 )
-from kube.api.protobuf.generator import ENCODERS
-from kube.api.schema import _types
+from kube.api.protobuf.messages import message_type, struct_of
+from kube.api.resources import builtin_table
+from kube.api.schema import fields_of
+from kube.api.types.core_v1 import Pod
+from kube.apimachinery.serializer import decode, encode
 from kube.base.wire.protowire import fields
 from tests.api.protobuf.test_decoder import POD
 
@@ -43,24 +48,23 @@ OBJECTS = [
 ]  # fmt: skip
 
 
+def assert_same(data, obj):
+    """An absent field equals its zero value, so both sides pass through the kind's Struct."""
+    cls = struct_of(obj["apiVersion"], obj["kind"])
+    assert json.loads(encode(decode(cls, data))) == json.loads(encode(decode(cls, json.dumps(obj).encode())))
+
+
 @pytest.mark.parametrize("obj", OBJECTS, ids=lambda obj: obj["kind"])
 def test_an_object_comes_back(obj):
-    data = json.dumps(obj).encode()
-    assert json.loads(protobuf_to_json(json_to_protobuf(data))) == obj
+    assert_same(protobuf_to_json(json_to_protobuf(json.dumps(obj).encode())), obj)
 
 
 def test_a_list_has_the_messages_of_its_items():
     head = b'{"kind":"PodList","apiVersion":"v1","metadata":{"resourceVersion":"7"},"items":[]}'
-    items = list_item(message(json.dumps(POD).encode())) * 2
+    items = list_item(message(decode(Pod, json.dumps(POD).encode()))) * 2
     before, after = around_items(head, len(items))
-    found = json.loads(protobuf_to_json(before + items + after))
     item = {key: value for key, value in POD.items() if key not in ("kind", "apiVersion")}
-    assert found == {
-        "kind": "PodList",
-        "apiVersion": "v1",
-        "metadata": {"resourceVersion": "7"},
-        "items": [item] * 2,
-    }
+    assert_same(protobuf_to_json(before + items + after), json.loads(head) | {"items": [item] * 2})
 
 
 def test_a_frame_of_a_watch():
@@ -91,10 +95,42 @@ def test_any_text_comes_back(ensure_ascii, text, repeats):
         "data": {text: [text]},
     }
     data = json.dumps(obj, ensure_ascii=ensure_ascii).encode()
-    assert json.loads(protobuf_to_json(json_to_protobuf(data))) == obj
+    assert_same(protobuf_to_json(json_to_protobuf(data)), obj)
 
 
-def test_the_encoder_of_every_type_can_be_generated():
-    names = [f"{package}.{name}" for package, name in _types()]
-    assert "core/v1.Pod" in names
-    assert {ENCODERS[name]({}) for name in names if "JSONSchemaPropsOr" not in name} == {""}
+SAMPLES = {
+    "string": "é", "bool": True, "int32": -3, "int64": 2**40, "float64": 0.5, "byte": "AAEC", "Quantity": "100m",
+    "Time": "2027-01-15T08:00:00Z", "MicroTime": "2027-01-15T08:00:00.123456Z", "Duration": "1m30s", "IntOrString": "ü",
+    "Raw": {"ä": 1}, "JSONSchemaPropsOrBool": True, "JSONSchemaPropsOrStringArray": ["ö"],
+    "JSONSchemaPropsOrArray": {"type": "string"},
+}  # fmt: skip
+ZEROS = {"string": "", "bool": False, "int32": 0, "int64": 0, "float64": 0.0, "IntOrString": 0}
+
+
+def filled(package, name, samples, outer=()):
+    """The JSON of a type with a value in every field."""
+    tree = {}
+    for field in fields_of(package, name):
+        kind = field.type
+        if not field.proto or (kind.package, kind.name) in outer:
+            continue
+        value = samples.get(kind.name)
+        if value is None:
+            value = filled(kind.package, kind.name, samples, (*outer, (package, name)))
+        for wrapper in reversed(kind.wrappers[:-1] if kind.name == "byte" else kind.wrappers):
+            value = {"*": value, "[]": [value], "map": {"kéy": value}}[wrapper]
+        tree[field.json] = value
+    return tree
+
+
+@pytest.mark.parametrize("samples", [SAMPLES, SAMPLES | ZEROS], ids=["values", "zeros"])
+def test_every_field_of_every_served_kind_comes_back(samples):
+    kinds = {
+        (each.api_version, each.kind) for each in builtin_table() if has_message(each.api_version, each.kind)
+    }
+    assert ("v1", "Pod") in kinds
+    for api_version, kind in sorted(kinds):
+        cls = struct_of(api_version, kind)
+        tree = {"apiVersion": api_version, "kind": kind, **filled(*message_type(api_version, kind), samples)}
+        obj = decode(cls, json.dumps(tree, separators=(",", ":"), ensure_ascii=False).encode())
+        assert decode(cls, protobuf_to_json(envelope(api_version, kind, message(obj)))) == obj, kind
