@@ -26,6 +26,8 @@ class WireError(ValueError):
 
 def varint(number: int) -> bytes:
     """A number of 64 bits; a negative one takes ten bytes."""
+    if 0x80 <= number < 0x4000:  # the size of most objects
+        return (number << 8 & 0x7F00 | 0x8000 | number >> 7).to_bytes(2)
     number &= _MASK
     found = bytearray()
     while number > 0x7F:
