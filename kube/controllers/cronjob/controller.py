@@ -11,7 +11,6 @@ from kube.api.helpers.cron import CronError, Schedule, location
 from kube.api.types.batch_v1 import CronJob, Job
 from kube.api.types.core_v1 import ObjectReference
 from kube.apimachinery.errors import ApiError, ignoring, is_already_exists, is_not_found
-from kube.apimachinery.labels import NOTHING
 from kube.apimachinery.meta.accessor import is_controlled_by, owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import elapsed, from_seconds, to_seconds
@@ -44,7 +43,7 @@ class CronJobController:
         self._jobs = environment.listers.lister(Job)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        jobs = DependentObserver("CronJob", "batch", self._cron_jobs, lambda _: NOTHING)
+        jobs = DependentObserver("CronJob", "batch", self._cron_jobs, None)
         return (Watch(CronJob, self._keys), Watch(Job, jobs, INDEXES))
 
     def _keys(self, old: CronJob | None, new: CronJob | None) -> Iterable[str]:

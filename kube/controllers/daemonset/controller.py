@@ -22,7 +22,7 @@ from kube.controllers.daemonset.plan import (
 )
 from kube.controllers.daemonset.status import new_status
 from kube.controllers.framework import history
-from kube.controllers.framework.dependents import DependentObserver
+from kube.controllers.framework.dependents import OWNER_INDEXES, DependentObserver
 from kube.controllers.framework.interface import Environment, Result, Watch, delete, left_behind, own_key
 from kube.controllers.framework.ownership import INDEXES, RefManager, check_selector, selector_of
 from kube.controllers.framework.pacing import Pacing
@@ -55,7 +55,7 @@ class DaemonSetController:
         pods = DependentObserver("DaemonSet", "apps", self._sets, selector_of)
         revisions = DependentObserver("DaemonSet", "apps", self._sets, selector_of)
         return (
-            Watch(DaemonSet, own_key),
+            Watch(DaemonSet, own_key, OWNER_INDEXES),
             Watch(Pod, pods, INDEXES),
             Watch(ControllerRevision, history.revision_keys(revisions), INDEXES),
             Watch(Node, self._node_keys),

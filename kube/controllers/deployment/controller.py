@@ -12,7 +12,7 @@ from kube.client.events import WARNING
 from kube.client.keys import meta_namespace_key
 from kube.controllers.deployment import sync
 from kube.controllers.deployment.arithmetic import is_rolling
-from kube.controllers.framework.dependents import DependentObserver
+from kube.controllers.framework.dependents import OWNER_INDEXES, DependentObserver
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 from kube.controllers.framework.ownership import (
     BY_CONTROLLER,
@@ -40,7 +40,7 @@ class DeploymentController:
     def watches(self) -> Sequence[Watch[Any]]:
         observer = DependentObserver("Deployment", "apps", self._deployments, selector_of)
         return (
-            Watch(Deployment, own_key),
+            Watch(Deployment, own_key, OWNER_INDEXES),
             Watch(ReplicaSet, observer, INDEXES),
             Watch(Pod, self._pod_keys, INDEXES),
         )

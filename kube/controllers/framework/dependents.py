@@ -1,7 +1,7 @@
 """Which owner must be reconciled when a dependent changes."""
 
-from collections.abc import Callable, Iterable
-from typing import Any, Generic, TypeVar
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Final, Generic, TypeVar
 
 from kube.apimachinery.labels import Selector, SelectorError, may_match
 from kube.apimachinery.meta.accessor import controller_of
@@ -11,6 +11,20 @@ from kube.controllers.framework.ownership import owner_of
 
 T = TypeVar("T", bound=HasMetadata)
 
+_BY_SELECTOR: Final = "selector"
+
+
+def _required_label(owner: Any) -> tuple[str]:
+    """One label that the owner's selector requires, as ``namespace/key=value``, or else ``namespace/``."""
+    selector = owner.spec.selector
+    for key, value in getattr(selector, "match_labels", selector or {}).items():
+        return (f"{owner.metadata.namespace}/{key}={value}",)
+    return (f"{owner.metadata.namespace}/",)
+
+
+OWNER_INDEXES: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = {_BY_SELECTOR: _required_label}
+"""For the watch of owners that adopt orphans."""
+
 
 class DependentObserver(Generic[T]):
     """``Watch.keys`` for the dependents of a controller, such as its pods: the key of the owner or, for an
@@ -18,7 +32,10 @@ class DependentObserver(Generic[T]):
     pkg/controller/replicaset/replica_set.go.
     """
 
-    def __init__(self, kind: str, group: str, lister: Lister[T], selector: Callable[[T], Selector]) -> None:
+    def __init__(
+        self, kind: str, group: str, lister: Lister[T], selector: Callable[[T], Selector] | None
+    ) -> None:
+        """Pass no ``selector`` for a kind that never adopts orphans. Otherwise the lister needs ``OWNER_INDEXES``."""
         self._kind = kind
         self._group = group
         self._lister = lister
@@ -50,12 +67,13 @@ class DependentObserver(Generic[T]):
 
     def _adopters(self, obj: HasMetadata) -> tuple[str, ...]:
         """The keys of all owners whose selector matches an orphan, unless it is being deleted."""
-        if obj.metadata.deletion_timestamp is not None:
+        if self._selector is None or obj.metadata.deletion_timestamp is not None:
             return ()
-        owners: Iterable[Any] = self._lister.of_namespace(obj.metadata.namespace).values()
-        keys, labels = [], obj.metadata.labels
+        keys, labels, prefix = [], obj.metadata.labels, f"{obj.metadata.namespace}/"
+        values = (prefix, *[f"{prefix}{key}={value}" for key, value in labels.items()])
+        owners: list[Any] = [each for value in values for each in self._lister.by_index(_BY_SELECTOR, value)]
         for owner in owners:
-            if not may_match(getattr(owner.spec, "selector", None), labels):  # a CronJob has none
+            if not may_match(owner.spec.selector, labels):
                 continue
             try:
                 selector = self._selector(owner)

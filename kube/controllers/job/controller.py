@@ -15,7 +15,7 @@ from kube.apimachinery.meta.accessor import controller_of
 from kube.apimachinery.time import from_seconds
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
-from kube.controllers.framework.dependents import DependentObserver
+from kube.controllers.framework.dependents import OWNER_INDEXES, DependentObserver
 from kube.controllers.framework.interface import Environment, Result, Watch, left_behind
 from kube.controllers.framework.ownership import (
     BY_CONTROLLER,
@@ -75,7 +75,7 @@ class JobController:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Job, self._job_keys),
+            Watch(Job, self._job_keys, OWNER_INDEXES),
             Watch(Pod, self._pod_keys, INDEXES),
         )
 

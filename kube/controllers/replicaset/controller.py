@@ -10,7 +10,7 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import controller_of
 from kube.client.cache.lister import Lister
 from kube.controllers.framework import pod_ranking
-from kube.controllers.framework.dependents import DependentObserver
+from kube.controllers.framework.dependents import OWNER_INDEXES, DependentObserver
 from kube.controllers.framework.interface import Environment, Result, Watch, left_behind, own_key
 from kube.controllers.framework.metrics import Meter
 from kube.controllers.framework.ownership import BY_CONTROLLER, INDEXES, RefManager, check_selector
@@ -42,7 +42,7 @@ class ReplicaSetController:
         kind = self._kind
         observer = DependentObserver(kind.kind, kind.group, self._owners, kind.selector)
         return (
-            Watch(kind.type, own_key, INDEXES),
+            Watch(kind.type, own_key, {**INDEXES, **OWNER_INDEXES}),
             Watch(Pod, observer, INDEXES),
         )
 

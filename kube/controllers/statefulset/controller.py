@@ -14,7 +14,7 @@ from kube.apimachinery.meta.accessor import has_condition
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
 from kube.client.workqueue import NotYetError
-from kube.controllers.framework.dependents import DependentObserver
+from kube.controllers.framework.dependents import OWNER_INDEXES, DependentObserver
 from kube.controllers.framework.history import RevisionHistory, revision_keys, template_of
 from kube.controllers.framework.interface import Environment, Result, Watch, delete, left_behind, own_key
 from kube.controllers.framework.ownership import INDEXES, RefManager, check_selector, selector_of
@@ -70,7 +70,7 @@ class StatefulSetController:
     def watches(self) -> Sequence[Watch[Any]]:
         observe = partial(DependentObserver, "StatefulSet", "apps", self._sets, selector_of)
         return (
-            Watch(StatefulSet, own_key),
+            Watch(StatefulSet, own_key, OWNER_INDEXES),
             Watch(Pod, partial(self._pod_keys, observe()), INDEXES),
             Watch(ControllerRevision, revision_keys(observe()), INDEXES),
             Watch(PersistentVolumeClaim, self._claim_keys),

@@ -170,7 +170,8 @@ class Heartbeat:
     async def _rest(self) -> float:
         """Skip heartbeats until the status may have changed. Returns the time of the last turn before that."""
         state = self._state
-        if not (self._outdated or state.network_error or await state.images.list_images() != self._images):
+        # Pulling an image again, as every pod with the tag latest does, changes nothing.
+        while not (self._outdated or state.network_error or await state.images.list_images() != self._images):
             await state.next_change()
         return state.clock.monotonic() // self._period * self._period
 

@@ -105,6 +105,13 @@ def test_the_result_is_that_with_every_heartbeat(
     assert every["leases"] - few["leases"] == pytest.approx(steady * 60, abs=steady * 12)
 
 
+def test_pulling_an_image_again_causes_no_heartbeat(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    path = tmp_path / "scenario.yaml"
+    task = "{name: task, arrivals: {burst: 1, every: 15s}, manifest: {spec: {containers: [{name: c, image: job}]}}}"
+    path.write_text(f"duration: 3m\nnodes: [{{count: 1}}]\nworkloads: [{task}]")
+    assert simulated(path, 1, monkeypatch)[1]["leases"] <= 2
+
+
 def test_no_annotation_stops_heartbeats_or_the_node_monitor() -> None:
     annotations = {"simulate.kube-actors.dev/steady": "true", "kwok.x-k8s.io/node": "fake"}
     nodes = [KubeletConfig(node_name=name, annotations=annotations) for name in ("alive", "dead")]
