@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 from html import escape
 
 from benchmarks.results import Result, Row, Timeline, figure
-from kube.simulation.scenario import charts
-from kube.simulation.scenario.report_style import STYLE
+from kube.simulation.scenario.reporting import charts
+from kube.simulation.scenario.reporting.report_style import STYLE
 
 TITLES = {"1/s": "Throughput", "/s": "Throughput", "s": "Time", "ms": "Time", "us": "Time"} | dict.fromkeys(
     ("B", "KB", "MB"), "Memory"

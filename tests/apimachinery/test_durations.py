@@ -4,7 +4,7 @@ import pytest
 
 from kube.apimachinery.durations import parse_seconds
 from kube.apiserver.testbench.spans import seconds_of
-from kube.simulation.scenario.values import seconds
+from kube.simulation.scenario.inputs.values import seconds
 
 PARSERS = pytest.mark.parametrize(
     "parse", [parse_seconds, seconds, lambda text: seconds_of(text, "it")], ids=["core", "scenario", "bench"]

@@ -15,7 +15,7 @@ import pytest
 
 from kube.client.documents import documents
 from kube.kubelet.simulated.cluster_script import ClusterScript
-from kube.simulation.scenario.reader import read
+from kube.simulation.scenario.inputs.reader import read
 from tests.e2e.harness import READY, REPOSITORY, first_kubectl, interrupt, kube, missing, said
 from tests.store.servers import DISTRO, Server, etcd_binary, free_port
 

@@ -41,7 +41,7 @@ from kube.cri.images.documents import ImageError
 from kube.etcd.backup.bolt.pages import BRANCH, BRANCH_ELEMENT, LEAF, LEAF_ELEMENT, PAGE
 from kube.etcd.backup.bolt.reader import newest_meta
 from kube.etcd.backup.file import BackupError, backup_status, encode_backup, read_backup
-from kube.simulation.scenario import reader, trace
+from kube.simulation.scenario.inputs import reader, trace
 from kube.store.raft.storage import MemoryStorage
 
 MAX_GROWTH = 200 << 20

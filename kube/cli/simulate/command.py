@@ -164,7 +164,7 @@ def _check_question(question: Mapping[str, Any], schedulers: Sequence[Path], out
 
 def _keep(report: Path) -> None:
     """Only an earlier report may be replaced by one whose name the user has not chosen. Raises CommandError."""
-    from kube.simulation.scenario.report import MARK  # noqa: PLC0415  # as above
+    from kube.simulation.scenario.reporting.report import MARK  # noqa: PLC0415  # as above
 
     if report.is_dir() or (report.exists() and MARK.encode() not in report.read_bytes()[:1000]):
         raise CommandError(f"{report} exists and is no report: name another file with --report")

@@ -22,16 +22,14 @@ from kube.cli.runner import run
 from kube.cli.up.process import GC_THRESHOLDS
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig as files
-from kube.simulation.scenario import verdict
-from kube.simulation.scenario.collector import Stage
 from kube.simulation.scenario.expectations import EXIT_STATUS, overall
-from kube.simulation.scenario.files import LoadedScenario, load
+from kube.simulation.scenario.inputs.files import LoadedScenario, load
+from kube.simulation.scenario.measuring.collector import Stage
+from kube.simulation.scenario.measuring.pod_log import PodLog, PodRow
 from kube.simulation.scenario.other_scheduler import until_scheduling
-from kube.simulation.scenario.pod_log import PodLog, PodRow
-from kube.simulation.scenario.report import report as page
-from kube.simulation.scenario.result import Result
-from kube.simulation.scenario.run import Progress, ScenarioRun, in_virtual_time
-from kube.simulation.scenario.summary import (
+from kube.simulation.scenario.reporting import verdict
+from kube.simulation.scenario.reporting.report import report as page
+from kube.simulation.scenario.reporting.summary import (
     WORKLOAD_HEADINGS,
     comparison,
     mean,
@@ -40,7 +38,9 @@ from kube.simulation.scenario.summary import (
     title,
     workload_row,
 )
-from kube.simulation.scenario.words import count, several, share, span
+from kube.simulation.scenario.reporting.words import count, several, share, span
+from kube.simulation.scenario.result import Result
+from kube.simulation.scenario.run import Progress, ScenarioRun, in_virtual_time
 
 INTERRUPTED = 130
 """The exit code that shells report after Ctrl-C."""

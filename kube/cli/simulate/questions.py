@@ -36,12 +36,12 @@ from kube.simulation.questions.answer import Answer
 from kube.simulation.questions.fewest_nodes import fewest_nodes
 from kube.simulation.questions.headroom import headroom
 from kube.simulation.questions.survival import survival
-from kube.simulation.scenario import values
 from kube.simulation.scenario.expectations import EXIT_STATUS
-from kube.simulation.scenario.files import from_text
+from kube.simulation.scenario.inputs import values
+from kube.simulation.scenario.inputs.files import from_text
+from kube.simulation.scenario.inputs.omissions import note
+from kube.simulation.scenario.inputs.origin import Origin
 from kube.simulation.scenario.names import listed
-from kube.simulation.scenario.omissions import note
-from kube.simulation.scenario.origin import Origin
 from kube.simulation.scenario.result import Result
 from kube.simulation.scenario.run import ScenarioRun, in_virtual_time
 

@@ -12,7 +12,7 @@ from kube.apimachinery.meta.accessor import controller_of
 from kube.apimachinery.quantity import NANO
 from kube.simulation.questions.answer import Answer, Run
 from kube.simulation.scenario.names import listed
-from kube.simulation.scenario.words import count, several
+from kube.simulation.scenario.reporting.words import count, several
 
 _INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
 _TIMEOUT: Final = 300

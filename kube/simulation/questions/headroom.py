@@ -12,11 +12,11 @@ from kube.api.types.apps_v1 import Deployment, StatefulSet
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.quantity import NANO
 from kube.simulation.questions.answer import Answer, Run
-from kube.simulation.scenario.availability import STARTING, has_replicas
+from kube.simulation.scenario.inputs.origin import Origin
+from kube.simulation.scenario.measuring.availability import STARTING, has_replicas
 from kube.simulation.scenario.names import find, reference
-from kube.simulation.scenario.origin import Origin
-from kube.simulation.scenario.verdict import insufficient
-from kube.simulation.scenario.words import count, several
+from kube.simulation.scenario.reporting.verdict import insufficient
+from kube.simulation.scenario.reporting.words import count, several
 
 _MOST: Final = 50_000
 """The most replicas that are tried."""

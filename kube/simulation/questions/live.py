@@ -6,7 +6,7 @@ from kube.api.resources import Resource
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, ForbiddenError, is_not_found
 from kube.client.typed import TypedClient
-from kube.simulation.scenario.origin import define
+from kube.simulation.scenario.inputs.origin import define
 
 _NECESSARY: Final = (
     "nodes",

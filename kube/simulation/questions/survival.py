@@ -8,12 +8,12 @@ from kube.api.helpers.nodes import ZONE_LABEL
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.meta.accessor import controller_of
 from kube.simulation.questions.answer import Answer, Run
-from kube.simulation.scenario.availability import has_replicas
+from kube.simulation.scenario.inputs.omissions import note
+from kube.simulation.scenario.inputs.values import Ready
+from kube.simulation.scenario.measuring.availability import has_replicas
 from kube.simulation.scenario.names import listed, reference
-from kube.simulation.scenario.omissions import note
+from kube.simulation.scenario.reporting.words import several
 from kube.simulation.scenario.result import Result
-from kube.simulation.scenario.values import Ready
-from kube.simulation.scenario.words import several
 
 _BLOCKED: Final = "blocked drain of"
 _FAILURE_AT: Final = 30

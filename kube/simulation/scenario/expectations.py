@@ -5,10 +5,10 @@ from typing import Final, Literal
 
 from msgspec.structs import replace
 
-from kube.simulation.scenario.definition import Expectation
+from kube.simulation.scenario.inputs.definition import Expectation
 from kube.simulation.scenario.names import listed
+from kube.simulation.scenario.reporting.words import moment, money, percent, several, span
 from kube.simulation.scenario.result import Availability, Check, Result
-from kube.simulation.scenario.words import moment, money, percent, several, span
 
 Outcome = Literal["holds", "fails", "unchecked"]
 EXIT_STATUS: Final[dict[Outcome, int]] = {"holds": 0, "fails": 1, "unchecked": 3}

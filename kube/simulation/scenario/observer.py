@@ -13,9 +13,9 @@ from kube.base.tasks import TaskOwner
 from kube.client.cache.informer import SharedInformer
 from kube.client.cache.list_watch import Selection
 from kube.client.cache.lister import Lister
-from kube.simulation.scenario.availability import CONTROLLERS, Replicas
-from kube.simulation.scenario.collector import BLINK, obstacle, stage
-from kube.simulation.scenario.measurements import Measurements
+from kube.simulation.scenario.measuring.availability import CONTROLLERS, Replicas
+from kube.simulation.scenario.measuring.collector import BLINK, obstacle, stage
+from kube.simulation.scenario.measuring.measurements import Measurements
 from kube.why.answer import why
 from kube.why.workloads import workload
 

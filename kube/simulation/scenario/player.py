@@ -22,13 +22,13 @@ from kube.base.tasks import TaskOwner
 from kube.client.kinds import row_of_object
 from kube.cri.simulated.distributions import drawn
 from kube.kubelet.simulated.node_failures import FailureKind, NodeFailure
-from kube.simulation.scenario.arrivals import arrivals
-from kube.simulation.scenario.definition import Workload
-from kube.simulation.scenario.files import LoadedScenario
-from kube.simulation.scenario.manifests import copies, priority_class
-from kube.simulation.scenario.measurements import Measurements
+from kube.simulation.scenario.inputs.arrivals import arrivals
+from kube.simulation.scenario.inputs.definition import Workload
+from kube.simulation.scenario.inputs.files import LoadedScenario
+from kube.simulation.scenario.inputs.manifests import copies, priority_class
+from kube.simulation.scenario.inputs.shared_load import container_usage, total_at
+from kube.simulation.scenario.measuring.measurements import Measurements
 from kube.simulation.scenario.names import reference
-from kube.simulation.scenario.shared_load import container_usage, total_at
 from kube.simulation.scenario.steps import FIELD_MANAGER, Steps
 from kube.why.evidence import Finding
 

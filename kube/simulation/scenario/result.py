@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from kube.api.helpers.pods import POD_SCHEDULED, is_pod_active
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import find_condition
-from kube.simulation.scenario.availability import STARTING, GapRecord, Replicas
-from kube.simulation.scenario.collector import (
+from kube.simulation.scenario.measuring.availability import STARTING, GapRecord, Replicas
+from kube.simulation.scenario.measuring.collector import (
     WORKLOAD_LABEL,
     NodeRecord,
     Stage,
@@ -20,8 +20,8 @@ from kube.simulation.scenario.collector import (
     is_refusal,
     obstacle,
 )
-from kube.simulation.scenario.measurements import Measurements
-from kube.simulation.scenario.periods import Level, Spread, begun
+from kube.simulation.scenario.measuring.measurements import Measurements
+from kube.simulation.scenario.measuring.periods import Level, Spread, begun
 
 MAX_ROWS: Final = 90
 """With more nodes than this, neighbours share a row."""

@@ -21,18 +21,18 @@ from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import FailureKind
 from kube.kubelet.simulated.node_groups import group_of
 from kube.simulation.loop import VirtualTimeLoop
-from kube.simulation.scenario.availability import Tracker
-from kube.simulation.scenario.collector import Collector, Stage
-from kube.simulation.scenario.definition import Scenario
 from kube.simulation.scenario.expectations import checks
-from kube.simulation.scenario.files import LoadedScenario, load
-from kube.simulation.scenario.fleet import Fleet
-from kube.simulation.scenario.manifests import has_pods
-from kube.simulation.scenario.measurements import Measurements
+from kube.simulation.scenario.inputs.definition import Scenario
+from kube.simulation.scenario.inputs.files import LoadedScenario, load
+from kube.simulation.scenario.inputs.manifests import has_pods
+from kube.simulation.scenario.inputs.omissions import calls_a_server, omissions
+from kube.simulation.scenario.measuring.availability import Tracker
+from kube.simulation.scenario.measuring.collector import Collector, Stage
+from kube.simulation.scenario.measuring.fleet import Fleet
+from kube.simulation.scenario.measuring.measurements import Measurements
+from kube.simulation.scenario.measuring.pod_log import PodLog
 from kube.simulation.scenario.observer import Observer
-from kube.simulation.scenario.omissions import calls_a_server, omissions
 from kube.simulation.scenario.player import Player
-from kube.simulation.scenario.pod_log import PodLog
 from kube.simulation.scenario.result import OTHER, Outage, Result, conclude
 from kube.simulation.scenario.steps import Steps
 from kube.simulation.scenario.virtual_cluster import LEFT_OUT, VirtualCluster, machines

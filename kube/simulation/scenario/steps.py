@@ -17,10 +17,10 @@ from kube.apimachinery.labels import from_stored_selector
 from kube.apimachinery.meta.accessor import controller_of
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.lister import Lister
-from kube.simulation.scenario.availability import Losses, Replicas
-from kube.simulation.scenario.definition import Step
-from kube.simulation.scenario.files import LoadedScenario
-from kube.simulation.scenario.measurements import Measurements
+from kube.simulation.scenario.inputs.definition import Step
+from kube.simulation.scenario.inputs.files import LoadedScenario
+from kube.simulation.scenario.measuring.availability import Losses, Replicas
+from kube.simulation.scenario.measuring.measurements import Measurements
 from kube.simulation.scenario.names import listed, reference
 from kube.simulation.scenario.result import Impact, StepResult, causes
 

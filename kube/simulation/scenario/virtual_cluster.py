@@ -13,8 +13,8 @@ from kube.client.event_broadcaster import UnwantedError
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
 from kube.kubelet.config import KubeletConfig, SteadyNodeConfig
 from kube.kubelet.node.status import LEASE_NAMESPACE
-from kube.simulation.scenario.files import LoadedScenario
-from kube.simulation.scenario.omissions import KWOK
+from kube.simulation.scenario.inputs.files import LoadedScenario
+from kube.simulation.scenario.inputs.omissions import KWOK
 
 _WORKLOAD_GROUPS: Final = frozenset(
     (

@@ -18,7 +18,7 @@ from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.flags.tracing import tracing
 from kube.cli.simulate.command import simulate
 from kube.cli.up import command as up
-from kube.simulation.scenario.files import load
+from kube.simulation.scenario.inputs.files import load
 
 AUTHORITY = CertificateAuthority.create(0, Chance(1)).pair
 KEY = token_key(Chance(1)).decode()

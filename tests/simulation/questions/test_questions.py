@@ -18,11 +18,11 @@ from kube.simulation.questions.answer import Answer
 from kube.simulation.questions.fewest_nodes import fewest_nodes
 from kube.simulation.questions.headroom import headroom
 from kube.simulation.questions.survival import survival
-from kube.simulation.scenario.files import from_text
-from kube.simulation.scenario.origin import Origin
+from kube.simulation.scenario.inputs.files import from_text
+from kube.simulation.scenario.inputs.origin import Origin
+from kube.simulation.scenario.inputs.values import Ready
 from kube.simulation.scenario.result import Result
 from kube.simulation.scenario.run import ScenarioRun, in_virtual_time
-from kube.simulation.scenario.values import Ready
 from tests.simulation.scenario.objects import budget, pod_spec, workload
 
 pytestmark = pytest.mark.long

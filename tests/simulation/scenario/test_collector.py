@@ -20,8 +20,8 @@ from kube.api.types.core_v1 import (
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import Time
-from kube.simulation.scenario.collector import WORKLOAD_LABEL, Collector, Stage
-from kube.simulation.scenario.periods import PERIODS
+from kube.simulation.scenario.measuring.collector import WORKLOAD_LABEL, Collector, Stage
+from kube.simulation.scenario.measuring.periods import PERIODS
 
 CPU = {"cpu": Quantity("2")}
 CONTAINER = Container(name="main", image="main", resources=ResourceRequirements(requests=CPU))

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from kube.apimachinery.config_files import ConfigFileError
-from kube.simulation.scenario.files import load
+from kube.simulation.scenario.inputs.files import load
 
 ROOT = Path(__file__).parents[3]
 SCENARIO = """\

@@ -14,8 +14,8 @@ from kube.apimachinery.config_files import ConfigFileError
 from kube.client import manifest
 from kube.kubelet.pods.probe_manager import ProbeManager
 from kube.simulation import LoopClock, loop
-from kube.simulation.scenario import verdict
-from kube.simulation.scenario.references import COPY_LABEL, renamed
+from kube.simulation.scenario.inputs.references import COPY_LABEL, renamed
+from kube.simulation.scenario.reporting import verdict
 from tests.simulation.scenario.objects import DUMP, EXAMPLES, budget, of, play, workload
 
 

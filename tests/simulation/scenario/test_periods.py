@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from kube.simulation.scenario.periods import PERIODS, Counts, Level, Spread
+from kube.simulation.scenario.measuring.periods import PERIODS, Counts, Level, Spread
 
 
 def test_a_level_has_the_mean_of_each_period() -> None:

@@ -3,7 +3,7 @@
 import pytest
 
 from kube.apimachinery.config_files import ConfigFileError
-from kube.simulation.scenario.reader import read
+from kube.simulation.scenario.inputs.reader import read
 
 SCENARIO = """\
 # A comment

@@ -6,10 +6,10 @@ from html.parser import HTMLParser
 import pytest
 from msgspec.structs import replace
 
-from kube.simulation.scenario.charts import Scale, lines, round_numbers, round_times, stacked
-from kube.simulation.scenario.report import report
+from kube.simulation.scenario.reporting.charts import Scale, lines, round_numbers, round_times, stacked
+from kube.simulation.scenario.reporting.report import report
+from kube.simulation.scenario.reporting.words import count, rate, several
 from kube.simulation.scenario.result import NodeRow, Outage, Result, Waits, WorkloadResult
-from kube.simulation.scenario.words import count, rate, several
 
 WAITS = Waits(median=0, p95=90, longest=600)
 RESULT = Result(

@@ -8,9 +8,9 @@ import pytest
 from kube.apimachinery.config_files import ConfigFileError
 from kube.controllers.initializers import Settings, initializers
 from kube.controllers.names import enabled
+from kube.simulation.scenario.reporting.summary import figures, remarks
 from kube.simulation.scenario.result import Result
 from kube.simulation.scenario.run import simulate
-from kube.simulation.scenario.summary import figures, remarks
 from kube.simulation.scenario.virtual_cluster import LEFT_OUT
 
 SCENARIO = """\

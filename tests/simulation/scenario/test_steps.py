@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from kube.simulation.scenario import verdict
-from kube.simulation.scenario.files import load
-from kube.simulation.scenario.pod_log import PodLog
+from kube.simulation.scenario.inputs.files import load
+from kube.simulation.scenario.measuring.pod_log import PodLog
+from kube.simulation.scenario.reporting import verdict
 from kube.simulation.scenario.run import ScenarioRun, in_virtual_time
 from tests.simulation.scenario.objects import budget, of, play, pod_spec, workload, write
 

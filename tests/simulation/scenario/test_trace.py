@@ -3,8 +3,8 @@
 import pytest
 
 from kube.apimachinery.config_files import ConfigFileError
-from kube.simulation.scenario.arrivals import Task
-from kube.simulation.scenario.trace import read
+from kube.simulation.scenario.inputs.arrivals import Task
+from kube.simulation.scenario.inputs.trace import read
 
 
 @pytest.mark.parametrize(

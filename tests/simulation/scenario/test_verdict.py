@@ -6,12 +6,12 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from kube.simulation.scenario import verdict
-from kube.simulation.scenario.definition import Expectation
 from kube.simulation.scenario.expectations import checks, overall
+from kube.simulation.scenario.inputs.definition import Expectation
+from kube.simulation.scenario.inputs.values import Ready
+from kube.simulation.scenario.reporting import verdict
+from kube.simulation.scenario.reporting.summary import comparison, remarks
 from kube.simulation.scenario.result import Result
-from kube.simulation.scenario.summary import comparison, remarks
-from kube.simulation.scenario.values import Ready
 from tests.simulation.scenario.objects import of, play, pod_spec, workload
 
 IN_B = {

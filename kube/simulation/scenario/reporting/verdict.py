@@ -5,8 +5,8 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from kube.simulation.scenario.reporting.words import count, moment, percent, several, share, span
 from kube.simulation.scenario.result import OTHER, Availability, Gap, Result, StepResult
-from kube.simulation.scenario.words import count, moment, percent, several, share, span
 
 HEADINGS: Final = ("workload", "ready", "lowest", "without service", "longest gap", "gaps")
 _GAPS: Final = 3

@@ -14,7 +14,7 @@ from kube.api.types.core_v1 import PodSpec
 from kube.api.types.storage_v1 import StorageClass
 from kube.apimachinery.meta.accessor import controller_of
 from kube.controllers.volume.local_path_provisioner import PROVISIONERS
-from kube.simulation.scenario.manifests import pod_spec
+from kube.simulation.scenario.inputs.manifests import pod_spec
 from kube.simulation.scenario.names import listed, reference
 
 KWOK: Final = "kwok.x-k8s.io/"

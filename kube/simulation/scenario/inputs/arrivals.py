@@ -8,7 +8,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.base.chance import Chance
-from kube.simulation.scenario.definition import Arrivals
+from kube.simulation.scenario.inputs.definition import Arrivals
 
 
 class Task(Struct, frozen=True, kw_only=True, gc=False):

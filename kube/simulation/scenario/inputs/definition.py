@@ -15,8 +15,8 @@ from kube.cri.wildcard import fits
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import read_time
+from kube.simulation.scenario.inputs.values import Rate, Ready, Seconds
 from kube.simulation.scenario.names import nearest
-from kube.simulation.scenario.values import Rate, Ready, Seconds
 
 if TYPE_CHECKING:
     AnyTime = float | str | Distribution

@@ -7,11 +7,10 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.simulation.scenario import charts, verdict
-from kube.simulation.scenario.charts import Scale, Series
-from kube.simulation.scenario.report_style import STYLE
-from kube.simulation.scenario.result import Outage, Result
-from kube.simulation.scenario.summary import (
+from kube.simulation.scenario.reporting import charts, verdict
+from kube.simulation.scenario.reporting.charts import Scale, Series
+from kube.simulation.scenario.reporting.report_style import STYLE
+from kube.simulation.scenario.reporting.summary import (
     WORKLOAD_HEADINGS,
     comparison,
     figures,
@@ -19,7 +18,8 @@ from kube.simulation.scenario.summary import (
     title,
     workload_row,
 )
-from kube.simulation.scenario.words import count, rate, several, share, span
+from kube.simulation.scenario.reporting.words import count, rate, several, share, span
+from kube.simulation.scenario.result import Outage, Result
 
 MARK: Final = '<meta name="generator" content="kube simulate">'
 """Tells a report from other files."""

@@ -3,9 +3,9 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
+from kube.simulation.scenario.reporting.verdict import scarcest
+from kube.simulation.scenario.reporting.words import count, money, percent, several, share, span
 from kube.simulation.scenario.result import OTHER, Result, WorkloadResult
-from kube.simulation.scenario.verdict import scarcest
-from kube.simulation.scenario.words import count, money, percent, several, share, span
 
 WORKLOAD_HEADINGS: Final = (
     *("workload", "pods", "succeeded", "failed", "not ready", "displaced"),

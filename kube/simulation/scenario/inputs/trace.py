@@ -13,8 +13,8 @@ from kube.api.validation.scheduling_v1 import HIGHEST_USER_PRIORITY
 from kube.apimachinery.config_files import ConfigFileError
 from kube.apimachinery.quantity import NANO, Quantity, parse_quantity
 from kube.cri.simulated import annotation_values
-from kube.simulation.scenario.arrivals import Task
-from kube.simulation.scenario.spreadsheet import Cell, Column, Table
+from kube.simulation.scenario.inputs.arrivals import Task
+from kube.simulation.scenario.inputs.spreadsheet import Cell, Column, Table
 
 _UNITS_OF_TIME: Final = {
     **dict.fromkeys(("s", "sec", "seconds"), "s"),

@@ -14,7 +14,7 @@ from kube.api.helpers.resources import Amounts, add_amounts, amounts, pod_reques
 from kube.api.types.core_v1 import Node, Pod, PodCondition
 from kube.apimachinery.meta.accessor import controller_of, find_condition
 from kube.apimachinery.quantity import NANO
-from kube.simulation.scenario.periods import PERIODS, Counts, Level, Spread
+from kube.simulation.scenario.measuring.periods import PERIODS, Counts, Level, Spread
 
 WORKLOAD_LABEL: Final = "simulate.kube-actors.dev/workload"
 """A label of pods: the workload of the scenario to which they belong."""

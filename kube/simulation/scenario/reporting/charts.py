@@ -12,8 +12,8 @@ from typing import Final
 
 from msgspec import Struct
 
+from kube.simulation.scenario.reporting.words import span
 from kube.simulation.scenario.result import NodeRow, Outage
-from kube.simulation.scenario.words import span
 
 WIDTH: Final = 560
 HEIGHT: Final = 210

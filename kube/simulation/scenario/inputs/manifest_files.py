@@ -11,9 +11,9 @@ from kube.apimachinery.config_files import ConfigFileError
 from kube.apimachinery.errors import ApiError
 from kube.client import manifest
 from kube.client.objects import sources
-from kube.simulation.scenario.definition import Manifest
-from kube.simulation.scenario.manifests import misscripted
-from kube.simulation.scenario.origin import define
+from kube.simulation.scenario.inputs.definition import Manifest
+from kube.simulation.scenario.inputs.manifests import misscripted
+from kube.simulation.scenario.inputs.origin import define
 
 Mistake = Callable[[config_files.Path, str], ConfigFileError]
 Pairs = tuple[tuple[Mapping[str, Any], Any], ...]

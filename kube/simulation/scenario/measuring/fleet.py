@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Final
 
 from kube.api.types.core_v1 import Node
-from kube.simulation.scenario.periods import Level
+from kube.simulation.scenario.measuring.periods import Level
 
 _HOUR: Final = 3600
 

@@ -3,8 +3,8 @@
 from itertools import chain
 
 from kube.apimachinery import config_files
-from kube.simulation.scenario import values
-from kube.simulation.scenario.definition import Scenario
+from kube.simulation.scenario.inputs import values
+from kube.simulation.scenario.inputs.definition import Scenario
 
 
 def read(data: bytes, source: str) -> Scenario:

@@ -14,9 +14,9 @@ from kube.api.helpers.pods import DISRUPTION_TARGET, is_mirror_pod, is_pod_ready
 from kube.api.types.apps_v1 import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kube.api.types.core_v1 import Pod, ReplicationController
 from kube.apimachinery.meta.accessor import controller_of, has_condition
-from kube.simulation.scenario.collector import BLINK, WORKLOAD_LABEL
+from kube.simulation.scenario.measuring.collector import BLINK, WORKLOAD_LABEL
+from kube.simulation.scenario.measuring.periods import Level
 from kube.simulation.scenario.names import reference
-from kube.simulation.scenario.periods import Level
 from kube.why.evidence import Evidence, Finding
 from kube.why.findings import findings
 

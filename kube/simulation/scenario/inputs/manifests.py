@@ -13,9 +13,9 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
 from kube.cri.simulated.behaviour import PREFIX, check_keys, check_value
 from kube.kubelet.container import all_containers
-from kube.simulation.scenario.arrivals import Task
-from kube.simulation.scenario.collector import WORKLOAD_LABEL
-from kube.simulation.scenario.references import renamed
+from kube.simulation.scenario.inputs.arrivals import Task
+from kube.simulation.scenario.inputs.references import renamed
+from kube.simulation.scenario.measuring.collector import WORKLOAD_LABEL
 
 TASK: Final = Pod(spec=PodSpec(containers=(Container(name="task", image="task"),), restart_policy="Never"))
 """The manifest of a trace that has none of its own."""

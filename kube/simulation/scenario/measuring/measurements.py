@@ -3,11 +3,11 @@
 from typing import Final
 
 from kube.api.types.core_v1 import Event, Node, Pod
-from kube.simulation.scenario.availability import Tracker
-from kube.simulation.scenario.collector import Collector
-from kube.simulation.scenario.fleet import Fleet
+from kube.simulation.scenario.measuring.availability import Tracker
+from kube.simulation.scenario.measuring.collector import Collector
+from kube.simulation.scenario.measuring.fleet import Fleet
+from kube.simulation.scenario.measuring.pod_log import PodLog
 from kube.simulation.scenario.names import reference_of
-from kube.simulation.scenario.pod_log import PodLog
 from kube.why.evidence import Finding
 
 _MOST_WARNINGS: Final = 100

@@ -5,7 +5,7 @@ from msgspec import Struct
 from kube.api.helpers.pods import DISRUPTION_TARGET, POD_SCHEDULED
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import controller_of, find_condition
-from kube.simulation.scenario.collector import WORKLOAD_LABEL, Stage, is_refusal, obstacle, stage
+from kube.simulation.scenario.measuring.collector import WORKLOAD_LABEL, Stage, is_refusal, obstacle, stage
 
 
 class PodRow(Struct, kw_only=True, gc=False):

@@ -25,16 +25,16 @@ from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.node_failures import NodeFailure
 from kube.scheduler.config.load import load as load_configuration
 from kube.scheduler.framework.profile import DEFAULT_SCHEDULER_NAME
-from kube.simulation.scenario import reader, trace
-from kube.simulation.scenario.arrivals import Task
-from kube.simulation.scenario.availability import has_replicas
-from kube.simulation.scenario.definition import Manifest, Scenario
-from kube.simulation.scenario.manifest_files import read_manifests
-from kube.simulation.scenario.manifests import TASK, prepared
+from kube.simulation.scenario.inputs import reader, trace
+from kube.simulation.scenario.inputs.arrivals import Task
+from kube.simulation.scenario.inputs.definition import Manifest, Scenario
+from kube.simulation.scenario.inputs.manifest_files import read_manifests
+from kube.simulation.scenario.inputs.manifests import TASK, prepared
+from kube.simulation.scenario.inputs.omissions import note
+from kube.simulation.scenario.inputs.origin import Origin, define
+from kube.simulation.scenario.inputs.shared_load import TimeSeries
+from kube.simulation.scenario.measuring.availability import has_replicas
 from kube.simulation.scenario.names import find, reference, reference_of
-from kube.simulation.scenario.omissions import note
-from kube.simulation.scenario.origin import Origin, define
-from kube.simulation.scenario.shared_load import TimeSeries
 
 _CPUS: Final = re.compile(r"[0-9]{1,9}(\.[0-9]+)?m?")
 _FILE: Final = re.compile(r"/|\.[A-Za-z]\w*$")

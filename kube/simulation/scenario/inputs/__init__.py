@@ -1,0 +1,1 @@
+"""Reads a scenario with its manifests, traces and dumps. ``files`` loads them all."""

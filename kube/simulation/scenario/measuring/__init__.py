@@ -1,0 +1,1 @@
+"""Measures a run from the changes of its objects. Pure."""
