@@ -7,7 +7,7 @@ import pytest
 from kube.apimachinery.config_files import ConfigFileError
 from kube.simulation.scenario.inputs.files import load
 
-ROOT = Path(__file__).parents[3]
+ROOT = Path(__file__).parents[4]
 SCENARIO = """\
 duration: 1m
 nodes: [{}]
