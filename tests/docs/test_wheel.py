@@ -33,7 +33,8 @@ def test_the_readme_runs_where_only_the_wheel_is_installed(tmp_path):
     with zipfile.ZipFile(wheel) as archive:
         assert "kube/py.typed" in archive.namelist()
         assert {name.partition("/")[0] for name in archive.namelist() if ".dist-info/" not in name} == {
-            "kube"
+            "kube",
+            "pytest_kube_actors.py",
         }
     install = ("install", "--no-compile", "--constraint", REPOSITORY / "constraints.txt", wheel, "pytest")
     run(*pip, "--python", made.env_exe, *install, cwd=tmp_path, env=environment)
@@ -42,7 +43,8 @@ def test_the_readme_runs_where_only_the_wheel_is_installed(tmp_path):
     home.mkdir()
     outside = {"cwd": home, "env": {**environment, "HOME": str(home)}}
     assert run(made.env_exe, "-c", "import kube; print(kube.__file__)", **outside).startswith(str(tmp_path))
-    assert "kube-actors" in run(f"{made.bin_path}/kube", "version", **outside)
+    for command in ("kube", "kube-actors"):
+        assert "kube-actors" in run(f"{made.bin_path}/{command}", "version", **outside)
     run(f"{made.bin_path}/kube", "bench", "store/raft", "--runs", "1", **outside)
     assert (home / "benchmarks/results/store-raft.html").exists()
     seeds = subprocess.run(
@@ -57,3 +59,13 @@ def test_the_readme_runs_where_only_the_wheel_is_installed(tmp_path):
         script = home / f"test_line_{block.line}.py"
         script.write_text(block.text)
         run(made.env_exe, *(("-m", "pytest") if block.has_tests else ()), script, **outside)
+
+    (home / "kube").mkdir()  # for manifests, so it is not a module
+    (home / "test_fixture.py").write_text(
+        "def test_it(request): assert request.config.pluginmanager.has_plugin('kube.testing.plugin')"
+    )
+    run(made.env_exe, "-m", "pytest", "test_fixture.py", **outside)
+    (home / "kube.py").write_text("MINE = True")
+    (home / "test_own.py").write_text("import kube\ndef test_it(): assert kube.MINE")
+    for command in ((made.env_exe, "-m", "pytest"), (f"{made.bin_path}/pytest",)):
+        assert "its fixtures are off" in run(*command, "test_own.py", **outside)

@@ -1,0 +1,28 @@
+"""The entry point of the pytest plugin, which is installed as the top-level module ``pytest_kube_actors``.
+
+pytest loads it in every project of the environment. Some have a module ``kube`` of their own, and importing ours would
+fail there or hide theirs.
+"""
+
+import sys
+from importlib.machinery import PathFinder
+from pathlib import Path
+
+
+def _other_kube() -> Path | None:
+    """The file of another module with this name. A folder without ``__init__.py``, such as one of manifests, is none."""
+    spec = PathFinder.find_spec("kube", [str(Path.cwd()), *sys.path])
+    if spec is None or spec.origin is None:
+        return None
+    origin = Path(spec.origin)
+    return None if (origin.parent / "testing" / "plugin.py").exists() else origin
+
+
+_OTHER = _other_kube()
+pytest_plugins = ["kube.testing.plugin"] if _OTHER is None else []
+
+
+def pytest_report_header() -> list[str]:
+    return (
+        [] if _OTHER is None else [f"kube-actors: its fixtures are off, because {_OTHER} has the name `kube`"]
+    )
