@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from scripts.absolute_links import with_absolute_links
 from tests.docs.reference import API_TYPES, PUBLIC
 from tests.docs.test_documents import DOCUMENTS
 from tests.e2e.harness import REPOSITORY
@@ -60,3 +61,10 @@ def test_pages_for_users_name_no_private_module(page: Path) -> None:
 @pytest.mark.parametrize("page", FOR_USERS, ids=lambda page: page.name)
 def test_code_is_in_fenced_blocks_where_the_tests_find_it(page: Path) -> None:
     assert re.findall(r"\n\n {4}\S.*", prose(page)) == []
+
+
+def test_the_readme_of_a_release_has_only_absolute_links() -> None:
+    readme = (REPOSITORY / "README.md").read_text(encoding="utf-8")
+    text = with_absolute_links(readme, "https://example.com/kube-actors", "v1")
+    assert 'src="https://example.com/kube-actors/raw/v1/docs/images/dashboard.png"' in text
+    assert re.findall(r'(?:\]\(|src="|href=")(?!https://)\S*', text) == []
