@@ -19,6 +19,7 @@ class _Unparsed(click.Command):
 
 @click.command(cls=_Unparsed, add_help_option=False)
 def bench(arguments: tuple[str, ...]) -> None:
+    """Run benchmarks, and compare their results. kube bench --help lists them, and each has a --help of its own."""
     if "benchmarks" not in sys.modules:
         _import_benchmarks()
     import_module("benchmarks.command").main(list(arguments))

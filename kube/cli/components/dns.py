@@ -21,7 +21,12 @@ from kube.dns.server import listen_at
 @click.option(
     "--port", default=53, show_default=True, type=click.IntRange(0, 65535), help="0 picks a free one."
 )
-@click.option("--cluster-domain", default="cluster.local", show_default=True)
+@click.option(
+    "--cluster-domain",
+    default="cluster.local",
+    show_default=True,
+    help="The domain of the names of Services and pods.",
+)
 @click.option(
     "--upstream",
     "servers",

@@ -16,7 +16,12 @@ IMAGE_VARIABLE: Final = "KUBE_IMAGE_DIR"
 SERVER: Final = "kube.server"
 """The key of the context's ``meta`` for the function that starts the component's server, if it has one."""
 output_option: Final = click.option(
-    "--output", "-o", type=click.Choice(["text", "json"]), default="text", show_default=True
+    "--output",
+    "-o",
+    type=click.Choice(["text", "json"]),
+    default="text",
+    show_default=True,
+    help="Print text for people, or JSON for programs.",
 )
 
 

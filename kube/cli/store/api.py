@@ -45,6 +45,7 @@ _API_OPTIONS: Final = (
         type=click.Choice(["periodic", "revision"]),
         default="periodic",
         show_default=True,
+        help="Whether --auto-compaction-retention is a duration or a number of revisions.",
     ),
     click.option(
         "--auto-compaction-retention",

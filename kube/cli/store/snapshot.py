@@ -83,7 +83,14 @@ def save(  # noqa: PLR0917  # click passes them by name
 @snapshot.command()
 @click.argument("file", type=_BACKUP)
 @click.option(
-    "--output", "-o", "--write-out", "-w", type=click.Choice(["simple", "table", "json"]), default="table"
+    "--output",
+    "-o",
+    "--write-out",
+    "-w",
+    type=click.Choice(["simple", "table", "json"]),
+    default="table",
+    show_default=True,
+    help="The format of the output.",
 )
 def status(file: Path, output: str) -> None:
     """Show the hash, revision, number of keys and size of a backup.
@@ -157,7 +164,12 @@ def table(headings: tuple[str, ...], row: tuple[str, ...]) -> str:
     default="",
     help="All members of a store of several processes: NAME=URL,… The directory is created for the member --name.",
 )
-@click.option("--initial-cluster-token", default="etcd-cluster", show_default=True)
+@click.option(
+    "--initial-cluster-token",
+    default="etcd-cluster",
+    show_default=True,
+    help="The token that the members will be started with.",
+)
 @click.option(
     "--initial-advertise-peer-urls",
     default="",

@@ -1,0 +1,58 @@
+"""Generates docs/reference/commands.md from the commands' declarations."""
+
+import inspect
+import re
+from collections.abc import Iterator
+
+import click
+
+from kube.cli.main import kube
+
+HEAD = """# The command line
+
+This page is generated from the code. The command is installed as `kube`, and as `kube-actors`. Most users need only these:
+
+| To | Run |
+|---|---|
+| start and stop a cluster | [`kube up`](#kube-up), [`kube down`](#kube-down) |
+| find out why a pod does not run | [`kube why`](#kube-why) |
+| replace envtest or kind | [`kube envtest`](#kube-envtest), [`kube kind`](#kube-kind) |
+| find an operator's bugs | [`kube shake`](#kube-shake) |
+| ask what would happen to a cluster | [`kube simulate`](#kube-simulate) |
+"""
+
+
+def text(words: str) -> str:
+    """Help as Markdown that shows the same characters."""
+    return re.sub(r"([*<|\[])", r"\\\1", " ".join(words.split()))
+
+
+def row(option: click.Option) -> str:
+    names = ", ".join((*option.opts, *option.secondary_opts))
+    choices = getattr(option.type, "choices", ())
+    value = option.metavar or "|".join(map(str, choices)) or option.type.name.upper().removesuffix(" RANGE")
+    usage = (names if option.is_flag or option.count else f"{names} {value}").replace("|", r"\|")
+    notes = f" [default: {option.default}]" * (option.show_default is True) + " [required]" * option.required
+    return f"| `{usage}` | {text((option.help or '') + notes)} |"
+
+
+def sections(command: click.Command, path: str) -> Iterator[str]:
+    context = click.Context(command)
+    if path != "kube":
+        arguments = [each.human_readable_name for each in command.params if isinstance(each, click.Argument)]
+        yield f"## {path}"
+        if arguments:
+            yield f"Arguments: {', '.join(f'`{each}`' for each in arguments)}"
+        for paragraph in inspect.cleandoc(command.help or "").split("\n\n"):
+            is_verbatim = paragraph.startswith("\b")
+            yield f"```text{paragraph[1:]}\n```" if is_verbatim else text(paragraph)
+        options = [each for each in command.params if isinstance(each, click.Option) and not each.hidden]
+        if options:
+            yield "\n".join(("| Option | Meaning |", "|---|---|", *map(row, options)))
+    if isinstance(command, click.Group):
+        for name in command.list_commands(context):
+            yield from sections(command.get_command(context, name), f"{path} {name}")
+
+
+def page() -> str:
+    return "\n\n".join((HEAD.rstrip(), *sections(kube, "kube"))) + "\n"
