@@ -269,6 +269,7 @@ class InformerFactory:
 
     @property
     def has_synced(self) -> bool:
+        """Whether every informer has received its initial list."""
         return all(informer.has_synced for informer in self._informers.values())
 
     async def wait_synced(self) -> None:

@@ -91,6 +91,7 @@ class ApiError(PicklableError):
 
     @property
     def causes(self) -> tuple[StatusCause, ...]:
+        """The causes in the details, such as the invalid fields."""
         return self.details.causes if self.details is not None else ()
 
     @property
@@ -99,13 +100,16 @@ class ApiError(PicklableError):
         return self.details.retry_after_seconds if self.details is not None else 0
 
     def has_cause(self, reason: str) -> bool:
+        """Whether one of the causes has this reason, such as ``FieldValueRequired``."""
         return any(cause.reason == reason for cause in self.causes)
 
     def with_causes(self, *causes: StatusCause) -> ApiError:
+        """Return a copy with more causes."""
         details = replace(self.details or StatusDetails(), causes=(*self.causes, *causes))
         return ApiError(self.code, self.reason, self.message, details)
 
     def to_status(self) -> Status:
+        """Return the Status that the API server sends for this error."""
         return Status(
             status="Failure", message=self.message, reason=self.reason, details=self.details, code=self.code
         )

@@ -83,6 +83,7 @@ class RequestLog:
         return "\n".join(map(repr, self)) or "<no requests>"
 
     def add(self, request: LoggedRequest) -> None:
+        """Record a request, and the RBAC permissions that it needs."""
         self.dropped += len(self._requests) == LIMIT
         self._requests.append(request)
         self._need(request, request.verb)

@@ -184,6 +184,7 @@ class LoopClock:
         self.set_now(epoch)
 
     def now(self) -> float:
+        """Return the seconds since the epoch."""
         return self._anchor + self.monotonic()
 
     def set_now(self, now: float) -> None:
@@ -191,6 +192,7 @@ class LoopClock:
         self._anchor = now - self.monotonic()
 
     async def sleep(self, seconds: float) -> None:
+        """Wait on the event loop's time, which may be virtual."""
         await asyncio.sleep(seconds)
 
 

@@ -83,6 +83,7 @@ class Dashboard:
 
     @property
     def link(self) -> str:
+        """The page's URL, with its access token."""
         return f"{self._server.url}/#token={self._token}"
 
     async def start(self) -> None:
@@ -90,6 +91,7 @@ class Dashboard:
         await self._server.start()
 
     async def stop(self) -> None:
+        """Stop serving the page."""
         await self._server.stop()
 
     async def handle(self, request: HttpRequest) -> Answer:

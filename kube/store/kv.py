@@ -54,11 +54,14 @@ class KeyValue(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
     @property
     def value(self) -> bytes:
+        """The stored bytes, decompressed if necessary."""
         content: Any = self.content
         return content if type(content) is bytes else content.expand()
 
 
 class EventType(IntEnum):
+    """What a watch event reports of its key."""
+
     PUT = 0
     DELETE = 1
 
@@ -80,6 +83,7 @@ class Event(msgspec.Struct, frozen=True):
 
     @property
     def is_create(self) -> bool:
+        """Whether the key did not exist before."""
         return self.type is EventType.PUT and self.kv.create_revision == self.kv.mod_revision
 
 
@@ -98,6 +102,8 @@ class SortTarget(IntEnum):
 
 
 class CompareResult(IntEnum):
+    """The operator of a ``Compare``."""
+
     EQUAL = 0
     GREATER = 1
     LESS = 2
@@ -105,6 +111,8 @@ class CompareResult(IntEnum):
 
 
 class CompareTarget(IntEnum):
+    """The property of a key that a ``Compare`` tests. ``CREATE`` and ``MOD`` are revisions."""
+
     VERSION = 0
     CREATE = 1
     MOD = 2
@@ -149,6 +157,8 @@ class Put(msgspec.Struct, frozen=True, tag=True, array_like=True):
 
 
 class DeleteRange(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=True):
+    """Deletes a key, or those up to ``range_end``, as an operation of a ``Txn``."""
+
     key: bytes
     range_end: bytes = b""
     prev_kv: bool = False
@@ -419,7 +429,9 @@ class KV(Protocol):
 
     async def delete_range(
         self, key: bytes, range_end: bytes = b"", *, prev_kv: bool = False
-    ) -> DeleteRangeResult: ...
+    ) -> DeleteRangeResult:
+        """Delete a key, or those up to ``range_end``. With ``prev_kv``, the result has their last values."""
+        ...
 
     async def txn(self, txn: Txn) -> TxnResult:
         """Raises DuplicateKeyError, TooManyOpsError and the errors of its ops, and then changes nothing."""
@@ -476,7 +488,9 @@ class Leases(Protocol):
 
 
 class Maintenance(Protocol):
-    async def status(self) -> StoreStatus: ...
+    async def status(self) -> StoreStatus:
+        """Return the state of the store, as etcd's Status call does."""
+        ...
 
 
 @runtime_checkable

@@ -8,7 +8,9 @@ import sys
 from collections.abc import Iterator
 from functools import cache
 from importlib import import_module
+from itertools import pairwise
 from pathlib import Path
+from textwrap import fill, indent
 
 PUBLIC = ("kube", "kube.testing", "kube.simulation", "kube.scheduler", "kube.actors", "kube.store")
 API_TYPES = re.compile(r"kube\.api\.types\.\w+|kube\.apimachinery\.meta\.v1")
@@ -81,6 +83,15 @@ INTRODUCTION = """\
 Programs import from the modules on this page. Everything else in the package may move between releases. The
 page is generated from the source: `REWRITE=1 make test ARGS=tests/docs/test_public_api.py` writes it.
 
+Most programs need only a few of the names:
+
+| To | Use |
+|---|---|
+| run a cluster | [`Cluster`](#cluster), whose arguments are the fields of [`ClusterConfig`](#clusterconfig) |
+| read, write and wait | [`Client`](#client), and [`ApiError`](#apierror) for its failures |
+| write a controller | [`Controller`](#controller) |
+| test without asyncio | [`KubeServer`](#kubeserver) and [`BlockingClient`](#blockingclient) |
+
 ## The API's types
 
 Each built-in API group and version has a module, such as `kube.api.types.core_v1` or `kube.api.types.apps_v1`,
@@ -90,9 +101,14 @@ case. `ObjectMeta`, `LabelSelector` and the other types of `meta/v1` are in `kub
 
 
 @cache
+def _statements(module: str) -> list[ast.stmt]:
+    return ast.parse(Path(import_module(module).__file__).read_bytes()).body
+
+
+@cache
 def _definitions(module: str) -> dict[str, ast.stmt]:
     found: dict[str, ast.stmt] = {}
-    for node in ast.parse(Path(import_module(module).__file__).read_bytes()).body:
+    for node in _statements(module):
         match node:
             case (
                 ast.ClassDef(name=name)
@@ -111,12 +127,34 @@ def _summary(text: str | None) -> str:
     return re.sub(r":\w+:`", "`", paragraph).replace("``", "`")
 
 
-def _function(node: ast.FunctionDef | ast.AsyncFunctionDef, name: str) -> str:
+def _docstring(text: str | None) -> str:
+    """The first paragraph as source code, on lines of its own."""
+    summary = re.sub(r'"$', '" ', _summary(text))
+    return (
+        "\n" + fill(f'"""{summary}"""', 100, break_on_hyphens=False, break_long_words=False)
+        if summary
+        else ""
+    )
+
+
+def _body(node: ast.FunctionDef | ast.AsyncFunctionDef) -> str:
+    return indent(_docstring(ast.get_docstring(node)), "    ") or " ..."
+
+
+def _attribute_docstrings(body: list[ast.stmt]) -> dict[ast.stmt, str]:
+    return {
+        node: after.value.value
+        for node, after in pairwise(body)
+        if isinstance(after, ast.Expr) and isinstance(after.value, ast.Constant)
+    }
+
+
+def _function(node: ast.FunctionDef | ast.AsyncFunctionDef, name: str, body: str = " ...") -> str:
     decorators = [ast.unparse(each) for each in node.decorator_list]
     shown = "".join(f"@{DECORATORS[each]}\n" for each in decorators if each in DECORATORS)
     keyword = "async def" if isinstance(node, ast.AsyncFunctionDef) else "def"
     returns = f" -> {ast.unparse(node.returns)}" if node.returns else ""
-    return f"{shown}{keyword} {name}({ast.unparse(node.args)}){returns}: ..."
+    return f"{shown}{keyword} {name}({ast.unparse(node.args)}){returns}:{body}"
 
 
 def _blocking(node: ast.Assign, owner: type) -> str:
@@ -130,7 +168,7 @@ def _blocking(node: ast.Assign, owner: type) -> str:
         inner = returns.slice.elts if isinstance(returns.slice, ast.Tuple) else [returns.slice]
         returns = inner[-1 if node.value.func.id == "blocking" else 0]
     result = BLOCKING[node.value.func.id].format(ast.unparse(returns))
-    return f"def {name}({ast.unparse(original.args)}) -> {result}: ..."
+    return f"def {name}({ast.unparse(original.args)}) -> {result}:{_body(original)}"
 
 
 def _members(cls: type) -> Iterator[str]:
@@ -140,6 +178,7 @@ def _members(cls: type) -> Iterator[str]:
         if not each.__module__.startswith("kube."):
             continue
         definition = _definitions(each.__module__)[each.__name__]
+        described = _attribute_docstrings(definition.body)
         for attribute in ATTRIBUTES.get(each.__name__, ()):
             name = re.split("[: ]", attribute)[0]
             assert re.search(rf"\bself\.{name}\b", ast.unparse(definition)), f"{each.__name__} has no {name}"
@@ -151,13 +190,13 @@ def _members(cls: type) -> Iterator[str]:
                     continue  # the implementation has all arguments
                 case ast.FunctionDef(name=name) | ast.AsyncFunctionDef(name=name):
                     is_hidden = name != "__init__" if hidden is ... else name in hidden
-                    text = "" if is_hidden else _function(node, name)
+                    text = "" if is_hidden else _function(node, name, _body(node))
                 case ast.Assign(targets=[ast.Name(id=name)], value=ast.Call(func=ast.Name(id=how))) if (
                     how in BLOCKING
                 ):
                     text = _blocking(node, each)
                 case ast.AnnAssign(target=ast.Name(id=name)) | ast.Assign(targets=[ast.Name(id=name)]):
-                    text = ast.unparse(node)
+                    text = ast.unparse(node) + _docstring(described.get(node))
                 case _:
                     continue
             if text and name not in seen and (name == "__init__" or not name.startswith("_")):
@@ -185,7 +224,7 @@ def _entry(package: str, name: str) -> tuple[str, str]:
         return f"class {name}{bases}:\n    {body}", _summary(ast.get_docstring(node))
     if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
         return _function(node, name), _summary(ast.get_docstring(node))
-    return ast.unparse(node), ""
+    return ast.unparse(node), _summary(_attribute_docstrings(_statements(module)).get(node))
 
 
 def _formatted(stubs: list[str]) -> list[str]:
@@ -203,6 +242,7 @@ def _formatted(stubs: list[str]) -> list[str]:
     return [stub.strip() for stub in done.stdout.split(separator)]
 
 
+@cache
 def page() -> str:
     parts = [INTRODUCTION]
     for package in PUBLIC:

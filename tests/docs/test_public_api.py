@@ -2,6 +2,7 @@
 
 import ast
 import os
+import re
 import subprocess
 import sys
 from importlib import import_module
@@ -32,6 +33,20 @@ def test_the_reference_page_lists_every_public_name_with_its_signature() -> None
     if os.environ.get("REWRITE"):
         path.write_text(page(), encoding="utf-8")
     assert path.read_text(encoding="utf-8") == page()
+
+
+def test_every_public_name_and_method_has_a_description() -> None:
+    text = page()
+    assert re.findall(r"^### (.*)\n\n```", text, re.MULTILINE) == []
+    classes = [ast.parse(stub).body[0] for stub in re.findall(r"```py\n(class .*?)```", text, re.DOTALL)]
+    assert [
+        f"{owner.name}.{member.name}"
+        for owner in classes
+        for member in owner.body
+        if isinstance(member, ast.FunctionDef | ast.AsyncFunctionDef)
+        and member.name != "__init__"
+        and not ast.get_docstring(member)
+    ] == []
 
 
 def is_public(module: str, name: str) -> bool:

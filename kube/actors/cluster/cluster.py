@@ -370,10 +370,12 @@ class Cluster:
 
     @property
     def store(self) -> Store:
+        """The key-value store of the running cluster."""
         return _running(self._store)
 
     @property
     def metrics(self) -> Metrics:
+        """The Prometheus metrics of the running cluster."""
         return self.system.metrics
 
     @property

@@ -69,18 +69,15 @@ def _default_image_dir() -> str:
 
 
 class ClusterConfig(Struct, frozen=True, kw_only=True):
-    """``nodes``: the number of nodes, their numbers by runtime (``{"simulated": 2, "oci": 1}``), or the
-    configuration of each. ``replicas``: the members of the store: 1, 3 or 5.
-
-    ``listen``: host and port for HTTPS, with port 0 for a free one; None opens no socket. ``controllers`` has
-    the form of kube-controller-manager's flag. Without controllers, or with ``scheduler=False``, these
-    components can run in other processes. ``seed`` makes names, uids and choices repeatable.
+    """The arguments of ``Cluster``.
 
     Files and dicts are read at once, and the attribute then has their content in the first of its types.
     """
 
     nodes: int | Mapping[str, int] | Sequence[KubeletConfig] = 1
+    """The number of nodes, their numbers by runtime (``{"simulated": 2, "oci": 1}``), or the configuration of each."""
     replicas: int = 1
+    """The number of members of the store: 1, 3 or 5."""
     store: str | Etcd3Config | Store | None = None
     """Another store than one in this process: the URL of an etcd (``etcd://host:port[,…][/prefix]``), its
     whole configuration with certificates, or a store object that the caller runs and closes.
@@ -96,13 +93,16 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     manifests: Any = None
     """What to apply before the start returns: anything that ``Client.apply`` takes."""
     listen: tuple[str, int] | None = None
+    """Host and port for HTTPS, with port 0 for a free one. By default no socket is opened."""
     etcd_listen: tuple[str, int] | None = None
     """Host and port at which this process serves its store over etcd's gRPC API; port 0 for a free one. It
     has neither TLS nor authentication, and every client can read and write everything, so use a loopback
     address.
     """
     controllers: Sequence[str] = ("*",)
+    """The controllers to run, as in kube-controller-manager's flag: ``("*", "-daemonset")``."""
     scheduler: bool = True
+    """False leaves scheduling to another process."""
     scheduler_config: Path | str | Mapping[str, Any] | None = None
     """A KubeSchedulerConfiguration: profiles, extenders, back-off. A file, or the same fields as Python values."""
     scheduler_plugins: Mapping[str, Callable[..., Any]] = field(default_factory=dict)
@@ -110,9 +110,11 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     handle. ``scheduler_config`` enables them; without it, they are all enabled.
     """
     tokens: Mapping[str, UserInfo] | File = field(default_factory=dict)
+    """The accepted bearer tokens with their users, or a token file."""
     authentication: AuthenticationOptions | Configuration = AuthenticationOptions()
     """A dict may also have the files of keys and of a webhook: ``client_ca``, ``signing_key``, ``other_keys``, ``webhook``."""
     authorization: AuthorizationOptions | Configuration = AuthorizationOptions()
+    """The authorizers, by default Node and RBAC."""
     audit: AuditOptions | Mapping[str, Any] | None = None
     """The policy and the file of the audit log, which has the requests of the cluster's own components, too:
     ``{"policy": "policy.yaml", "log": "audit.log"}``.
@@ -124,7 +126,9 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     node_mask: int = 24
     """The length of a node's prefix in the first range. In the second one it is 64."""
     node_monitor_period: float = 5.0
+    """The seconds between two checks of the nodes' heartbeats."""
     node_monitor_grace_period: float = 50.0
+    """The seconds without a heartbeat after which a node is no longer ready."""
     namespace_deletion_delay: float | None = None
     """Seconds from the deletion of a namespace until its content is deleted. ``kubectl delete -f`` of a file
     with both needs this time to find the content. None means 5, or 0 for a cluster that does not listen.
@@ -197,8 +201,11 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     ``http://localhost:4318`` is an OTLP receiver that gets a trace of every request, so a file is given as a ``Path``.
     """
     seed: int | None = None
+    """Makes generated names, uids and random choices repeatable."""
     clock: Clock | None = None
+    """The source of time. By default it is the system's, and ``Cluster.advance`` can move it ahead."""
     detect_mutations: bool = False
+    """Whether to check that no component changes a cached object, which all of them share."""
     test_bench: bool | None = None
     """By default the test bench is there for Python. True also serves it to administrators over HTTPS, below
     /testbench/. False turns it off, so that requests are not logged.

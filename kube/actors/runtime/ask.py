@@ -48,10 +48,12 @@ class Reply(Generic[R]):
         return self.future is not None and not self.future.done()
 
     def answer(self, value: R) -> None:
+        """Return a value to the caller of ``ask``, if it still waits."""
         if self.future is not None and not self.future.done():
             self.future.set_result(value)
 
     def fail(self, error: BaseException) -> None:
+        """Raise an error in the caller of ``ask``, if it still waits."""
         if self.future is not None and not self.future.done():
             self.future.set_exception(error)
 

@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 
 
 class AuthenticationOptions(Struct, frozen=True, kw_only=True):
+    """Which credentials the API server accepts, as kube-apiserver's flags set it."""
+
     client_ca: bytes = b""
     """Authorities besides the cluster's own whose client certificates are accepted, PEM."""
     service_account_issuer: str = DEFAULT_ISSUER

@@ -78,6 +78,7 @@ class SharedInformer(Generic[T]):
 
     @property
     def lister(self) -> Lister[T]:
+        """A read-only view of the cached objects."""
         return self._indexer
 
     @property

@@ -118,6 +118,7 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
         return made
 
     def is_empty(self) -> bool:
+        """Whether it has no cluster, user, context or current context."""
         return not (self.clusters or self.users or self.contexts or self.current_context)
 
     def _connect(self, name: str) -> Connection:

@@ -108,4 +108,5 @@ class PodProgram:
         raise KeyError(path)
 
     def log(self, line: str) -> None:
+        """Append a line to the container's log, which ``kubectl logs`` shows."""
         self._log.write(f"{line}\n".encode())

@@ -34,6 +34,7 @@ class Uniform(Distribution, frozen=True):
         _check(0 <= self.low <= self.high < float("inf"))
 
     def draw(self, chance: random.Random) -> float:
+        """Return a random value from this distribution."""
         return chance.uniform(self.low, self.high)
 
     def __str__(self) -> str:
@@ -41,6 +42,8 @@ class Uniform(Distribution, frozen=True):
 
 
 class Normal(Distribution, frozen=True):
+    """The normal distribution, in which negative values become 0."""
+
     mean: float
     deviation: float
 
@@ -48,6 +51,7 @@ class Normal(Distribution, frozen=True):
         _check(isfinite(self.mean) and self.mean >= 0 and isfinite(self.deviation) and self.deviation >= 0)
 
     def draw(self, chance: random.Random) -> float:
+        """Return a random value from this distribution."""
         return max(chance.gauss(self.mean, self.deviation), 0.0)
 
     def __str__(self) -> str:
@@ -63,6 +67,7 @@ class Exponential(Distribution, frozen=True):
         _check(0 < self.mean < float("inf"))
 
     def draw(self, chance: random.Random) -> float:
+        """Return a random value from this distribution."""
         return chance.expovariate(1 / self.mean)
 
     def __str__(self) -> str:
@@ -81,6 +86,7 @@ class LogNormal(Distribution, frozen=True):
         _check(0 < self.median < float("inf") and 0 <= self.sigma <= 10)
 
     def draw(self, chance: random.Random) -> float:
+        """Return a random value from this distribution."""
         return exp(chance.gauss(log(self.median), self.sigma))
 
     def __str__(self) -> str:
@@ -97,6 +103,7 @@ class Weighted(Distribution, frozen=True):
         _check(all(0 <= number < float("inf") for number in numbers) and sum(numbers) > 0)
 
     def draw(self, chance: random.Random) -> float:
+        """Return a random value from this distribution."""
         (found,) = chance.choices(tuple(self.weights), tuple(self.weights.values()))
         value: float = drawn(found, chance)
         return value

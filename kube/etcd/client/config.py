@@ -34,6 +34,7 @@ class Etcd3Config(Struct, frozen=True, kw_only=True):
 
     @property
     def is_secure(self) -> bool:
+        """Whether the connections use TLS."""
         return bool(self.ca_file or self.cert_file)
 
 

@@ -34,22 +34,27 @@ class NodeInfo:
 
     @property
     def node(self) -> Node:
+        """The Node object."""
         node = self._columns.nodes[self._row]
         assert node is not None
         return node
 
     @property
     def pods(self) -> Sequence[Pod]:
+        """The pods on the node, including those that are being bound to it."""
         return tuple(self._columns.pods[self._row].values())
 
     @property
     def allowed_pods(self) -> int:
+        """The number of pods that the node allows."""
         return self._columns.allowed_pods.item(self._row)
 
     def allocatable(self, resource: str) -> int:
+        """Return the node's allocatable amount of a resource. CPU is in millicores."""
         return self._columns.resources.cells(resource)[0][self._row]
 
     def requested(self, resource: str) -> int:
+        """Return the sum of its pods' requests for a resource. CPU is in millicores."""
         return self._columns.resources.cells(resource)[1][self._row]
 
 
@@ -156,10 +161,12 @@ class VectorPlugin:
     """A score for each row; None if all are 0."""
 
     def filter_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:
+        """Return the result of ``filter_all`` for one node."""
         rejected = self.filter_all(state, pod, View(columns, np.array([row])))
         return 0 if rejected is None else int(rejected[0])
 
     def score_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:
+        """Return the result of ``score_all`` for one node."""
         scores = self.score_all(state, pod, View(columns, np.array([row])))
         return 0 if scores is None else int(scores[0])
 
@@ -168,6 +175,7 @@ class VectorPlugin:
         return np.ones(view.size, np.int64)
 
     def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # for subclasses
+        """Return the status for a code of ``codes_of``."""
         return self.rejection
 
 

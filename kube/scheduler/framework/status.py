@@ -13,6 +13,8 @@ MIN_NODE_SCORE: Final = 0
 
 
 class Code(IntEnum):
+    """The kind of a plugin's ``Status``."""
+
     SUCCESS = 0
     ERROR = 1
     """The plugin failed. The pod is tried again after a back-off."""
@@ -46,31 +48,39 @@ class Status(Struct, frozen=True):
 
     @property
     def is_success(self) -> bool:
+        """Whether the code is ``SUCCESS``."""
         return self.code is _SUCCESS
 
     @property
     def is_skip(self) -> bool:
+        """Whether the code is ``SKIP``."""
         return self.code is Code.SKIP
 
     @property
     def is_rejected(self) -> bool:
+        """Whether the plugin has found the pod unschedulable, as opposed to having failed."""
         return self.code in REJECTIONS
 
     @property
     def message(self) -> str:
+        """The reasons, separated by commas."""
         return ", ".join(self.reasons)
 
     def said_by(self, plugin: str) -> "Status":
+        """Return the status with this plugin's name, unless it already has one."""
         return self if self.plugin else Status(self.code, self.reasons, plugin)
 
 
 SUCCESS: Final = Status()
+"""The status of a plugin that accepts the pod."""
 SKIP: Final = Status(Code.SKIP)
 
 
 def unschedulable(*reasons: str) -> Status:
+    """Return the status of a pod that does not fit, but might after preemption."""
     return Status(Code.UNSCHEDULABLE, reasons)
 
 
 def unresolvable(*reasons: str) -> Status:
+    """Return the status of a pod that does not fit, and that preemption can't help."""
     return Status(Code.UNSCHEDULABLE_AND_UNRESOLVABLE, reasons)

@@ -47,6 +47,7 @@ class Finding(Struct, kw_only=True, rename="camel"):
 
     @property
     def trials(self) -> list[str]:
+        """The names of all trials that had this finding."""
         return [self.trial, *self.also]
 
 
