@@ -4,7 +4,7 @@ import asyncio
 import re
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
-from contextlib import AbstractAsyncContextManager, suppress
+from contextlib import AbstractAsyncContextManager
 from functools import partial
 from itertools import count
 from math import inf
@@ -29,8 +29,8 @@ from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names
 from kube.shake.core.noise import Noise
 from kube.shake.core.oracles import HISTORY, TAKEN_BACK, Experiment, Oracles, is_refused
-from kube.shake.core.pace import learned_pace
-from kube.shake.core.plan import Fault, Plan, plan, select
+from kube.shake.core.pace import is_slower, learned_pace, without_hasty
+from kube.shake.core.plan import NO_OLD_STATES, Fault, Plan, plan, select
 from kube.shake.core.records import Run
 from kube.shake.core.report import (
     OUT_OF_BUDGET,
@@ -46,6 +46,10 @@ from kube.shake.settings import Code, Settings, ShakeSetupError
 from kube.shake.trial import LOG_LINES, Trial, address_ranges, new_cluster, prepared_trial, running
 
 _ATTEMPTS: Final = 5
+_NO_STALE: Final = (
+    "There was no stale trial, because the operator never lists with resourceVersion=0. Informers of client-go 0.35 and later "
+    "do so only if the API server has no streaming lists. To test that case, set KUBE_FEATURE_WatchListClient=false."
+)
 _LOST_LEASE: Final = re.compile(r"leader ?election lost")
 """The last words of controller-runtime's manager, and of Kubernetes' own controllers."""
 
@@ -69,17 +73,23 @@ class Shaker:
         self._jobs = settings.jobs
         self._snapshot: object = None
         self._learned: list[Run] = []
-        self._numbers = count()
+        self._numbers = count(1)
         self._noise = Noise()
         self._samples = Samples((), settings.timeout)
         self._masks_of_changes = self._masks
+        self._run_seconds = 0.0
         self._refused: Run | None = None
         """The latest run without faults in which RBAC has refused a request."""
+
+    @property
+    def expected_seconds(self) -> float:
+        """How long the planned trials take if each is as long as the latest run without faults."""
+        return self.result.planned * self._run_seconds / self._jobs
 
     async def plan(self) -> Sequence[Fault]:
         """Learn, and return the faults that would get a trial."""
         await self._prepare()
-        await self._learn(is_patient=True)
+        await self._learn()
         return self._chosen_faults()
 
     async def shake(self) -> None:
@@ -89,13 +99,19 @@ class Shaker:
         try:
             await self._prepare()
             if self._jobs == 1 or not await self._shake_early(deadline):
-                await self._learn(is_patient=True)
-                await self._run_trials(self._chosen_faults(), deadline, is_early=False)
+                await self._learn()
+                if self._jobs < self._settings.jobs:
+                    self.result.notes.append(
+                        "The trials run one at a time, because runs side by side failed. Does the operator listen on a fixed port?"
+                    )
+                await self._run_trials(self._chosen_faults(), deadline)
             pace, quiet = learned_pace(self._learned), self._settings.quiet
             if max(pace.start, pace.period) > 2 * quiet:
                 self.result.notes.append(
                     f"The trials waited for the operator's pauses: {pace.start:.0f} s at its start, and {pace.period:.0f} s in its work."
                 )
+            if NO_OLD_STATES in self.result.left_out and not self._settings.only:
+                self.result.notes.append(_NO_STALE)
         except ShakeSetupError as error:
             if self._refused is None or self.result.planned:
                 raise
@@ -112,29 +128,40 @@ class Shaker:
         self.result.planned = self.result.trials
 
     async def _shake_early(self, deadline: float) -> bool:
-        """The patient run mostly waits, and most operators do nothing late. So the trials begin beside it, and get their
-        verdicts when it has ended like the other runs. Otherwise they are discarded, and this returns False.
+        """All runs without faults start together. The patient one mostly waits, and most operators do nothing late. So the
+        trials begin while it still runs, and get their verdicts when it has ended like the others. Otherwise they are
+        discarded, and this returns False.
         """
-        await self._learn(is_patient=False)
-        try:
-            faults = self._chosen_faults()
-        except ShakeSetupError:  # the missing writes may come later
-            return False
-        if self._jobs > 1:
-            with suppress(_LearnedTooEarlyError):
-                await self._run_trials(faults, deadline, is_early=True)
-                return True
-        return False
+        async with TaskOwner("shake", on_error=lambda *_: None) as tasks:
+            patient = tasks.start(self._attempt(None, is_patient=True), name="patient run")
+            if await self._learn_in_parallel():
+                self._learned[:] = without_hasty(self._learned, self._settings.learning_quiet)
+            if not await self._learn_in_parallel():
+                self._learned.clear()
+                return False
+            try:
+                faults = self._chosen_faults()
+            except ShakeSetupError:  # the missing writes may come later
+                self._start_over((await asyncio.shield(patient))[1])
+                return False
+            try:
+                await self._run_trials(faults, deadline, patient)
+            except _LearnedTooEarlyError:
+                self._start_over(patient.result()[1])
+                return False
+        return True
 
-    async def _check_learning(self) -> None:
-        """Raises _LearnedTooEarlyError."""
-        _, run = await self._attempt(None, is_patient=True, number=next(self._numbers))
-        # Measurements vary, and those of the start by seconds on a busy machine. Every run sees the short pauses.
-        is_slower = run.pace.period > 1.5 * learned_pace(self._learned).period + self._settings.learning_quiet
-        if is_slower or differences(self._learned, run, self._masks):
-            raise _LearnedTooEarlyError
+    def _start_over(self, patient: Run) -> None:
+        """A run that has failed is repeated alone."""
+        self._learned[:] = [] if patient.failure else [patient]
 
-    async def _run_trials(self, faults: Sequence[Fault], deadline: float, *, is_early: bool) -> None:
+    async def _run_trials(
+        self,
+        faults: Sequence[Fault],
+        deadline: float,
+        patient: Awaitable[tuple[ShakeSetupError, Run]] | None = None,
+    ) -> None:
+        """Raises _LearnedTooEarlyError, before the first verdict."""
         now = asyncio.get_running_loop().time
         waiting, unjudged = deque(faults), deque[tuple[Fault, Run | Experiment, float]]()
         is_learned, reason = asyncio.Event(), "the trials were interrupted"
@@ -142,8 +169,11 @@ class Shaker:
         self._on_progress(self.result)
 
         async def check() -> None:
-            if is_early:
-                await self._check_learning()
+            if patient is not None:
+                _, run = await asyncio.shield(patient)
+                is_slow = is_slower(run.pace, learned_pace(self._learned), self._settings.learning_quiet)
+                if is_slow or differences(self._learned, run, self._masks):
+                    raise _LearnedTooEarlyError
             is_learned.set()
 
         async def judge() -> None:
@@ -242,25 +272,29 @@ class Shaker:
             self._settings = replace(settings, test=settings.test or self._samples.test)
             self._snapshot = await cluster.snapshot()
 
-    async def _learn(self, *, is_patient: bool) -> None:
-        """The first run is alone. The others show whether runs can share the machine."""
-        self._learned.clear()
-        await self._learn_once(is_patient=is_patient)
-        if self._jobs > 1:
-            try:
-                together = min(max(self._settings.runs - 1, 2), self._jobs)
-                await _together([self._learn_once() for _ in range(together)])
-            except ShakeSetupError:
-                self._jobs = 1
-                self.result.notes.append(
-                    "The trials ran one at a time, because runs side by side failed. Does the operator listen on a fixed port?"
-                )
+    async def _learn(self) -> None:
+        """Add the missing runs without faults. The first one is patient."""
+        if not self._learned:
+            await self._learn_once(is_patient=True)
+        await self._learn_in_parallel()
         while len(self._learned) < self._settings.runs:
             await self._learn_once()
 
+    async def _learn_in_parallel(self) -> bool:
+        """Add the missing runs without faults. Returns False if runs can't share the machine."""
+        try:
+            while self._jobs > 1 and (missing := self._settings.runs - len(self._learned)) > 0:
+                await _together([self._learn_once() for _ in range(min(missing, self._jobs))])
+        except ShakeSetupError:
+            self._jobs = 1
+        return self._jobs > 1
+
     async def _learn_once(self, *, is_patient: bool = False) -> None:
         """Run the test without faults."""
+        now = asyncio.get_running_loop().time
+        begin = now()
         error, run = await self._attempt(None, is_patient=is_patient, number=next(self._numbers))
+        self._run_seconds = now() - begin
         if run.refusals:
             self._refused = run
         if run.failure:

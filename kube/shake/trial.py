@@ -181,7 +181,9 @@ class Trial:
         limits = Limits(
             quiet=settings.quiet,
             # Wait a little longer than --patience, to catch an operator that polls at exactly that interval.
-            patience=max(settings.patience + settings.quiet, patience) if is_patient else patience,
+            patience=max(settings.patience + settings.quiet, patience, 3 * pace.period)
+            if is_patient
+            else patience,
             timeout=settings.timeout,
             pace=pace,
             lifetime=lifetime(learned, names, fault.target) if fault and fault.action == "hide" else 0.0,
@@ -267,7 +269,7 @@ class Trial:
         if can_compare and not state_differences(self._learned, run, self._masks):
             self._machine.compared(is_usual=True)
         else:
-            timers, period = timer_seconds(run.objects), run.pace.period
+            timers, period = timer_seconds(run.objects), learned_pace([*self._learned, run]).period
             if self._injection.fault is not None:  # the next pause of a back-off is twice as long
                 timers, period = max(timers, 2 * max(self._meter.pauses, default=0.0)), 0.0
             self._machine.compared(is_usual=False, timers=timers, period=period)

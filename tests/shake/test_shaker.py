@@ -332,13 +332,19 @@ def test_a_conflict_with_another_kind_does_not_hide_the_harm_of_an_old_spec() ->
 
 def test_the_budget_ends_the_trials() -> None:
     result = shaken(careless, budget="1s")
-    assert (result.trials, result.planned, result.notes) == (
-        0,
-        6,
-        ["The time budget ended before the last trials."],
-    )
+    assert (result.trials, result.planned) == (0, 6)
+    assert result.notes[0] == "The time budget ended before the last trials."
     assert [each.verdict for each in result.outcomes] == ["not run"] * 6
     assert (exit_status(result), KILL in text(result)) == (0, False)
+
+
+@pytest.mark.parametrize("version", ["", "0"])
+def test_the_report_says_why_there_is_no_stale_trial(version: str) -> None:
+    async def operator(client: Client) -> None:
+        await client.list("cm", resource_version=version)
+        await careless(client)
+
+    assert ("There was no stale trial" in text(shaken(operator, budget="1s"))) == (version == "")
 
 
 async def reader(client: Client) -> None:

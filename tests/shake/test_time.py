@@ -40,6 +40,33 @@ def test_an_operator_that_polls(forgets: bool, jobs: int) -> None:
     assert "5 s in its work" in result.notes[0]
 
 
+@pytest.mark.parametrize("jobs", [1, 4])
+def test_a_period_is_learned_from_the_end_of_one_pause(jobs: int) -> None:
+    starts = 0
+
+    async def operator(client: Client) -> None:
+        nonlocal starts
+        starts += 1
+        has_created = False
+        await put(client, "started")
+        while True:
+            names = {each.metadata.name for each in await client.list("cm")}
+            if has_created:
+                await client.patch("cm", "order", {"data": {"ready": "yes"}})
+            elif "order" in names:
+                has_created = await put(client, "part")
+            await asyncio.sleep(30)
+
+    async def late_order(client: Client) -> None:
+        await asyncio.sleep(21)
+        await order(client)
+
+    result = shaken(operator, late_order, only="kill:create * default/part", jobs=jobs)
+    assert found(result) == ["ConfigMap default/order differs in data.ready"]
+    # No run is wasted: two to learn, the patient one if it is extra, two trials with a restart, and one to confirm.
+    assert starts == 7 + (jobs > 1)
+
+
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_harm_that_comes_after_the_pause_at_the_start_is_found(jobs: int) -> None:
     async def operator(client: Client) -> None:

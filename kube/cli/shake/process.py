@@ -27,6 +27,7 @@ from kube.shake.shaker import Shaker
 
 _BROKEN: Final = 2
 _INTERRUPTED: Final = 130
+_LONG_SECONDS: Final = 600
 _SET_CHILD_SUBREAPER: Final = 36
 
 
@@ -102,6 +103,12 @@ class ShakeProcess:
     def _show_progress(self, result: ShakeResult) -> None:
         description = f"Trials, {counted(len(result.findings), 'finding')}"
         self._bar.update(self._row, description=description, total=result.planned, completed=result.trials)
+        if not result.outcomes and (seconds := self._shaker.expected_seconds) > _LONG_SECONDS:
+            estimate = (
+                f"The {result.planned} trials will take about {seconds / 60:.0f} minutes. The most promising come first, and Ctrl-C or "
+                "--budget ends them with a report. While the processors are idle, more --jobs help."
+            )
+            self._bar.console.out(*result.notes, estimate, sep="\n", highlight=False)
         if self._bar.disable and result.outcomes:
             click.echo(f"[{result.trials}/{result.planned}] {result.outcomes[-1]}", err=True)
 

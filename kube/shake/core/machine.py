@@ -30,6 +30,8 @@ _LIFETIMES: Final = 10.0
 """A state is hidden for at most this many of its usual lifetimes, because a test may go on after a wait has timed out."""
 _FEW_LIFETIMES: Final = 1.5
 """The same while the test does not run."""
+_LONGEST_SEARCH: Final = 30.0
+"""The most seconds by which a run without faults waits longer than a new period, to see whether that was the whole one."""
 _TEST_TIMEOUTS: Final = 10
 """A test is stopped when nothing has changed for one timeout, or after this many."""
 _RESTARTS: Final = 5
@@ -118,11 +120,12 @@ class TrialMachine:
         """Whether the test has."""
         self._limits = limits
         self._injection = injection
-        self._period = limits.pace.period
-        # An operator that polls needs a round to fail, one to try again, and one to report.
-        self._patience = max(limits.patience, 3 * self._period)
+        self._period = self._checked_period = limits.pace.period
+        # After a fault, an operator that polls needs a round to fail, one to try again, and one to report.
+        rounds = 3 * self._period
+        self._patience = limits.patience if injection.fault is None else max(limits.patience, rounds)
         self._timeout = limits.timeout + (
-            0 if injection.fault is None else limits.pace.start + 2 * self._patience
+            rounds if injection.fault is None else limits.pace.start + 2 * self._patience
         )
         self._now = 0.0
         self._deadline = self._timeout
@@ -154,8 +157,11 @@ class TrialMachine:
     def compared(self, *, is_usual: bool, timers: float = 0.0, period: float = 0.0) -> None:
         """``timers`` is how long the cluster may still change by itself, and ``period`` is what this run has measured."""
         self.phase = Phase.SETTLED if is_usual else Phase.DOUBTING
-        self._timers, self._longest_timers = timers, max(timers, self._longest_timers)
         self._period = max(self._period, period)
+        # A period is measured from the last change, so a new one may be only the end of the operator's pause.
+        is_new = self._period > 1.5 * self._checked_period
+        self._timers = max(timers, min(3 * self._period, _LONGEST_SEARCH) if is_new else period / 4)
+        self._longest_timers = max(self._timers, self._longest_timers)
 
     def advance(self, seen: Observation) -> Command:
         """Raises RunFailedError."""
@@ -182,6 +188,7 @@ class TrialMachine:
             case Phase.SETTLING if self._is_silent(quiet + self._period, seen):
                 return Command.COMPARE
             case Phase.DOUBTING if self._is_silent(self._timers + self._patience + self._period, seen):
+                self._checked_period = self._period
                 return self._leave_settling()
             case Phase.SETTLED:
                 return self._leave_settling()

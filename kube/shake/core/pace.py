@@ -21,13 +21,29 @@ def learned_pace(runs: Sequence[Run]) -> Pace:
     )
 
 
+def is_slower(pace: Pace, other: Pace, margin: float) -> bool:
+    """Whether the period is longer than measurements vary. Every run sees the pauses that are shorter than ``margin``."""
+    return pace.period > 1.5 * other.period + margin
+
+
+def without_hasty(runs: Sequence[Run], margin: float) -> list[Run]:
+    """Of runs that began without a known pace, those that have waited long enough. The others may have missed some of the
+    operator's work, which would then be learned as something that varies. The slowest one always stays, to pass its pace on.
+    """
+    pace = learned_pace(runs)
+    if pace.start > margin:  # their tests began before the operator did, unlike those of the trials
+        return [max(runs, key=lambda run: (run.pace.period, run.pace.start))]
+    return [run for run in runs if not is_slower(pace, run.pace, margin)]
+
+
 class PaceMeter:
     """Measures how long the operator stays idle before it sends a request without any change having triggered it.
 
     ``known`` is what earlier runs have measured, or None in the first run.
 
     A pause is a period if work follows it, or if it recurs. The back-off of an operator whose database never responds is
-    neither, and would grow for as long as it is waited for.
+    neither, and would grow for as long as it is waited for. A pause that began with a change by others is only the rest of a
+    timer, so it may equal an earlier one by chance, and does not count as recurring.
     """
 
     def __init__(self, quiet: float, known: Pace | None) -> None:
@@ -35,6 +51,8 @@ class PaceMeter:
         self.elapsed = 0.0
         """The seconds since the operator's start in which no program was busy."""
         self.pauses: list[float] = []
+        self._whole_pauses: list[float] = []
+        self._is_whole = True
         self._last_pause = 0.0
         """The pause before the operator's present activity, or 0 if a change by others may have caused that."""
         self._quiet = quiet
@@ -52,6 +70,7 @@ class PaceMeter:
     def record_change(self, *, by_operator: bool) -> None:
         self._active_at, self._idle_ticks = self.elapsed, 0.0
         self._has_begun |= by_operator
+        self._is_whole = by_operator
         if by_operator:
             self._add_period(self._last_pause)
         self._last_pause = 0.0
@@ -67,14 +86,19 @@ class PaceMeter:
                 self.pace = Pace(start=self.elapsed, period=self.pace.period)
             else:
                 pause = self._last_pause = self.elapsed - self._active_at
-                # One round may have a second pause, such as a connection's timeout.
-                for earlier in self.pauses[-2:]:
-                    if isclose(pause, earlier, rel_tol=0.2):
-                        self._add_period(max(pause, earlier))
                 self.pauses.append(pause)
+                if self._is_whole:
+                    self._record_whole_pause(pause)
             self._has_begun |= self._has_called
-        self._has_called = True
+        self._has_called = self._is_whole = True
         self._active_at, self._idle_ticks = self.elapsed, 0.0
+
+    def _record_whole_pause(self, pause: float) -> None:
+        # One round may have a second pause, such as a connection's timeout.
+        for earlier in self._whole_pauses[-2:]:
+            if isclose(pause, earlier, rel_tol=0.2):
+                self._add_period(max(pause, earlier))
+        self._whole_pauses.append(pause)
 
 
 def timer_seconds(objects: Iterable[tuple[Ref, bytes]]) -> float:

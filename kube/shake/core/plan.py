@@ -28,6 +28,7 @@ Action = Literal[
     "change",
 ]
 READ_ACTIONS: Final[tuple[Action, ...]] = ("fail-read", "timeout-read")
+NO_OLD_STATES: Final = "with old states, which its lists do not allow"
 
 _STORIES: Final[dict[Action, str]] = {
     "kill": "The operator is killed after its write {}, and started again.",
@@ -192,10 +193,7 @@ def _at_own_write(
     # An old state does harm if it makes the operator delete or create, or if it asks for what the test has taken back since.
     if write.is_deletion or write.created or previous == "test":
         rank = 0 if write.is_deletion else 2
-        yield (
-            Fault("stale", point),
-            rank if run.accepts_stale_lists else "with old states, which its lists do not allow",
-        )
+        yield Fault("stale", point), rank if run.accepts_stale_lists else NO_OLD_STATES
 
 
 def _rank_of_hiding(write: Write, after: Sequence[Write]) -> int | str:

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from kube.shake.core.pace import PaceMeter, timer_seconds
-from kube.shake.core.records import Pace, Ref
+from kube.shake.core.pace import PaceMeter, timer_seconds, without_hasty
+from kube.shake.core.records import Pace, Ref, Run
 
 
 def measured(course: str, known: Pace | None = None) -> tuple[float, float]:
@@ -30,6 +30,7 @@ def measured(course: str, known: Pace | None = None) -> tuple[float, float]:
         ("....rw", (4, 0)),
         ("..r...w", (5, 0)),
         ("r..c...w.....r....r", (5, 5)),
+        ("rw..r....r...c....r", (0, 0)),  # a back-off, whose third pause is cut in two
         ("rw..r....r........rcw", (0, 0)),
         ("rw..r....r........w", (0, 8)),
     ],
@@ -40,6 +41,22 @@ def test_pauses_are_measured(course: str, expected: tuple[int, int]) -> None:
 
 def test_a_pause_after_the_known_start_is_a_period() -> None:
     assert measured("r....c....w", Pace(start=4)) == (0, 4)
+
+
+@pytest.mark.parametrize(
+    ("paces", "kept"),
+    [
+        ([(0, 0), (1, 2), (0, 1)], [0, 1, 2]),
+        ([(0, 9), (0, 28), (0, 25)], [1, 2]),
+        ([(8, 0), (8, 1), (8, 0)], [1]),
+    ],
+    ids=["short pauses", "a missed period", "a pause at the start"],
+)
+def test_runs_that_have_not_waited_long_enough_are_dropped(
+    paces: list[tuple[int, int]], kept: list[int]
+) -> None:
+    runs = [Run(pace=Pace(start=start, period=period)) for start, period in paces]
+    assert without_hasty(runs, 2.0) == [runs[at] for at in kept]
 
 
 PLACED = {"nodeName": "n", "containers": [{"readinessProbe": {"initialDelaySeconds": 20}}]}
