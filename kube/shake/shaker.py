@@ -28,7 +28,7 @@ from kube.shake.core.machine import GAVE_UP
 from kube.shake.core.masks import Masks
 from kube.shake.core.names import Names
 from kube.shake.core.noise import Noise
-from kube.shake.core.oracles import HISTORY, TAKEN_BACK, Experiment, Oracles, is_refused
+from kube.shake.core.oracles import HISTORY, TAKEN_BACK, Experiment, Oracles, is_refused, is_taken_back
 from kube.shake.core.pace import is_slower, learned_pace, without_hasty
 from kube.shake.core.plan import NO_OLD_STATES, Fault, Plan, plan, select
 from kube.shake.core.records import Run
@@ -376,7 +376,7 @@ class Shaker:
                 return self._report(fault, second.changed, repeated)
             if unexplained := oracles.differences([first], [second]) + oracles.differences([second], [first]):
                 return "not confirmed", f"only in one of two trials: {unexplained[0].what}"
-        if is_refused(first) or not first.is_taken_back:
+        if is_refused(first) or not is_taken_back(first):
             return "not run", "with changes that are refused"
         return "clean", ""
 

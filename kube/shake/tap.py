@@ -19,7 +19,7 @@ from kube.apiserver.authentication.interface import ALL_AUTHENTICATED, MASTERS
 from kube.apiserver.endpoints.resources import status_of
 from kube.apiserver.http.messages import ConnectionDroppedError
 from kube.apiserver.interception import Call, OpenWatch
-from kube.apiserver.registry.rest import ObjectResult
+from kube.apiserver.registry.rest import ObjectResult, Result, StatusResult
 from kube.apiserver.request_log import LoggedRequest
 from kube.apiserver.storage.interface import ListResult
 from kube.apiserver.testbench.injection import LateWatch
@@ -81,6 +81,8 @@ class Tap:
         self._masks = masks
         self._kill = kill
         self._fields: dict[tuple[str, str, str], Fields] = {}
+        self._deleted: set[str] = set()
+        """The uids of the objects that are deleted, or that the garbage collector will delete."""
         self._late: list[LateWatch] = []
 
     def open_watches(self) -> list[OpenWatch]:
@@ -274,6 +276,7 @@ class Tap:
         if is_generated:
             self.suffixes.add(logged.name[-SUFFIX_LENGTH:])
         write = replace(write, status=status, created=status == 201 and not write.subresource)
+        write = self._with_orphan_mark(write, result)
         key = (kind, logged.namespace, logged.name)
         if write.is_deletion or not isinstance(result, ObjectResult) or result.object.kind != kind:
             self._fields.pop(key, None)
@@ -286,6 +289,17 @@ class Tap:
         # The answer to the write that removes the last finalizer may show the object as it was.
         is_last = result.object.metadata.deletion_timestamp is not None and write.by != "cluster"
         return replace(write, fields=fields, changed=bool(fields) or is_last)
+
+    def _with_orphan_mark(self, write: Write, result: Result | None) -> Write:
+        if isinstance(result, StatusResult) and write.is_deletion and result.status.details:
+            self._deleted.add(result.status.details.uid)
+        elif isinstance(result, ObjectResult) and (write.created or write.is_deletion):
+            metadata = result.object.metadata
+            owners = {each.uid for each in metadata.owner_references}
+            write = replace(write, is_orphan=write.created and bool(owners) and owners <= self._deleted)
+            if write.is_orphan or write.is_deletion:
+                self._deleted.add(metadata.uid)
+        return write
 
     def _record(self, write: Write) -> None:
         self._injection.record(write, self._meter.elapsed)

@@ -86,6 +86,11 @@ class Shops:
             with suppress(NotFoundError):
                 if (await client.get("deployment", name)).status.unavailable_replicas:
                     return
+        if self.bug == "refuses to shrink":
+            with suppress(NotFoundError):
+                if (await client.get("deployment", name)).spec.replicas > spec["replicas"]:
+                    await client.patch(shop, {"status": {"error": "not supported"}}, subresource="status")
+                    return
         currency = (shop.status or {}).get("currency", spec["currency"])
         hosts = spec["hosts"] if self.bug == "needs an optional field" else spec.get("hosts", [])
         data = {"currency": currency, "banner": spec.get("banner", ""), **dict.fromkeys(hosts, "served")}
@@ -161,6 +166,12 @@ def test_the_correct_operator_passes_all_changes_and_its_refusals_are_counted() 
     assert (
         result.left_out["with changes that are refused"] == 2
     )  # the tier by the server, the currency by the operator
+
+
+@pytest.mark.long
+def test_a_change_that_the_operator_refuses_to_take_back_is_counted() -> None:
+    result = shaken("refuses to shrink", only="change:* spec.replicas to 2")
+    assert (result.outcomes, result.left_out["with changes that are refused"]) == ([], 1), text(result)
 
 
 @pytest.mark.long

@@ -12,6 +12,7 @@ import pytest
 from kube import AlreadyExistsError, ApiError, Client, Informer, NotFoundError
 from kube.shake.core.report import exit_status, text
 from kube.testing import ShakeResult, ShakeSetupError, shake
+from tests.shake.planted import CRD
 
 Function = Callable[[Client], Awaitable[object]]
 KILL = "kill:create ConfigMap default/first"
@@ -330,6 +331,38 @@ def test_a_conflict_with_another_kind_does_not_hide_the_harm_of_an_old_spec() ->
     assert found(result) == ["ConfigMap default/part was deleted and created again"]
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("kind", ["ConfigMap", "Site"])
+def test_a_child_of_a_deleted_owner_does_not_count_as_created_again(kind: str) -> None:
+    version = "v1" if kind == "ConfigMap" else "example.com/v1"
+    order = {"apiVersion": version, "kind": kind, "metadata": {"name": "order"}}
+    order |= {"spec": {"pages": 1}} if kind == "Site" else {}
+
+    async def operator(client: Client) -> None:
+        is_restarted = not await put(client, "first")
+        while True:
+            uid = (await client.wait_for(kind, "order", lambda _: True, timeout=None)).metadata.uid
+            owners = [{"apiVersion": version, "kind": kind, "name": "order", "uid": uid}]
+            part = {
+                "apiVersion": "v1",
+                "kind": "Secret",
+                "metadata": {"name": "part", "ownerReferences": owners},
+            }
+            await client.create(part)
+            await client.wait_for_deletion("secret", "part", timeout=None)
+            if is_restarted:
+                await client.create(part)
+
+    async def test(client: Client) -> None:
+        await client.create(order)
+        await client.delete(order)
+        await asyncio.sleep(1)
+        await client.create(order)
+
+    result = shaken(operator, test, only=KILL, setup=CRD, controllers=["garbagecollector"])
+    assert [each.verdict for each in result.outcomes] == ["clean"], text(result)
+
+
 def test_the_budget_ends_the_trials() -> None:
     result = shaken(careless, budget="1s")
     assert (result.trials, result.planned) == (0, 6)
@@ -338,6 +371,7 @@ def test_the_budget_ends_the_trials() -> None:
     assert (exit_status(result), KILL in text(result)) == (0, False)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("version", ["", "0"])
 def test_the_report_says_why_there_is_no_stale_trial(version: str) -> None:
     async def operator(client: Client) -> None:

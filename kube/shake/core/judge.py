@@ -155,7 +155,9 @@ def _needless_deletions(learned: Sequence[Run], trial: Run) -> Iterator[Differen
         return Counter(
             names.of(write.ref)
             for at, write in enumerate(run.writes)
-            if write.created and all(at >= end or write.ref in refs for end, refs in states)
+            if write.created
+            and not write.is_orphan
+            and all(at >= end or write.ref in refs for end, refs in states)
         )
 
     def early_deletions(run: Run) -> Counter[Ref]:
@@ -173,6 +175,6 @@ def _needless_deletions(learned: Sequence[Run], trial: Run) -> Iterator[Differen
     recreated = (creations(trial) - usual_creations).keys() & lasting
     deleted = (early_deletions(trial) - usual_deletions).keys() & (lasting | created)
     for ref in sorted(recreated | deleted):
-        if not ref.is_generated:
+        if not ref.is_generated and ref.kind != "Endpoints":  # those follow their Service, without an owner
             what = "was deleted and created again" if ref in recreated else "was deleted by the operator"
             yield Difference(f"{ref} {what}", "without faults it is left alone")

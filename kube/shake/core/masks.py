@@ -32,6 +32,7 @@ _ALWAYS: Final = (
     "*.nodeName",
     f"*.{SELECTED_NODE}",
     "PersistentVolume:spec.nodeAffinity.*.values",
+    "ControllerRevision:metadata.annotations",  # a copy of its owner's, at a moment that a race decides
     "apiVersion",
     "metadata.managedFields",
     "metadata.generation",

@@ -16,6 +16,7 @@ from kube.shake.core.records import Ref, Run
 
 HISTORY: Final = (
     "ControllerRevision",
+    "StatefulSet:status.*Revision",
     "*deployment.kubernetes.io/revision",
     "*deprecated.daemonset.template.generation",
     "status.conditions[*].reason",
@@ -77,7 +78,7 @@ class Oracles:
             expected = [each.fresh for each in every if each.fresh is not None]
             for each in self._compared(expected, changed.checkpoints[1], self._noise):
                 yield Difference(f"unlike a fresh object: {each.what}", each.detail)
-        if experiment.is_taken_back:
+        if is_taken_back(experiment):
             before = [run for each in every for run in each.changed.checkpoints[:1]]
             for each in self._compared(before, changed, self._noise):
                 yield Difference(TAKEN_BACK + each.what, each.detail)
@@ -139,6 +140,14 @@ def is_refused(experiment: Experiment) -> bool:
         return True
     before, after = experiment.changed.checkpoints[:2]
     return _complaints(experiment.sample, after) > _complaints(experiment.sample, before)
+
+
+def is_taken_back(experiment: Experiment) -> bool:
+    """False if the server or the operator allows the change in only one direction, such as scaling up."""
+    sample, changed = experiment.sample, experiment.changed
+    return experiment.is_taken_back and (
+        is_refused(experiment) or _complaints(sample, changed) <= _complaints(sample, changed.checkpoints[1])
+    )
 
 
 def _is_bad(sample: Ref, changed: Run, fresh: Run) -> bool:

@@ -30,6 +30,8 @@ class Write(Struct, frozen=True, kw_only=True):
     status: int = 200
     """0 if the writer got no answer."""
     created: bool = False
+    is_orphan: bool = False
+    """Whether it has created an object whose owners had been deleted, so that the garbage collector removes it again."""
     changed: bool = True
     """False too if it has changed only what is masked."""
     fields: tuple[str, ...] = ()

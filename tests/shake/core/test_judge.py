@@ -76,6 +76,11 @@ def test_addresses_that_the_cluster_does_not_assign_are_compared(other: str) -> 
     assert judged(*(run(thing(value=each)) for each in (other, other, other.replace("3", "4")))) != []
 
 
+def test_the_annotations_that_a_revision_copies_from_its_owner_are_not_compared() -> None:
+    runs = [run(thing(kind="ControllerRevision", metadata={"annotations": {"a": each}})) for each in "xxy"]
+    assert judged(*runs) == []
+
+
 def test_a_random_value_must_be_there() -> None:
     assert judged(run(thing(password="x")), run(thing(password="y")), run(thing())) == [
         f'{A} differs in password: nothing instead of "x"'
