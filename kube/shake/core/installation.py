@@ -16,7 +16,7 @@ WEBHOOKS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfigurati
 ADD_ONS: Final = ("cert-manager.io", "monitoring.coreos.com")
 """The groups of add-ons that the manifests of kubebuilder and operator-sdk expect in the cluster."""
 _INJECT: Final = "cert-manager.io/inject-ca-from"
-_LISTEN_ADDRESS: Final = re.compile(r"(?:^|=)(?:0\.0\.0\.0|\[::\])?:([1-9][0-9]{3,4})$")
+_LISTEN_ADDRESS: Final = re.compile(r"(?:^|=)(?:0\.0\.0\.0|127\.0\.0\.1|\[::\])?:([1-9][0-9]{3,4})$")
 
 
 class Deployed(Struct, frozen=True, kw_only=True):

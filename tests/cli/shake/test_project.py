@@ -23,7 +23,7 @@ import base64, http.client, http.server, json, os, socket, ssl, sys, threading
 open("pids", "a").write(f"{os.getpid()}\\n")
 flags = dict(each.split("=") for each in sys.argv[1:])
 metrics = socket.create_server(("127.0.0.1", int(flags["--metrics"].lstrip(":"))))
-assert flags["--metrics"] != ":8443" and flags["--webhook-port"] != "9443"
+assert flags["--metrics"] != ":8443" and flags["--debug"] != "127.0.0.1:8080" and flags["--webhook-port"] != "9443"
 
 class Webhook(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
@@ -113,7 +113,7 @@ spec:
       - name: manager
         image: controller:latest
         command: [/manager]
-        args: ["--metrics=:8443", --webhook-port=9443]
+        args: ["--metrics=:8443", "--debug=127.0.0.1:8080", --webhook-port=9443]
         ports: [{name: hook, containerPort: 9443}]
         env: [{name: WATCH_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}]
         readinessProbe: {tcpSocket: {port: hook}, initialDelaySeconds: 600}
