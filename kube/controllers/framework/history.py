@@ -55,8 +55,10 @@ def is_of(revision: ControllerRevision, owner: Any, patch: bytes) -> bool:
 
 
 def new_revision(owner: Any, patch: bytes, number: int, hash_label: str = HASH_LABEL) -> ControllerRevision:
-    spec = owner.spec
-    name = template_hash(spec.template, owner.status.collision_count)
+    spec, collisions = owner.spec, owner.status.collision_count
+    if owner.kind == "StatefulSet":  # its first status sets the count to 0, which must not change the hash
+        collisions = collisions or 0
+    name = template_hash(spec.template, collisions)
     return ControllerRevision(
         metadata=ObjectMeta(
             name=f"{owner.metadata.name}-{name}",

@@ -4,6 +4,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from objects import template
 
+from kube.api.types.apps_v1 import StatefulSet, StatefulSetStatus
+from kube.controllers.framework.history import new_revision
 from kube.controllers.framework.template_hash import safe_encode, template_hash
 
 
@@ -21,3 +23,9 @@ def test_collisions_and_templates_tell_apart():
 
 def test_the_encoding_keeps_the_length():
     assert safe_encode("0123456789") == "456789bcdf"
+
+
+def test_a_stateful_sets_revision_has_the_same_name_before_and_after_its_first_status():
+    owners = [StatefulSet(status=StatefulSetStatus(collision_count=count)) for count in (None, 0, 1)]
+    first, later, collided = (new_revision(owner, b"{}", 1).metadata.name for owner in owners)
+    assert first == later != collided
