@@ -1,7 +1,17 @@
-"""The version of this package, and the Kubernetes version that it implements."""
+"""The version of this package, and the Kubernetes versions that it implements."""
 
 VERSION = "0.3.0.dev0"
 
 KUBERNETES_MAJOR = "1"
 KUBERNETES_MINOR = "37"
 KUBERNETES_GIT_VERSION = "v1.37.0"
+KUBERNETES_VERSIONS = ("1.37",)
+"""The versions that the API server can emulate, oldest first."""
+
+
+def minor_version(text: str) -> str:
+    """Return ``1.34`` for ``1.34``, ``v1.34.3`` or ``1.34.x``. Raises ValueError unless it can be emulated."""
+    version = ".".join(text.removeprefix("v").split(".")[:2])
+    if version not in KUBERNETES_VERSIONS:
+        raise ValueError(f"the Kubernetes version is one of {', '.join(KUBERNETES_VERSIONS)}, not {text!r}")
+    return version

@@ -23,6 +23,7 @@ from kube.apiserver.authorization.options import AuthorizationOptions
 from kube.apiserver.coordination.control_planes import AT_THE_STORE
 from kube.base.clock import Clock, LoopClock
 from kube.base.logging import get_logger
+from kube.base.version import minor_version
 from kube.client.leaderelection.candidate import ElectionConfig
 from kube.cri.programs.rules import ImageRule
 from kube.etcd.client.config import Etcd3Config
@@ -129,6 +130,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """Seconds from the deletion of a namespace until its content is deleted. ``kubectl delete -f`` of a file
     with both needs this time to find the content. None means 5, or 0 for a cluster that does not listen.
     """
+    kubernetes_version: str | None = None
+    """The version of the API, such as ``"1.34"``. None means 1.37."""
     runtime_config: Mapping[str, bool] = field(default_factory=dict)
     """The API versions to serve besides the default ones, as kube-apiserver's flag of that name:
     ``{"scheduling.k8s.io/v1beta1": True}`` for PodGroups, whose pods are scheduled together.
@@ -274,6 +277,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
             )
 
     def _check_api_server(self) -> None:
+        if self.kubernetes_version is not None:
+            force_setattr(self, "kubernetes_version", minor_version(self.kubernetes_version))
         if self.enable_admission_plugins or self.disable_admission_plugins:
             from kube.apiserver.admission.plugins import names  # noqa: PLC0415  # most clusters have the default ones
 

@@ -10,6 +10,7 @@ import click
 
 from kube.cli.errors import warn
 from kube.cli.flags.access_options import access, access_options
+from kube.cli.flags.kubernetes_version import kubernetes_version_option
 from kube.cli.flags.text import HOST, listed
 
 _LISTS: Final = (
@@ -76,6 +77,7 @@ class _Command(click.Command):
 @click.command(cls=_Command)
 @click.option("--nodes", default=0, hidden=True)
 @click.option("--controllers", default="", hidden=True)
+@kubernetes_version_option
 @click.option("--bind-address", default="127.0.0.1", type=HOST, help="The address to serve the API at.")
 @click.option("--secure-port", default=6443, type=click.IntRange(1, 65535), help="Its port.")
 @click.option(
@@ -96,6 +98,7 @@ class _Command(click.Command):
 def apiserver(  # noqa: PLR0917  # click passes them by name
     nodes: int,
     controllers: str,
+    kubernetes_version: str | None,
     bind_address: str,
     secure_port: int,
     cert_dir: Path,
@@ -119,7 +122,7 @@ def apiserver(  # noqa: PLR0917  # click passes them by name
     if nodes and "Node" not in listed(others["authorization_mode"]):  # RBAC gives kubelets no rights
         others["authorization_mode"] = f"Node,{others['authorization_mode']}"
     settings = features.settings(
-        runtime_config, feature_gates, enable_admission_plugins, disable_admission_plugins
+        runtime_config, feature_gates, enable_admission_plugins, disable_admission_plugins, kubernetes_version
     )
     settings |= access(others) | {
         "nodes": nodes,

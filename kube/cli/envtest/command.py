@@ -5,6 +5,7 @@ from pathlib import Path
 
 import click
 
+from kube.cli.flags.kubernetes_version import kubernetes_version_option
 from kube.cli.flags.options import controller_names
 from kube.cli.stand_ins import PYTHON, write_programs
 
@@ -22,12 +23,15 @@ from kube.cli.stand_ins import PYTHON, write_programs
     metavar="NUMBER",
     help="Add simulated nodes, the scheduler and the controllers of nodes.  [default: none]",
 )
-def envtest(controllers: tuple[str, ...], nodes: int) -> None:
+@kubernetes_version_option
+def envtest(controllers: tuple[str, ...], nodes: int, kubernetes_version: str | None) -> None:
     """Print a folder with etcd and kube-apiserver for the tests of Go operators.
 
     Use it as: export KUBEBUILDER_ASSETS=$(kube envtest)
     """
-    chosen = (f"--nodes={nodes}", f"--controllers={','.join(controllers)}")
+    chosen = [f"--nodes={nodes}", f"--controllers={','.join(controllers)}"]
+    if kubernetes_version:
+        chosen.append(f"--kubernetes-version={kubernetes_version}")
     programs = {
         "etcd": (*PYTHON, "kube.cli.envtest.etcd"),
         "kube-apiserver": (*PYTHON, "kube.cli.envtest.apiserver", *chosen),

@@ -23,7 +23,9 @@ _MISSING_PLUGINS: Final = (
 """Upstream's other plugins. They can be disabled, which changes nothing."""
 
 
-def settings(runtime_config: str, feature_gates: str, enable: str, disable: str) -> dict[str, Any]:
+def settings(
+    runtime_config: str, feature_gates: str, enable: str, disable: str, version: str | None = None
+) -> dict[str, Any]:
     """The arguments of ``Cluster`` for these flags and ``--enable-`` and ``--disable-admission-plugins``."""
     versions = optional_versions(runtime_config, "--runtime-config")
     enabled, disabled = _plugins(listed(enable), listed(disable))
@@ -40,6 +42,7 @@ def settings(runtime_config: str, feature_gates: str, enable: str, disable: str)
         else:
             _check_gate(name, is_on=is_on)
     return {
+        "kubernetes_version": version,
         "runtime_config": versions,
         "enable_admission_plugins": enabled,
         "disable_admission_plugins": disabled,
