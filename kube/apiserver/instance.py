@@ -14,7 +14,8 @@ from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
 from kube.api.discovery import Discovery
-from kube.api.resources import POD_GROUPS, builtin_table
+from kube.api.releases.features import LATEST
+from kube.api.resources import POD_GROUPS
 from kube.api.resources.extension import (
     METRICS,
     NODE_METRICS,
@@ -23,6 +24,8 @@ from kube.api.resources.extension import (
     POD_METRICS_V1,
     RESOURCE_LIST,
 )
+from kube.api.resources.table import complete_table
+from kube.api.resources.table import serving as served_paths
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver import server, server_metrics
 from kube.apiserver.access import Access
@@ -79,7 +82,6 @@ from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
 from kube.base.on_demand import Deferred, OnDemand
 from kube.base.tasks import TaskOwner
-from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.client.typed import TypedClient
 from kube.store.errors import StoreError
 from kube.store.kv import Store
@@ -145,7 +147,7 @@ class Instance:
         self._client_authorities = authority.certificate + options.authentication.client_ca
         self._service_ip = str(ip_network(options.service_range)[1])
         """The address of the Service `kubernetes`, the first of the range."""
-        self.table = builtin_table(options.runtime_config)
+        self.table = complete_table(options.features)
         self.registry = Registry(self.table)
         self.factory = self._make_factory()
         self.health = HealthChecks()
@@ -182,6 +184,12 @@ class Instance:
             | {name: partial(_absence, options, name) for name in ("controller-manager", "scheduler")},
             prepare_ips=lambda: self._service_addresses.start(),  # noqa: PLW0108  # it is made from the stores
         )
+        stored = self.table.copy()
+        self.hidden = frozenset[tuple[str, str, str]]()
+        """The built-in resources that only the components of this process can reach."""
+        if options.features is not LATEST or options.runtime_config:
+            self.table.hide(served_paths(options.features, options.runtime_config))
+            self.hidden = frozenset(row.gvr for row in stored if row.gvr not in self.table)
         self.outgoing = Outgoing(
             self.stores,
             authority,
@@ -191,7 +199,12 @@ class Instance:
             metrics=metrics,
         )
         self.backend = Verbs(
-            self.registry, self.authorizer, self._make_admission(), clock=clock, chance=chance
+            self.registry,
+            self.authorizer,
+            self._make_admission(),
+            clock=clock,
+            chance=chance,
+            features=options.features,
         )
         self.local: Backend = self.backend
         """What the components of this process call."""
@@ -224,7 +237,7 @@ class Instance:
         for row in METRICS:
             self.registry.install(Resources(resource=row, rest=metrics_rest))
         self.registry.install(Resources(resource=RESOURCE_LIST, rest=DiscoveryRest(self.table)))
-        self._follower = PolicyFollower(self.access.policy, self.transport(loopback()), self.table, clock)
+        self._follower = PolicyFollower(self.access.policy, self.transport(loopback()), stored, clock)
         self._requests = RequestMetrics(metrics)
         self._causes = causes
         self._http: server.Server | None = None
@@ -274,7 +287,9 @@ class Instance:
             metrics=self.metrics,
             dynamic=dynamic_plugins(dynamic),
             optional=optional,
-            disabled=self.options.disabled_plugins,
+            disabled=self.options.disabled_plugins.union(
+                *(each.plugins for each in self.options.features.lacking())
+            ),
         )
 
     def _serving(self) -> "serving.Serving":
@@ -444,7 +459,7 @@ class Instance:
             extension_server=self._aggregator.server,
             resources=ResourceHandler(
                 backend,
-                BodyReader(self.table),
+                BodyReader(self.table, options.features),
                 self._clock,
                 ConnectionHandler(
                     backend, self._find_kubelet, self.outgoing.pods, lambda: self.outgoing.kubelets
@@ -452,6 +467,7 @@ class Instance:
                 self.metrics,
                 tracer=self._causes.tracer,
                 watches_first=options.watches_first,
+                features=options.features,
             ),
             paths=PathHandler(
                 DiscoveryHandler(Discovery(self.table), self._address),
@@ -460,7 +476,8 @@ class Instance:
                 DocumentsOnDemand("/openapi", self._openapi),
                 OpenIDMetadataHandler(self.access.issuer, self._address),
                 FixedDocuments(options.documents),
-                zpages=ZPages(self._clock, partial(as_flags, options)),
+                zpages=ZPages(self._clock, partial(as_flags, options), options.features),
+                features=options.features,
             ),
             metrics=self._requests,
             access=AccessMetrics(self.metrics, self._clock),
@@ -492,7 +509,7 @@ class Instance:
         return server.Server(chain.handle, host=options.host, port=options.port, tls=context)
 
     def _openapi(self) -> "openapi.OpenAPIHandler":
-        documents = openapi_documents.OpenAPI(self.table, KUBERNETES_GIT_VERSION)
+        documents = openapi_documents.OpenAPI(self.table, self.options.features.git_version)
         return openapi.OpenAPIHandler(documents, self._aggregator.documents)
 
     # -- objects of the start

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kube.api.resources import ResourceTable, builtin_table
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apimachinery.errors import service_unavailable
+from kube.apimachinery.errors import generic, service_unavailable
 from kube.apiserver.authentication.interface import ALL_AUTHENTICATED, MASTERS
 from kube.apiserver.backend.interface import Backend
 from kube.apiserver.endpoints.options import complete_options
@@ -26,16 +26,23 @@ ADMIN: Final = UserInfo(username="kubernetes-admin", groups=(MASTERS, ALL_AUTHEN
 class _Outside:
     """The backend of the instance that runs now, with the checks and defaults that a query gets over HTTP."""
 
-    def __init__(self, find: Callable[[], Backend]) -> None:
+    def __init__(self, find: Callable[[], Instance]) -> None:
         self._find = find
 
     def __getattr__(self, method: str) -> Any:
-        return partial(self._checked, getattr(self._find(), method))
+        instance = self._find()
+        return partial(self._checked, instance, getattr(instance.local, method))
 
     @staticmethod
-    def _checked(method: Callable[..., Any], request: Request, *more: Any, **keywords: Any) -> Any:
+    def _checked(
+        instance: Instance, method: Callable[..., Any], request: Request, *more: Any, **keywords: Any
+    ) -> Any:
+        if instance.hidden and request.resource.gvr in instance.hidden:
+            raise generic(404, "")
         if request.options is not NO_OPTIONS:
-            request = replace(request, options=complete_options(request.verb, request.options))
+            request = replace(
+                request, options=complete_options(request.verb, request.options, instance.options.features)
+            )
         return method(request, *more, **keywords)
 
 
@@ -82,7 +89,7 @@ class Loopback:
 
     def outside(self) -> Backend:
         """The API for ``Cluster.client``, whose requests are logged and get faults like those over HTTP."""
-        return InterceptedBackend(_Outside(self._backend), self.interceptor)
+        return InterceptedBackend(_Outside(self._instance), self.interceptor)
 
     def call(
         self, request: Request, user: UserInfo, warnings: list[str], manager: str = ""
@@ -98,6 +105,11 @@ class Loopback:
 
     async def connect(self, request: Request, user: UserInfo, path: str = "") -> Any:
         return await self._backend().connect(request, user, path)
+
+    def _instance(self) -> Instance:
+        if self.instance is None:
+            raise service_unavailable("the API server is not running")
+        return self.instance
 
     def _backend(self) -> Backend:
         if self.instance is None:

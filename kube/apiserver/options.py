@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct, field
 
 from kube.api.helpers.services import DEFAULT_CIDR
+from kube.api.releases.features import LATEST, Features
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.time import format_duration
 from kube.apiserver.authentication.options import AuthenticationOptions
@@ -36,8 +37,10 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     """The controllers that run for this cluster (`kube.controllers.initializers`); None: unknown."""
     components: frozenset[str] = frozenset()
     """Which of `scheduler` and `controller-manager` run in this process, for `kubectl get componentstatuses`."""
+    features: Features = LATEST
+    """The Kubernetes version and the feature gates."""
     runtime_config: Mapping[str, bool] = field(default_factory=dict)
-    """The API versions to serve besides the default ones, as in ``{"scheduling.k8s.io/v1beta1": True}``."""
+    """The API versions and resources to switch on or off, as in ``{"batch/v1": False}``."""
     serving_certificate: tuple[bytes, bytes] | None = None
     """A certificate and its key, PEM. None: the cluster's authority issues and renews one."""
     service_range: str = DEFAULT_CIDR

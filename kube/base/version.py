@@ -5,7 +5,7 @@ VERSION = "0.3.0.dev0"
 KUBERNETES_MAJOR = "1"
 KUBERNETES_MINOR = "37"
 KUBERNETES_GIT_VERSION = "v1.37.0"
-KUBERNETES_VERSIONS = ("1.37",)
+KUBERNETES_VERSIONS = ("1.33", "1.34", "1.35", "1.36", "1.37")
 """The versions that the API server can emulate, oldest first."""
 
 

@@ -1,6 +1,6 @@
 """The package's entry point. An environment compiles expressions to programs, which can then be evaluated."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import cache
 from typing import Any, Final
 
@@ -118,15 +118,18 @@ class Environment:
         extended._functions = self._functions
         return extended
 
-    def compile(self, source: str) -> Program:
-        """Raise CompileError if the text is no valid expression, or its types don't fit.
+    def compile(self, source: str, without: Collection[str] = ()) -> Program:
+        """Raise CompileError if the text is no valid expression, its types don't fit, or it calls one of ``without``.
 
         Inside `offload`, raise LengthyError if the event loop would wait too long.
         """
         spend(_COMPILATION * len(source))
         tree = parse(source, binds=self._binds)
+        functions = self._functions
+        if without:
+            functions = {name: each for name, each in functions.items() if name not in without}
         try:
-            issues = Checker(self.variables, self._functions, self.types).run(tree) or findings(tree)
+            issues = Checker(self.variables, functions, self.types).run(tree) or findings(tree)
             if issues:
                 raise report(source, issues)
             planner = Planner(self.variables, self._constants)

@@ -6,8 +6,11 @@ from typing import TYPE_CHECKING, Any, cast
 from kube.actors.api_server import ApiServer
 from kube.actors.cluster.config import RUNTIMES, ClusterConfig
 from kube.actors.runtime.system import ActorSystem
+from kube.api.releases.features import LATEST, Features, features_of
 from kube.api.types.core_v1 import Pod
+from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.authentication.jwt import SigningKey
+from kube.apiserver.coordination import stored_version
 from kube.apiserver.coordination.session import Session
 from kube.apiserver.coordination.stored_authority import (
     KEYS,
@@ -48,6 +51,8 @@ class ClusterApi:
 
     def __init__(self, config: ClusterConfig, controllers: Collection[str]) -> None:
         self.loopback = Loopback(intercepts_http=config.test_bench is not False)
+        self.features = LATEST
+        """Known after ``start``, because the store may decide the version."""
         self._config = config
         self._controllers = controllers
         self._client: Client | None = None
@@ -67,6 +72,7 @@ class ClusterApi:
         routes: Routes | None,
     ) -> None:
         """``clock`` is the real one, for certificates. ``documents``: see ``ServerOptions``."""
+        self.features = await self._choose_features(store)
         config, options = self._config, self._options(documents)
 
         async def signer(fork: str, name: str) -> CertificateAuthority:
@@ -84,6 +90,7 @@ class ClusterApi:
             KEYS[CLUSTER]: stored_form(authority),
             KEYS[FRONT_PROXY]: stored_form(front_proxy),
             TOKEN_KEY: service_account_key,
+            stored_version.KEY: self.features.version.encode(),
         }
 
         def make() -> ApiServer:
@@ -102,6 +109,19 @@ class ClusterApi:
 
         await system.start(make, name="api-server")
         self._make_client = lambda: self._new_client(system, find_kubelet, documents)
+
+    async def _choose_features(self, store: Store) -> Features:
+        """Raises ConfigurationError."""
+        config, version = self._config, self._config.kubernetes_version
+        if config.is_kept:
+            version = await stored_version.read_version(store, version)
+        try:
+            features = features_of(version, config.feature_gates, config.runtime_config)
+        except ValueError as error:
+            raise ConfigurationError(str(error)) from None
+        if config.is_kept:
+            await stored_version.record_version(store, features.version)
+        return features
 
     def _new_client(
         self, system: ActorSystem, find_kubelet: FindKubelet, documents: Mapping[str, bytes]
@@ -146,6 +166,7 @@ class ClusterApi:
             components=frozenset(
                 ["scheduler"] * bool(config.scheduler) + ["controller-manager"] * bool(config.controllers)
             ),
+            features=self.features,
             runtime_config=config.runtime_config,
             serving_certificate=cast("tuple[bytes, bytes] | None", config.serving_certificate),
             service_range=config.service_cluster_ip_range,

@@ -431,6 +431,12 @@ class Cluster:
         return self.loopback.interceptor
 
     @property
+    def kubernetes_version(self) -> str:
+        """The version of the API while the cluster runs, such as ``"1.34"``."""
+        _running(self._system)
+        return self._api.features.version
+
+    @property
     def url(self) -> str:
         """The URL of the API; empty unless ``listen`` was given."""
         return self._api.url

@@ -14,7 +14,7 @@ from kube.actors.elected import Candidacy, Elected, part
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.system import ActorSystem
-from kube.api.resources import builtin_table
+from kube.api.resources.table import complete_table
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.authentication.interface import CONTROLLER_MANAGER, SCHEDULER, component_user
 from kube.apiserver.authentication.legacy_tokens import legacy_token
@@ -105,7 +105,7 @@ class ClusterComponents:
 
         found = self._scheduler_configuration
         options = {} if found is None else found.options()
-        resources = builtin_table(self._config.runtime_config)
+        resources = complete_table(self._api.features)
         return SchedulerActor(transport, resources=resources, detector=self.detector, **options)
 
     def _controller_manager(self, clock: Clock, transport: Transport) -> ControllerManager:
@@ -138,7 +138,7 @@ class ClusterComponents:
             transport,
             table,
             controllers=config.controllers,
-            resources=builtin_table(config.runtime_config),
+            resources=complete_table(self._api.features),
             detector=self.detector,
             activated=self._activated,
         )

@@ -14,7 +14,8 @@ from msgspec import Struct, field
 from msgspec.structs import force_setattr
 
 from kube.api.helpers.services import DEFAULT_CIDR
-from kube.api.resources import OPTIONAL_VERSIONS
+from kube.api.releases.features import features_of
+from kube.api.resources.table import switchable_names
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.arguments import Conversions, accepted, as_given, unknown_argument
 from kube.apiserver.audit.options import AuditOptions
@@ -131,9 +132,11 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     with both needs this time to find the content. None means 5, or 0 for a cluster that does not listen.
     """
     kubernetes_version: str | None = None
-    """The version of the API, such as ``"1.34"``. None means 1.37."""
+    """The version of the API, such as ``"1.34"``. None means that of the data directory or snapshot, or else 1.37."""
+    feature_gates: Mapping[str, bool] = field(default_factory=dict)
+    """The API server's gates that differ from their defaults: ``{"WatchList": False}``."""
     runtime_config: Mapping[str, bool] = field(default_factory=dict)
-    """The API versions to serve besides the default ones, as kube-apiserver's flag of that name:
+    """The API versions and resources to switch on or off, as kube-apiserver's flag of that name:
     ``{"scheduling.k8s.io/v1beta1": True}`` for PodGroups, whose pods are scheduled together.
     """
     enable_admission_plugins: Collection[str] = ()
@@ -254,9 +257,6 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         self._check_api_server()
         self._check_publish()
         self._check_host_images()
-        for version in self.runtime_config:
-            if version not in OPTIONAL_VERSIONS:
-                raise ValueError(f"runtime_config is for {', '.join(OPTIONAL_VERSIONS)}, not for {version!r}")
         for runtime in self.runtimes():
             if runtime not in RUNTIMES:
                 raise ValueError(f"runtime is one of {', '.join(RUNTIMES)}, not {runtime!r}")
@@ -279,6 +279,10 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     def _check_api_server(self) -> None:
         if self.kubernetes_version is not None:
             force_setattr(self, "kubernetes_version", minor_version(self.kubernetes_version))
+        if self.kubernetes_version is not None or not self.is_kept:  # otherwise the store has the version
+            features_of(self.kubernetes_version, self.feature_gates, self.runtime_config)
+        if self.runtime_config and (unknown := self.runtime_config.keys() - switchable_names()):
+            raise ValueError(f"runtime_config: there is no API version or resource {min(unknown)!r} here")
         if self.enable_admission_plugins or self.disable_admission_plugins:
             from kube.apiserver.admission.plugins import names  # noqa: PLC0415  # most clusters have the default ones
 

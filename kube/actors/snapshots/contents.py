@@ -40,6 +40,7 @@ class Settings(Struct, frozen=True, kw_only=True, omit_defaults=True):
     controllers: Sequence[str] | None = None
     disable_admission_plugins: Sequence[str] | None = None
     enable_admission_plugins: Sequence[str] | None = None
+    feature_gates: Mapping[str, bool] | None = None
     load_balancers: bool | None = None
     node_mask: int | None = None
     node_monitor_grace_period: float | None = None

@@ -36,15 +36,21 @@ class Expression(Struct, frozen=True):
 
 class Compiler:
     """`params`: the policy has parameters. `composed`: expressions may use the variable `variables`. `known` has the
-    types of variables that could otherwise be anything.
+    types of variables that could otherwise be anything. `without` are functions that expressions may not call.
     """
 
     asks = False
     """Whether an expression asks authorizers."""
 
     def __init__(
-        self, *, params: bool, composed: bool = False, known: Mapping[str, Type] = MappingProxyType({})
+        self,
+        *,
+        params: bool,
+        composed: bool = False,
+        known: Mapping[str, Type] = MappingProxyType({}),
+        without: tuple[str, ...] = (),
     ) -> None:
+        self._without = without
         self._fields: dict[str, Field] = {}
         self._variables = dict(_EVERYWHERE)
         if params:
@@ -72,7 +78,7 @@ class Compiler:
 
     def _compile(self, environment: Environment, source: str, returns: Sequence[Type]) -> Expression:
         try:
-            program = environment.compile(source)
+            program = environment.compile(source, self._without)
         except CompileError as error:
             return Expression(source, None, f"compilation failed: {error}")
         found = program.result_type

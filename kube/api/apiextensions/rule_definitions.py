@@ -12,6 +12,7 @@ from typing import Final
 
 from kube.api.apiextensions.field_path import resolve
 from kube.api.apiextensions.rule_programs import Rule, RuleError, type_of
+from kube.api.releases.features import unknown_functions
 from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
 from kube.api.validation_base.field import Field
 from kube.apimachinery.field import FieldError
@@ -81,7 +82,9 @@ class _Place:
         if len(self.field.errors) > before or not all(results) or id(self.schema) in self.findings.faulty:
             return False
         if rules:
-            self._validate_expressions(Field(at.name, at.parent, self.findings.errors, at.warnings))
+            self._validate_expressions(
+                Field(at.name, at.parent, self.findings.errors, at.warnings, at.features)
+            )
         return True
 
     def _validate_expressions(self, field: Field) -> None:
@@ -94,7 +97,7 @@ class _Place:
         # Without limits for the lists and maps around it, a value can be as often in an object as fits into a request.
         count = MAX_REQUEST // (declared.min_size + 1) if self.count is None else self.count
         for place, source in field.each(self.schema.x_kubernetes_validations):
-            self._validate_rule(Rule(source, declared), place, count)
+            self._validate_rule(Rule(source, declared, unknown_functions(field.features)), place, count)
 
     def _parts(self) -> list[_Place]:
         schema, ruled = self.schema, self.findings.ruled

@@ -161,7 +161,7 @@ class _Evaluation:
         self.values = {"self": place.new, "oldSelf": place.old}
         at = place.field
         # Upstream has no path for the whole object.
-        self.field = at if at.name != "" else Field("<nil>", None, at.errors, at.warnings)
+        self.field = at if at.name != "" else Field("<nil>", None, at.errors, at.warnings, at.features)
 
     def run(self) -> None:
         if self.budget.left <= 0:
@@ -224,6 +224,8 @@ class _Evaluation:
         found = Field(at.name, at.parent)
         kind = self.node.schema.type
         value = self.place.new if kind not in ("object", "array") else OMITTED
+        if "1.35" not in at.features:
+            value = kind
         if stopped:
             found.invalid(kind, detail)
         else:

@@ -44,6 +44,8 @@ class Rule:
 
     source: ValidationRule
     declared: Type
+    without: tuple[str, ...] = ()
+    """The functions that it may not call."""
 
     @cached_property
     def program(self) -> Program:
@@ -75,7 +77,7 @@ class Rule:
     def _compile(self, source: str, subject: str) -> Program:
         old = optional_of(self.declared) if self.source.optional_old_self else self.declared
         try:
-            return Environment({"self": self.declared, "oldSelf": old}).compile(source)
+            return Environment({"self": self.declared, "oldSelf": old}).compile(source, self.without)
         except CompileError as error:
             step = (
                 "compilation"

@@ -4,7 +4,7 @@ In v3, a reference with siblings is wrapped in ``allOf``, and defaults and enums
 siblings stand beside ``$ref``, as swagger tools and kubectl expect it, and there are no defaults.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import Any, Final
 
 import msgspec
@@ -97,8 +97,15 @@ class SchemaBuilder:
     """
 
     def __init__(
-        self, *, v3: bool, texts: Descriptions, group_versions: Iterable[tuple[str, str]] = ()
+        self,
+        *,
+        v3: bool,
+        texts: Descriptions,
+        group_versions: Iterable[tuple[str, str]] = (),
+        omitted: Collection[str] = (),
     ) -> None:
+        """``omitted`` are the fields that the server's version lacks."""
+        self._omitted = omitted
         self.v3 = v3
         self._texts = texts
         self._root = "#/components/schemas/" if v3 else "#/definitions/"
@@ -164,7 +171,9 @@ class SchemaBuilder:
         texts = self._texts.of(full)
         is_kind = schema.is_kind(package, name)
         properties = self.type_meta() if is_kind else {}
-        fields = schema.fields_of(package, name)
+        fields = [
+            each for each in schema.fields_of(package, name) if f"{key}.{each.json}" not in self._omitted
+        ]
         properties |= {field.json: self._property(field, texts) for field in fields}
         body: Schema = _described({"type": "object"}, texts.description)
         if required := sorted(_required(key, fields)):

@@ -13,7 +13,9 @@ from kube.api.json_schema.builder import CONVENTIONS, SchemaBuilder
 from kube.api.openapi import dialects, foreign, gnostic, operations
 from kube.api.openapi.foreign import ForeignDocument
 from kube.api.openapi.operations import PathItem, resource_keys, resource_paths
+from kube.api.releases.features import unknown_fields
 from kube.api.resources import Resource, ResourceTable
+from kube.base.version import minor_version
 
 V2_PROTOBUF_ACCEPTED: Final = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 """Media type by which clients ask for the v2 document in protobuf."""
@@ -147,6 +149,7 @@ class OpenAPI:
             v3=v3_dialect,
             texts=self._texts(),
             group_versions=dict.fromkeys(row.group_version for row in rows),
+            omitted=unknown_fields(minor_version(self._version)),
         )
         for row in rows:
             if row.is_custom:

@@ -1,11 +1,13 @@
 """A cluster's resource table: the built-in rows and those that come and go with custom resources."""
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from copy import copy
 from functools import cache
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from kube.api.releases.features import GANG_VERSION, Features
 from kube.api.resources.builtin import BUILTIN, GROUPS, PRIORITIES
 from kube.api.resources.record import Resource
 from kube.apimachinery.version import version_priority
@@ -54,6 +56,19 @@ class ResourceTable:
         )
         return made
 
+    def hide(self, is_served: Callable[[str], bool]) -> None:
+        """Take built-in resources and subresources out of routing and discovery. ``is_served`` gets a path such as
+        ``apps/v1/deployments/scale``. Their kinds stay known, because the components of the process still watch them.
+        """
+        for row in self:
+            path = f"{row.group or 'api'}/{row.version}/{row.plural}"
+            parts = tuple(each for each in row.subresources if is_served(f"{path}/{each.name}"))
+            if not is_served(path):
+                del self._rows[row.gvr]
+            elif parts != row.subresources:
+                self._rows[row.gvr] = replace(row, subresources=parts)
+        self._changed()
+
     def __iter__(self) -> Iterator[Resource]:
         return iter(tuple(self._rows.values()))
 
@@ -95,7 +110,7 @@ class ResourceTable:
 
     def has_builtin_group(self, group: str) -> bool:
         """Whether this server has some resources of the group without definitions."""
-        return any(found == group for found, _, _ in self._builtin)
+        return any(gvr[0] == group and gvr in self._rows for gvr in self._builtin)
 
     def groups(self) -> tuple[GroupInfo, ...]:
         """Groups in the order of discovery, the core group (named "") first."""
@@ -201,6 +216,32 @@ def builtin_table(runtime_config: Mapping[str, bool] | None = None) -> ResourceT
     ``{"scheduling.k8s.io/v1beta1": True}``, and ``api/all`` for all. Beta versions are off by default.
     """
     return _table_for(tuple((runtime_config or {}).items())).copy()
+
+
+def complete_table(features: Features) -> ResourceTable:
+    """All resources that an API server with these features stores, whether or not it serves them."""
+    return builtin_table({GANG_VERSION: True} if "GenericWorkload" in features else None)
+
+
+def serving(features: Features, runtime_config: Mapping[str, bool]) -> Callable[[str], bool]:
+    """The argument for ``ResourceTable.hide``. The most specific entry of ``runtime_config`` counts."""
+    absent = {name for change in features.lacking() for name in change.resources}
+
+    def is_served(path: str) -> bool:
+        parts = path.split("/")
+        names = ["/".join(parts[:length]) for length in range(len(parts), 1, -1)]
+        stage = "api/beta" if "beta" in parts[1] else "api/ga"
+        chosen = (runtime_config[name] for name in (*names, stage, "api/all") if name in runtime_config)
+        return absent.isdisjoint(names) and next(chosen, True)
+
+    return is_served
+
+
+def switchable_names() -> set[str]:
+    """The names that a runtime config can have."""
+    versions = {row: f"{row.group or 'api'}/{row.version}" for row in BUILTIN}
+    resources = (f"{version}/{row.plural}" for row, version in versions.items())
+    return {"api/all", "api/ga", "api/beta", *versions.values(), *resources}
 
 
 @cache

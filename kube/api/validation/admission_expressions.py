@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kube.base.on_demand import cached_property
+from kube.api.releases.features import unknown_functions
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -20,27 +20,31 @@ class Expressions:
     def __init__(self, *, params: bool, composed: bool = False) -> None:
         self._params = params
         self._composed = composed
+        self._made: Compiler | None = None
 
-    @cached_property
-    def compiler(self) -> Compiler:
+    def _compiler(self, field: Field) -> Compiler:
         # Imported here because the CEL compiler takes 50 ms, and most webhooks have no expressions.
         from kube.api.admission.expressions import Compiler  # noqa: PLC0415
 
-        return Compiler(params=self._params, composed=self._composed)
+        if self._made is None:
+            self._made = Compiler(
+                params=self._params, composed=self._composed, without=unknown_functions(field.features)
+            )
+        return self._made
 
     def define(self, name: str, source: str, field: Field) -> None:
         """Check a variable, which later expressions may read."""
-        _report(self.compiler.define(name, source), source, field)
+        _report(self._compiler(field).define(name, source), source, field)
 
     def check(
         self, source: str, returns: Sequence[Type], field: Field, *, authorizer: bool = True, shown: str = ""
     ) -> None:
         """An expression must have one of the types `returns`. `shown` is its text in messages, if that differs."""
-        _report(self.compiler.compile(source, returns, authorizer=authorizer), shown or source, field)
+        _report(self._compiler(field).compile(source, returns, authorizer=authorizer), shown or source, field)
 
     def check_patch(self, source: str, kind: str, field: Field) -> None:
         """`kind` is the mutation's patchType."""
-        _report(self.compiler.compile_patch(source, kind), source, field)
+        _report(self._compiler(field).compile_patch(source, kind), source, field)
 
 
 def _report(expression: Expression, source: str, field: Field) -> None:

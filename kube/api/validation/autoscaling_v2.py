@@ -48,7 +48,7 @@ def _validate_target_version(target: autoscaling_v2.CrossVersionObjectReference,
     fault = autoscaling_metrics.bad_version(target.api_version)
     if not fault and target.kind != "ReplicationController" and not target.api_version.rpartition("/")[0]:
         fault = "apiVersion must specify API group"
-    if fault:
+    if fault and "1.34" in field.features:
         field.invalid(target.api_version, fault)
 
 
@@ -64,7 +64,10 @@ def _validate_spec(
     spec: autoscaling_v2.HorizontalPodAutoscalerSpec, has_new_kind: bool, field: Field
 ) -> None:
     least, most = spec.min_replicas, spec.max_replicas
-    field.counters(spec, "min_replicas")
+    if "HPAScaleToZero" in field.features:
+        field.counters(spec, "min_replicas")
+    elif least is not None and least < 1:
+        field.child("minReplicas").invalid(least, "must be greater than or equal to 1")
     at = field.child("maxReplicas")
     if most == 0:
         at.required("must be set and greater than 0")

@@ -49,6 +49,15 @@ def validate_local_non_reserved_path(target: str, field: Field) -> None:
         field.invalid(target, "must not start with '..'")
 
 
+def service_name(field: Field) -> Callable[..., Any]:
+    """The check of a Service's name."""
+    return (
+        names.name_is_dns_label
+        if "RelaxedServiceNameValidation" in field.features
+        else names.name_is_dns1035_label
+    )
+
+
 def validate_file_mode(mode: int | None, field: Field) -> None:
     if mode is not None and not 0 <= mode <= 0o777:
         field.invalid(mode, FILE_MODE)
@@ -129,6 +138,19 @@ def cidr_complaints(text: str) -> tuple[str, ...]:
     if int(address) & ((1 << (address.max_prefixlen - int(length))) - 1):
         return ("must not have bits set beyond the prefix length",)
     return ()
+
+
+def legacy_ip(field: Field) -> Callable[[str], tuple[str, ...]]:
+    """The check of an address in an old field. Without the gate, it only has to be readable."""
+    if "StrictIPCIDRValidation" in field.features:
+        return ip_complaints
+    return lambda text: () if parse_ip(text) else (_NOT_AN_IP,)
+
+
+def legacy_cidr(field: Field) -> Callable[[str], tuple[str, ...]]:
+    if "StrictIPCIDRValidation" in field.features:
+        return cidr_complaints
+    return lambda text: (_NOT_A_CIDR,) if _NOT_A_CIDR in cidr_complaints(text) else ()
 
 
 @memoize(_CACHE_SIZE)

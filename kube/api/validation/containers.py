@@ -72,7 +72,9 @@ def validate_containers(containers: Sequence[v1.Container], pod: PodContext, fie
             at.child("name").duplicate(container.name)
         seen.add(container.name)
         _validate_hooks_and_probes(container, pod, at)
-        if container.restart_policy is not None or container.restart_policy_rules:
+        if container.restart_policy is not None and "ContainerRestartRules" not in field.features:
+            at.child("restartPolicy").forbidden("may not be set for non-init containers")
+        elif container.restart_policy is not None or container.restart_policy_rules:
             _validate_restart_policy(container, at)
     _validate_host_ports(containers, field)
 
@@ -96,7 +98,7 @@ def validate_init_containers(
         for value_field, _ in at.given(container, *_HOOKS_AND_PROBES):
             value_field.forbidden(_NOT_FOR_INIT)
         for policy_field, policy in at.child("resizePolicy").each(container.resize_policy):
-            if policy.restart_policy == "RestartContainer":
+            if policy.restart_policy == "RestartContainer" and "1.36" in field.features:
                 policy_field.child("restartPolicy").invalid(policy.restart_policy, _NO_RESTART_OF_INIT)
 
 
@@ -209,13 +211,14 @@ def _validate_restart_policy(container: v1.Container, field: Field) -> None:
     at = field.child("restartPolicy")
     if policy is None:
         at.required("must specify restartPolicy when restart rules are used")
-    at.choice(policy, _RESTART_POLICIES)
+    at.choice(policy, _RESTART_POLICIES if "ContainerRestartRules" in field.features else ("Always",))
     field.child("restartPolicyRules").max_items(rules, _RESTART_RULES_MAX)
     field.child("restartPolicyRules").validate_each(rules, _validate_restart_rule)
 
 
 def _validate_restart_rule(rule: v1.ContainerRestartRule, field: Field) -> None:
-    field.child("action").choice(rule.action, _RESTART_ACTIONS)
+    restarts_all = "RestartAllContainersOnContainerExits" in field.features
+    field.child("action").choice(rule.action, _RESTART_ACTIONS if restarts_all else ("Restart",))
     codes, at = rule.exit_codes, field.child("exitCodes")
     if codes is None:
         at.required("must be specified")

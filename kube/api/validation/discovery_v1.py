@@ -80,7 +80,7 @@ def _validate_address(address: str, family: str, field: Field, addresses: Field)
     match family:
         case "IPv4" | "IPv6":
             complaints = (
-                checks.strict_ip_complaints(address) if family == "IPv6" else checks.ip_complaints(address)
+                checks.strict_ip_complaints(address) if family == "IPv6" else checks.legacy_ip(field)(address)
             )
             if complaints:
                 field.invalid(address, *complaints)

@@ -25,7 +25,7 @@ def validate_endpoints(endpoints: Endpoints, field: Field) -> None:
 
 
 def _validate_address(address: EndpointAddress, field: Field) -> None:
-    field.child("ip").check(address.ip, checks.ip_complaints)
+    field.child("ip").check(address.ip, checks.legacy_ip(field))
     field.check_members(address, hostname=names.dns1123_label, node_name=names.name_is_dns_subdomain)
     checks.validate_non_special_ip(address.ip, field.child("ip"))
 

@@ -126,7 +126,7 @@ def _validate_backend(backend: networking_v1.IngressBackend, field: Field) -> No
 
 def _validate_service(service: networking_v1.IngressServiceBackend, field: Field) -> None:
     at = field.child("service", "name")
-    at.check_required(service.name, names.name_is_dns_label)
+    at.check_required(service.name, checks.service_name(field))
     name, number = service.port.name, service.port.number
     if name and number:
         field.invalid("", "cannot set both port name & port number")
@@ -152,7 +152,7 @@ def validate_ingress_status_update(
     for at, ingress in field.child("status", "loadBalancer", "ingress").each(
         new.status.load_balancer.ingress
     ):
-        at.check_members(ingress, ip=checks.ip_complaints)
+        at.check_members(ingress, ip=checks.legacy_ip(field))
         if ingress.hostname:
             validate_hostname(ingress.hostname, at.child("hostname"))
 

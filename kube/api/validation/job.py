@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kube.api.releases.features import Features
 from kube.api.types.batch_v1 import Job, JobSpec
 from kube.api.types.core_v1 import Affinity, Container, PodTemplateSpec
 from kube.api.validation import job_policies, workload
@@ -170,7 +171,7 @@ def validate_job_update(new: Job, old: Job, field: Field) -> None:
     _validate_completions(new.spec, old.spec, field.child("spec", "completions"))
     field.child("spec").immutable(new.spec, old.spec, "selector")
     if new.spec.template is not old.spec.template:
-        allowed = _allow_while_suspended(new.spec.template, old)
+        allowed = _allow_while_suspended(new.spec.template, old, field.features)
         if not semantic_equal(new.spec.template, allowed):
             field.child("spec", "template").immutable(new.spec.template, allowed)
     fixed = (
@@ -191,11 +192,24 @@ def _validate_completions(new: JobSpec, old: JobSpec, field: Field) -> None:
         field.invalid(new.completions, "can only be modified in tandem with spec.parallelism")
 
 
-def _allow_while_suspended(new: PodTemplateSpec, old: Job) -> PodTemplateSpec:
+def _allow_while_suspended(new: PodTemplateSpec, old: Job, features: Features) -> PodTemplateSpec:
     """The old template with the new values of those fields that may change at this time."""
     is_stopped = not old.status.active and (old.status.start_time is None or is_true(old.status, "Suspended"))
     template = old.spec.template
-    if not (old.spec.suspend and is_stopped):
+    if not old.spec.suspend:
+        return template
+    if is_stopped and "MutablePodResourcesForSuspendedJobs" in features:
+        resized = replace(
+            template.spec,
+            containers=_with_resources_of(new.spec.containers, template.spec.containers),
+            init_containers=_with_resources_of(new.spec.init_containers, template.spec.init_containers),
+        )
+        template = replace(template, spec=resized)
+    if not (
+        is_stopped
+        if "MutableSchedulingDirectivesForSuspendedJobs" in features
+        else old.status.start_time is None
+    ):
         return template
     metadata = replace(template.metadata, annotations=new.metadata.annotations, labels=new.metadata.labels)
     spec = replace(
@@ -204,8 +218,6 @@ def _allow_while_suspended(new: PodTemplateSpec, old: Job) -> PodTemplateSpec:
         node_selector=new.spec.node_selector,
         tolerations=new.spec.tolerations,
         scheduling_gates=new.spec.scheduling_gates,
-        containers=_with_resources_of(new.spec.containers, template.spec.containers),
-        init_containers=_with_resources_of(new.spec.init_containers, template.spec.init_containers),
     )
     return replace(template, metadata=metadata, spec=spec)
 

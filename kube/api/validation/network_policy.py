@@ -92,12 +92,12 @@ def _validate_ip_block(block: networking_v1.IPBlock, field: Field) -> None:
     if not block.cidr:
         at.required()
         return
-    at.check(block.cidr, checks.cidr_complaints)
+    at.check(block.cidr, checks.legacy_cidr(field))
     network = _network(block.cidr)
     for at, text in field.child("except").each(block.except_):
         if network is None:
             return
-        at.check(text, checks.cidr_complaints)
+        at.check(text, checks.legacy_cidr(field))
         excepted = _network(text)
         if excepted is not None and not _strictly_contains(network, excepted):
             at.invalid(text, "must be a strict subset of `cidr`")

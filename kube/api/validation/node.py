@@ -42,7 +42,7 @@ def validate_node(node: Node, field: Field) -> None:
     _validate_features(node.status.declared_features, field.child("status", "declaredFeatures"))
     cidrs, at = node.spec.pod_cidrs, field.child("spec", "podCIDRs")
     before = len(field.errors)
-    at.check_each(cidrs, checks.cidr_complaints)
+    at.check_each(cidrs, checks.legacy_cidr(field))
     if len(cidrs) > 1 and len(field.errors) == before:
         if len(cidrs) > 2 or not checks.is_dual_stack(cidrs):
             at.invalid(cidrs, "may specify no more than one CIDR for each IP family")

@@ -129,7 +129,7 @@ def validate_persistent_volume_update(
         detail = f"spec.persistentvolumesource is immutable after creation\n{diff(before, after)}"
         field.child("spec", "persistentvolumesource").forbidden(detail)
     field.immutable(new.spec, old.spec, "volume_mode")
-    affinity = old.spec.node_affinity
+    affinity = None if "MutablePVNodeAffinity" in field.features else old.spec.node_affinity
     if affinity is not None and not _equal_but_for_beta_labels(new.spec.node_affinity, affinity):
         detail = f"{IMMUTABLE}, except for updating from beta label to GA"
         field.child("nodeAffinity").invalid(new.spec.node_affinity, detail)

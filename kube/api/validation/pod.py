@@ -11,6 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.api.helpers.pods import is_mirror_pod
+from kube.api.releases.features import Features
 from kube.api.types import core_v1 as v1
 from kube.api.validation.checks import MAX_INT32
 from kube.api.validation.containers import validate_image_whitespace
@@ -53,7 +54,7 @@ def validate_metadata_and_spec(pod: v1.Pod, field: Field) -> None:
     validate_object_meta(metadata, True, names.name_is_dns_subdomain, field)
     if metadata.annotations:
         validate_pod_annotations(metadata.annotations, spec, field.child("metadata", "annotations"))
-    if spec.node_name or not _is_sound(spec):
+    if spec.node_name or not _is_sound(spec, field.features):
         _validate_spec(spec, metadata, field.child("spec"))
 
 
@@ -67,11 +68,11 @@ def _validate_spec(spec: v1.PodSpec, metadata: ObjectMeta, field: Field) -> None
 
 
 @once_for_equals
-def _is_sound(spec: v1.PodSpec) -> bool:
+def _is_sound(spec: v1.PodSpec, features: Features) -> bool:
     """Whether the spec is valid in a pod of any name. The claims of ephemeral volumes are named after their pod."""
     if any(volume.ephemeral is not None for volume in spec.volumes):
         return False
-    return is_sound(_validate_spec, spec, _NO_METADATA)
+    return is_sound(_validate_spec, spec, _NO_METADATA, features=features)
 
 
 def _forbid_tokens(spec: v1.PodSpec, field: Field) -> None:

@@ -23,12 +23,20 @@ from kube.apimachinery.quantity import Quantity
 _RESIZABLE: Final = ("cpu", "memory")
 _ONLY_RESIZABLE: Final = "only cpu and memory resources are mutable"
 _ONLY_RESIZABLE_INIT: Final = "only cpu and memory resources for init or sidecar containers are mutable"
+_POD_LEVEL: Final = "resize of pods with pod-level resources is forbidden when InPlacePodLevelResourcesVerticalScalingEnabled feature gate is disabled"
 _RESTARTS: Final = "non-sidecar init containers with a resize policy of RestartContainer cannot be resized"
 
 
 def validate_pod_resize(new: v1.Pod, old: v1.Pod, field: Field) -> None:
     if refusal := _unresizable(old):
         field.forbidden(refusal)
+        return
+    if "InPlacePodLevelResourcesVerticalScaling" not in field.features and (
+        _has_resources(old.spec) or _has_resources(new.spec)
+    ):
+        field.forbidden(
+            _POD_LEVEL if "1.35" in field.features else "pods with pod-level resources cannot be resized"
+        )
         return
     validate_object_meta_update(new.metadata, old.metadata, field)
     validate_metadata_and_spec(new, field)
@@ -106,6 +114,9 @@ def _validate_containers(new: v1.PodSpec, old: v1.PodSpec, masked: v1.PodSpec, f
         if not semantic_equal(masked.init_containers[i], before):
             at.forbidden(_ONLY_RESIZABLE_INIT)
         if not is_restartable_init_container(after) and not semantic_equal(after, before):
+            if "InPlacePodVerticalScalingInitContainers" not in field.features:
+                field.forbidden("resources for non-sidecar init containers are immutable")
+                continue
             for policy in after.resize_policy:
                 if policy.restart_policy == "RestartContainer":
                     at.forbidden(_RESTARTS)

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from kube.api.types import core_v1 as v1
-from kube.api.validation.checks import MAX_INT32, ip_complaints
+from kube.api.validation.checks import MAX_INT32, legacy_ip
 from kube.api.validation.containers import (
     PodContext,
     validate_containers,
@@ -111,7 +111,7 @@ def _validate_placement(spec: v1.PodSpec, field: Field) -> None:
     if spec.host_users is False:
         shared = {"hostNetwork": spec.host_network, "HostPID": spec.host_pid, "HostIPC": spec.host_ipc}
         for name, given in shared.items():
-            if given:
+            if given and not (name == "hostNetwork" and "UserNamespacesHostNetworkSupport" in field.features):
                 field.child(name).forbidden("when `hostUsers` is false")
 
 
@@ -214,7 +214,7 @@ def _validate_dns_config(config: v1.PodDNSConfig | None, policy: str, field: Fie
     if len(config.nameservers) > _NAMESERVERS_MAX:
         at.invalid(config.nameservers, f"must not have more than {_NAMESERVERS_MAX} nameservers")
     for nameserver_field, nameserver in at.each(config.nameservers):
-        nameserver_field.check(nameserver, ip_complaints)
+        nameserver_field.check(nameserver, legacy_ip(field))
     _validate_searches(config.searches, field.child("searches"))
     for at, option in field.child("options").each(config.options):
         if not option.name:
@@ -239,6 +239,6 @@ def _validate_readiness_gates(gates: Sequence[v1.PodReadinessGate], field: Field
 
 def _validate_host_aliases(aliases: Sequence[v1.HostAlias], field: Field) -> None:
     for at, alias in field.each(aliases):
-        at.child("ip").check(alias.ip, ip_complaints)
+        at.child("ip").check(alias.ip, legacy_ip(field))
         for hostname_field, hostname in at.child("hostnames").each(alias.hostnames):
             hostname_field.check(hostname, names.dns1123_subdomain)

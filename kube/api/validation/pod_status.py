@@ -130,7 +130,7 @@ def _validate_ips(addresses: Sequence[str], before: Collection[str], field: Fiel
     """Addresses that are already stored may stay, in any spelling."""
     for at, address in field.each(addresses):
         if address not in before:
-            at.check(address, checks.ip_complaints)
+            at.check(address, checks.legacy_ip(field))
     if len(addresses) > 1 and (len(addresses) > 2 or not checks.is_dual_stack(addresses)):
         detail = "may specify no more than one IP for each IP family"
         field.invalid([{"IP": address} for address in addresses], detail)

@@ -148,18 +148,19 @@ def validate_tolerations(tolerations: Sequence[v1.Toleration], field: Field) -> 
 
 
 def _validate_operator(toleration: v1.Toleration, field: Field) -> None:
-    value = toleration.value
+    value, compares = toleration.value, "TaintTolerationComparisonOperators" in field.features
     match toleration.operator:
         case "" | "Equal":
             if complaints := names.label_value(value):
                 field.invalid(value, ";".join(complaints))
         case "Exists":
             field.invalid(value, "value must be empty when `operator` is 'Exists'")
-        case "Lt" | "Gt":
+        case "Lt" | "Gt" if compares:
             if not _INT64.fullmatch(value) or not -(2**63) <= int(value) < 2**63:
                 field.invalid(value, "value must be a valid integer when `operator` is 'Lt' or 'Gt'")
         case _:
-            field.not_supported(toleration.operator, _OPERATORS)
+            names_all = toleration.operator in _OPERATORS and "1.35" in field.features
+            field.not_supported(toleration.operator, _OPERATORS if compares or names_all else _OPERATORS[:2])
 
 
 def validate_only_added_tolerations(

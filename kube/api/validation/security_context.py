@@ -53,7 +53,8 @@ def validate_pod_security_context(
     validate_windows_options(context.windows_options, field.child("windowsOptions"))
     _validate_apparmor(context.app_armor_profile, field.child("appArmorProfile"))
     field.supported(context, supplemental_groups_policy=("Merge", "Strict"))
-    field.supported(context, se_linux_change_policy=("MountOption", "Recursive"))
+    policies = ("MountOption", "Recursive") if "SELinuxMount" in field.features else ("Recursive",)
+    field.supported(context, se_linux_change_policy=policies)
 
 
 def _validate_sysctls(sysctls: tuple[v1.Sysctl, ...], spec: v1.PodSpec, field: Field) -> None:

@@ -50,7 +50,7 @@ class _PortKey(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 def validate_service(service: v1.Service, field: Field) -> None:
-    metadata.validate_object_meta(service.metadata, True, names.name_is_dns_label, field)
+    metadata.validate_object_meta(service.metadata, True, checks.service_name(field), field)
     _validate_content(service, field)
 
 
@@ -73,7 +73,7 @@ def _validate_content(service: v1.Service, field: Field) -> None:
     service_ips.validate_cluster_ips(spec, field.child("spec"))
     for at, ip in field.child("spec", "externalIPs").each(spec.external_ips):
         before = len(field.errors)
-        at.check(ip, checks.ip_complaints)
+        at.check(ip, checks.legacy_ip(field))
         if len(field.errors) == before:
             checks.validate_non_special_ip(ip, at)
     field.child("spec", "type").one_of(spec.type, _TYPES)
@@ -161,13 +161,13 @@ def _validate_load_balancer_fields(service: v1.Service, field: Field) -> None:
         if not balanced:
             at.forbidden(_ONLY_LOAD_BALANCER)
         for text_field, text in at.each(ranges):
-            text_field.check(text.strip(), checks.cidr_complaints)
+            text_field.check(text.strip(), checks.legacy_cidr(field))
     elif (annotation := service.metadata.annotations.get(_SOURCE_RANGES)) is not None:
         at = field.child("metadata", "annotations").key(_SOURCE_RANGES)
         if not balanced:
             at.forbidden(_ONLY_LOAD_BALANCER)
         for text in annotation.strip().split(",") if annotation.strip() else ():
-            at.check(text.strip(), checks.cidr_complaints)
+            at.check(text.strip(), checks.legacy_cidr(field))
     if spec.allocate_load_balancer_node_ports is not None and not balanced:
         field.child("spec", "allocateLoadBalancerNodePorts").forbidden(_ONLY_LOAD_BALANCER)
     if spec.allocate_load_balancer_node_ports is None and balanced:
@@ -205,7 +205,13 @@ def _validate_internal_traffic(spec: v1.ServiceSpec, field: Field) -> None:
     if spec.internal_traffic_policy is None and spec.type in (NODE_PORT, LOAD_BALANCER, CLUSTER_IP):
         field.child("internalTrafficPolicy").required()
     field.supported(spec, internal_traffic_policy=_TRAFFIC_POLICIES)
-    field.supported(spec, named=False, traffic_distribution=_DISTRIBUTIONS)
+    field.supported(
+        spec,
+        named=False,
+        traffic_distribution=_DISTRIBUTIONS
+        if "PreferSameTrafficDistribution" in field.features
+        else _DISTRIBUTIONS[:1],
+    )
 
 
 def validate_service_update(new: v1.Service, old: v1.Service, field: Field) -> None:
@@ -230,7 +236,7 @@ def validate_service_status_update(new: v1.Service, old: v1.Service, field: Fiel
 
 
 def _validate_ingress(ingress: v1.LoadBalancerIngress, field: Field) -> None:
-    field.check_members(ingress, ip=checks.ip_complaints)
+    field.check_members(ingress, ip=checks.legacy_ip(field))
     at, mode = field.child("ipMode"), ingress.ip_mode
     if mode is None:
         if ingress.ip:

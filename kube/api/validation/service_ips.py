@@ -9,7 +9,7 @@ from typing import Final
 
 from kube.api.helpers.services import CLUSTER_IP_NONE, EXTERNAL_NAME
 from kube.api.types.core_v1 import ServiceSpec
-from kube.api.validation.checks import ip_complaints, is_dual_stack, is_ipv6
+from kube.api.validation.checks import is_dual_stack, is_ipv6, legacy_ip
 from kube.api.validation_base.field import Field
 
 _FAMILIES: Final = ("IPv4", "IPv6")
@@ -44,7 +44,7 @@ def validate_cluster_ips(spec: ServiceSpec, field: Field) -> None:
             if len(ips) > 1:
                 at.invalid(ips, "'None' must be the first and only value")
         else:
-            at.index(i).check(ip, ip_complaints)
+            at.index(i).check(ip, legacy_ip(field))
     sound = len(field.errors) == before
     if len(ips) > 2:
         at.invalid(ips, "may only hold up to 2 values")

@@ -17,6 +17,7 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
+from kube.api.releases.features import LATEST, Features
 from kube.api.validation_base.equality import semantic_equal
 from kube.api.validation_base.internal_form import shown
 from kube.apimachinery import field
@@ -42,18 +43,20 @@ class Field(Path, frozen=True, gc=False):
     parent: Path | None = None
     errors: list[FieldError] = msgspec.field(default_factory=list)
     warnings: list[str] = msgspec.field(default_factory=list)
+    features: Features = LATEST
+    """Those of the server. A memoized check that reads them needs them as an argument."""
 
     def child(self, name: str, *more: str) -> Field:
-        child = Field(name, self, self.errors, self.warnings)
+        child = Field(name, self, self.errors, self.warnings, self.features)
         return child.child(*more) if more else child
 
     def index(self, index: int) -> Field:
         spend(PART)
-        return Field(index, self, self.errors, self.warnings)
+        return Field(index, self, self.errors, self.warnings, self.features)
 
     def key(self, key: str) -> Field:
         spend(PART)
-        return Field((key,), self, self.errors, self.warnings)
+        return Field((key,), self, self.errors, self.warnings, self.features)
 
     def each(self, values: Iterable[T]) -> Iterable[tuple[Field, T]]:
         """The elements of a list, each with its field."""
@@ -251,21 +254,21 @@ class _Pathless(Field, frozen=True, gc=False):
 _SIZED: Final = (tuple, list)
 
 
-def is_sound(validator: Callable[..., None], *values: Any) -> bool:
+def is_sound(validator: Callable[..., None], *values: Any, features: Features = LATEST) -> bool:
     """Whether a validator has no errors and no warnings to report about the values."""
     try:
-        validator(*values, _Pathless())
+        validator(*values, _Pathless(features=features))
     except _FaultError:
         return False
     return True
 
 
-def errors_of(validator: Callable[..., None], *values: Any) -> list[FieldError]:
+def errors_of(validator: Callable[..., None], *values: Any, features: Features = LATEST) -> list[FieldError]:
     """The errors that a validator reports about the values, which are whole objects."""
     try:
-        validator(*values, _Pathless())
+        validator(*values, _Pathless(features=features))
     except _FaultError:
-        return _checked(validator, *values).errors
+        return _checked(validator, *values, features=features).errors
     return []
 
 
@@ -274,7 +277,7 @@ def warnings_of(check: Callable[..., None], *values: Any) -> list[str]:
     return [] if is_sound(check, *values) else _checked(check, *values).warnings
 
 
-def _checked(validator: Callable[..., None], *values: Any) -> Field:
-    whole = Field()
+def _checked(validator: Callable[..., None], *values: Any, features: Features = LATEST) -> Field:
+    whole = Field(features=features)
     validator(*values, whole)
     return whole

@@ -151,7 +151,7 @@ class CustomStrategy(Strategy):
             return []
         if any(error.type in _BLOCKING for error in errors):
             return [_UNCHECKED]
-        field = Field()
+        field = Field(features=ctx.features)
         self.rules.validate(new, old, field)
         ctx.warn(*field.warnings)  # about parts that have not changed
         return field.errors

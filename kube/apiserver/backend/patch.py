@@ -11,6 +11,8 @@ import msgspec
 from msgspec.structs import replace
 
 from kube.api.go_types import declared_type
+from kube.api.releases import gated_fields
+from kube.api.releases.features import LATEST
 from kube.api.resources import Objects, builtin_table
 from kube.apimachinery import errors, field, serializer
 from kube.apimachinery.field import Path
@@ -99,6 +101,8 @@ class Patcher:
         except serializer.DecodeError as error:
             why = converter_message(error) if converts else str(error)
             raise self._refusal(data, why) from None
+        if ctx.features is not LATEST and not ctx.resource.is_custom:
+            decoded = gated_fields.decoded_by(ctx.features.version, decoded)
         problems = (*self._problems, *decoded.problems)
         if problems and self._mode == serializer.STRICT:
             raise self._refusal(data, serializer.strict_failure(problems))

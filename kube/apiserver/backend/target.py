@@ -6,6 +6,8 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kube.api.releases import gated_fields
+from kube.api.releases.features import LATEST
 from kube.api.resources import Resource, Subresource
 from kube.apimachinery.errors import ApiError, generic, method_not_allowed
 from kube.apimachinery.json.text import JsonTree
@@ -118,7 +120,9 @@ class Target:
 
     def _managed(self, ctx: Context, fields: ManagedFields, old: Any, new: Any) -> Any:
         if self.objects.has_defaults:
-            new = self.objects.default(new)
+            given, new = new, self.objects.default(new)
+            if ctx.features is not LATEST and not self.resource.is_custom:  # a disabled field gets no default
+                new = gated_fields.disabled(new.__class__, ctx.features).dropped(new, given)
         return fields.write(old, new, ctx.field_manager, ctx.now)
 
     async def _with_converted_managers(self, ctx: Context, fields: ManagedFields, old: Any, new: Any) -> Any:

@@ -6,9 +6,11 @@ in ``writes``. Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers.
 
 from typing import Any, Final
 
+from kube.api.releases import wording
+from kube.api.releases.features import LATEST, Features
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apimachinery.errors import bad_request, method_not_allowed
+from kube.apimachinery.errors import ApiError, bad_request, method_not_allowed
 from kube.apiserver.admission.chain import Chain
 from kube.apiserver.admission.context import for_admission
 from kube.apiserver.authorization.interface import Authorizer
@@ -38,8 +40,16 @@ class Verbs:
     """Implements ``backend.interface.DirectBackend``. ``chance`` is for uids and generated names."""
 
     def __init__(
-        self, registry: Registry, authorizer: Authorizer, admission: Chain, *, clock: Clock, chance: Chance
+        self,
+        registry: Registry,
+        authorizer: Authorizer,
+        admission: Chain,
+        *,
+        clock: Clock,
+        chance: Chance,
+        features: Features = LATEST,
     ) -> None:
+        self._features = features
         self._registry = registry
         self._authorizer = authorizer
         self._admission = admission
@@ -96,6 +106,13 @@ class Verbs:
             return result if target.is_stored_version else await target.served(result)
         except UNUSABLE as error:
             raise interpret(error, request) from error
+        except ApiError as error:
+            if self._features is LATEST:
+                raise
+            raise wording.reworded(error, self._features, is_custom=request.resource.is_custom) from None
+        finally:
+            if warnings and self._features is not LATEST:
+                warnings[:] = wording.known_warnings(warnings, self._features)
 
     async def add(self, obj: Any, user: UserInfo, field_manager: str) -> None:
         """Store a default object of the server itself without admission and validation, which tests do for all of them.
@@ -198,6 +215,7 @@ class Verbs:
             field_manager=options.field_manager or manager,
             warnings=warnings,
             observation=observation,
+            features=self._features,
         )
 
 

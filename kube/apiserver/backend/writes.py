@@ -210,4 +210,6 @@ async def _prepared_change(store: Store, ctx: Context, new: Any, old: Any, undo:
 
 def _delete_options(ctx: Context) -> DeleteOptions:
     found = ctx.options.delete or DeleteOptions()
+    if "AllowUnsafeMalformedObjectDeletion" not in ctx.features:
+        found = replace(found, ignore_store_read_error_with_cluster_breaking_potential=None)
     return replace(found, dry_run=("All",)) if ctx.options.dry_run and not found.dry_run else found

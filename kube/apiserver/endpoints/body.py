@@ -11,6 +11,8 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.api import protobuf
+from kube.api.releases import gated_fields
+from kube.api.releases.features import LATEST, Features
 from kube.api.resources import Resource, ResourceTable, Subresource
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, bad_request
@@ -38,7 +40,8 @@ Row = Resource | Subresource
 class BodyReader:
     """Decodes bodies. There is one per server."""
 
-    def __init__(self, table: ResourceTable) -> None:
+    def __init__(self, table: ResourceTable, features: Features = LATEST) -> None:
+        self._features = features
         self._table = table
         self._long_yaml = asyncio.Lock()
 
@@ -62,6 +65,10 @@ class BodyReader:
             body, content_type, expected.kind, expected.objects.max_objects, stored
         )
         decoded = await offload(partial(self._decode, data, expected, mode))
+        if self._features is not LATEST and not expected.objects.must_name_kind:
+            older = await offload(gated_fields.decoded_by, self._features.version, decoded)
+            # Protobuf skips unknown fields without a complaint.
+            decoded = replace(older, problems=()) if body_media(content_type) == "protobuf" else older
         if (version := decoded.object.api_version).count("/") > 1:
             raise serializer.is_unrecognized(
                 expected.kind, f"unexpected GroupVersion string: {version}", body

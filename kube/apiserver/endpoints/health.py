@@ -9,11 +9,12 @@ from typing import Final
 
 import msgspec
 
+from kube.api.releases.features import LATEST, Features
 from kube.apiserver.http.messages import HttpResponse, Query, text
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
 from kube.base.process_metrics import BUILD, add_process_metrics
-from kube.base.version import KUBERNETES_MAJOR, KUBERNETES_MINOR
+from kube.base.version import KUBERNETES_MAJOR
 
 Check = Callable[[], str | Awaitable[str]]
 """Returns the problem, or "". It is called for each request, on the event loop."""
@@ -110,15 +111,16 @@ class HealthChecks:
         return text(200, "ok")
 
 
-def version_document() -> bytes:
+def version_document(features: Features = LATEST) -> bytes:
+    minor = features.version.partition(".")[2]
     document = {
         "major": KUBERNETES_MAJOR,
-        "minor": KUBERNETES_MINOR,
+        "minor": minor,
         "emulationMajor": KUBERNETES_MAJOR,
-        "emulationMinor": KUBERNETES_MINOR,
+        "emulationMinor": minor,
         "minCompatibilityMajor": KUBERNETES_MAJOR,
-        "minCompatibilityMinor": str(int(KUBERNETES_MINOR) - 1),
-        "gitVersion": BUILD["git_version"],
+        "minCompatibilityMinor": str(int(minor) - 1),
+        "gitVersion": features.git_version,
         "gitCommit": BUILD["git_commit"],
         "gitTreeState": BUILD["git_tree_state"],
         "buildDate": BUILD["build_date"],

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from msgspec import Struct
 from msgspec.structs import fields, replace
 
+from kube.api.releases.features import LATEST, Features
 from kube.api.validation_base.field import Field, errors_of
 from kube.api.validation_base.metadata import validate_field_manager
 from kube.apimachinery.errors import bad_request, invalid
@@ -41,22 +42,25 @@ _MAX_PORTS: Final = 100
 _INT64: Final = range(-(2**63), 2**63)
 
 
-def parse_options(verb: str, query: Query) -> Options:
+def parse_options(verb: str, query: Query, features: Features = LATEST) -> Options:
     """The options of a verb. The body of a delete may replace them. Raises ApiError 400 or 422."""
     if not query:
         return NO_OPTIONS
-    return _PARSERS[verb](query)
+    return _listing(verb, features)(query) if verb == "watch" else _PARSERS[verb](query)
 
 
-def complete_options(verb: str, options: Options) -> Options:
+def complete_options(verb: str, options: Options, features: Features = LATEST) -> Options:
     """The checks and defaults of ``parse_options``, for options that no query has carried. Raises ApiError 422."""
     if verb in ("list", "deletecollection", "watch"):
-        _refuse("ListOptions", errors_of(_validate_watch if verb == "watch" else _validate_list, options))
+        _refuse(
+            "ListOptions",
+            errors_of(_validate_watch if verb == "watch" else _validate_list, options, features=features),
+        )
     elif manager := options.field_manager:
         _refuse(
             f"{verb.capitalize()}Options", errors_of(_validate_write, manager, (), options.field_validation)
         )
-    return _with_watch_defaults(options) if verb == "watch" else options
+    return _with_watch_defaults(options) if verb == "watch" and "WatchList" in features else options
 
 
 def _with_watch_defaults(options: Options) -> Options:
@@ -81,7 +85,7 @@ def _get(query: Query) -> Options:
     return Options(resource_version=_version(query))
 
 
-def _listing(verb: str) -> Callable[[Query], Options]:
+def _listing(verb: str, features: Features = LATEST) -> Callable[[Query], Options]:
     """The parser for list, watch and deletecollection."""
 
     def parse(query: Query) -> Options:
@@ -96,7 +100,7 @@ def _listing(verb: str) -> Callable[[Query], Options]:
             allow_watch_bookmarks=_bool(query, "allowWatchBookmarks") or False,
             send_initial_events=_bool(query, "sendInitialEvents"),
         )
-        return complete_options(verb, options)
+        return complete_options(verb, options, features)
 
     return parse
 
@@ -155,6 +159,9 @@ def _validate_watch(options: Options, field: Field) -> None:
     at, match = field.child("resourceVersionMatch"), options.resource_version_match
     if options.send_initial_events is not None and match != NOT_OLDER_THAN:
         at.forbidden(f"sendInitialEvents requires setting resourceVersionMatch to {NOT_OLDER_THAN}")
+    if options.send_initial_events is not None and "WatchList" not in field.features:
+        why = "sendInitialEvents is forbidden for watch unless the WatchList feature gate is enabled"
+        field.child("sendInitialEvents").forbidden(why)
     if match:
         if options.send_initial_events is None:
             at.forbidden("resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided")
@@ -176,7 +183,6 @@ def _validate_write(manager: str, dry_run: tuple[str, ...], validation: str, fie
 _PARSERS: Final[dict[str, Callable[[Query], Options]]] = {
     "get": _get,
     "list": _listing("list"),
-    "watch": _listing("watch"),
     "create": _write("CreateOptions"),
     "update": _write("UpdateOptions"),
     "patch": _write("PatchOptions"),

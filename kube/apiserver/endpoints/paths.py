@@ -6,10 +6,11 @@ from typing import Final, Protocol
 
 import msgspec
 
+from kube.api.releases.features import LATEST, Features
 from kube.apimachinery.errors import method_not_allowed
 from kube.apiserver.endpoints.discovery import DiscoveryHandler
 from kube.apiserver.endpoints.health import HealthChecks, version_document
-from kube.apiserver.endpoints.zpages import KINDS, ZPages
+from kube.apiserver.endpoints.zpages import ZPages
 from kube.apiserver.http.messages import HttpRequest, HttpResponse, Later, text
 
 METRICS_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
@@ -63,18 +64,19 @@ class PathHandler:
         metrics: Callable[[], Awaitable[bytes]],
         *documents: DocumentHandler,
         zpages: ZPages | None = None,
+        features: Features = LATEST,
     ) -> None:
         self._zpages = zpages
         self._documents: tuple[DocumentHandler, ...] = (discovery, *documents)
         self._health = health
         self._metrics = metrics
-        self._version = version_document()
+        self._version = version_document(features)
 
     async def serve(self, request: HttpRequest) -> HttpResponse:
         """Raises ApiError 405, 406."""
         if (health := await self._health.serve(request.path, request.query)) is not None:
             return health  # for any method
-        if self._zpages is not None and request.path in KINDS:
+        if self._zpages is not None and request.path in self._zpages.paths:
             return self._zpages.serve(request, self._index())  # for any method too
         answer = self._find(request)
         if answer is None:
@@ -105,7 +107,7 @@ class PathHandler:
     def _index(self) -> list[str]:
         found = ["/metrics", "/metrics/slis", "/version", *self._health.paths()]
         if self._zpages is not None:
-            found += KINDS
+            found += self._zpages.paths
         for documents in self._documents:
             found += documents.paths()
         return sorted(found)

@@ -9,6 +9,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.api import protobuf
+from kube.api.releases.features import LATEST, Features
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError
@@ -59,7 +60,9 @@ class ResourceHandler:
         *,
         tracer: Tracer | None = None,
         watches_first: bool = False,
+        features: Features = LATEST,
     ) -> None:
+        self._features = features
         self._tracer = tracer
         self._backend = backend
         self._connections = connections
@@ -166,11 +169,12 @@ class ResourceHandler:
         protobuf = not websocket and _has_protobuf(route.resource)
         form = negotiate(request.header("Accept"), streaming=True, protobuf=protobuf)
         include = include_object(request.query) if form.transform == "Table" else ""
-        options = parse_options("watch", request.query)
+        options = parse_options("watch", request.query, self._features)
         # A bad version is refused at once, because later errors become events of the watch.
         single_revision(options.resource_version or "")
         is_watch_list = bool(options.send_initial_events and options.allow_watch_bookmarks)
-        gzipped = is_watch_list and not websocket and takes_gzip(request.header("Accept-Encoding"))
+        may_compress = is_watch_list and not websocket and "WatchListCompression" in self._features
+        gzipped = may_compress and takes_gzip(request.header("Accept-Encoding"))
         tracer = self._tracer if request.header(TRACED_EVENTS) else None
         frames = Frames(
             form,

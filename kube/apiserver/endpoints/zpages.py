@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
+from kube.api.releases.features import LATEST, Features
 from kube.apimachinery.errors import not_acceptable
 from kube.apimachinery.time import from_seconds
 from kube.apiserver.endpoints.encoding import encode_document
@@ -16,7 +17,6 @@ from kube.apiserver.endpoints.negotiation import JSON, YAML, Representation, par
 from kube.apiserver.http.messages import HttpRequest, HttpResponse, text
 from kube.base.clock import Clock
 from kube.base.process_metrics import BUILD
-from kube.base.version import KUBERNETES_MAJOR, KUBERNETES_MINOR
 
 KINDS: Final = {"/flagz": "Flagz", "/statusz": "Statusz"}
 
@@ -33,7 +33,12 @@ _CAUTION: Final = (
 
 
 class ZPages:
-    def __init__(self, clock: Clock, flags: Callable[[], Mapping[str, str]]) -> None:
+    def __init__(
+        self, clock: Clock, flags: Callable[[], Mapping[str, str]], features: Features = LATEST
+    ) -> None:
+        gates = {"/flagz": "ComponentFlagz" in features, "/statusz": "ComponentStatusz" in features}
+        self.paths = [path for path in KINDS if gates[path]]
+        self._version = features.version
         self._clock = clock
         self._flags = flags
         self._started = clock.now()
@@ -69,7 +74,7 @@ class ZPages:
             "uptimeSeconds": up,
             "goVersion": BUILD["go_version"],
             "binaryVersion": BUILD["git_version"].removeprefix("v"),
-            "emulationVersion": f"{KUBERNETES_MAJOR}.{KUBERNETES_MINOR}",
+            "emulationVersion": self._version,
             "paths": folders,
         }
         return fields, [

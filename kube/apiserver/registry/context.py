@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable, Iterable
 
 from msgspec import Struct, field
 
+from kube.api.releases.features import LATEST, Features
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.authorization.interface import DecisionTimer
@@ -58,6 +59,7 @@ class Context(Struct, frozen=True):
     """The owner of the fields that the request sets."""
     warnings: list[str] = field(default_factory=list)
     observation: Observation | None = None
+    features: Features = LATEST
 
     @property
     def is_audited(self) -> bool:

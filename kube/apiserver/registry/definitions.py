@@ -4,13 +4,32 @@ deleted definition until its objects are deleted.
 Source of the semantics: apiextensions-apiserver's pkg/registry/customresourcedefinition (strategy.go, etcd.go).
 """
 
-from msgspec.structs import replace
+import re
+from typing import Any, Final
 
+from msgspec.structs import astuple, replace
+
+from kube.apimachinery.meta.struct import ApiStruct
+from kube.apimachinery.serializer import encode
 from kube.api.apiextensions.conditions import CLEANUP_FINALIZER, DELETION_PENDING, with_condition
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.time import from_seconds
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.strategy import Strategy
+
+_WHOLE_FLOAT: Final = re.compile(rb'":-?\d+\.0[,}]')
+
+
+def _with_integers(value: Any) -> Any:
+    """Go writes a float64 without a fraction as an integer: ``minimum: 1``, not ``1.0``."""
+    if isinstance(value, float):
+        return int(value) if value.is_integer() and abs(value) < 2**53 else value
+    if isinstance(value, ApiStruct):
+        members = zip(value.__struct_fields__, astuple(value), strict=True)
+        return replace(value, **{name: _with_integers(each) for name, each in members if each or each == 0})
+    if isinstance(value, tuple):
+        return tuple(map(_with_integers, value))
+    return {key: _with_integers(each) for key, each in value.items()} if isinstance(value, dict) else value
 
 
 def with_stored_versions(definition: CustomResourceDefinition) -> CustomResourceDefinition:
@@ -30,6 +49,9 @@ class DefinitionStrategy(Strategy):
         self, ctx: Context, new: CustomResourceDefinition, old: CustomResourceDefinition
     ) -> CustomResourceDefinition:
         return with_stored_versions(super().prepare_for_update(ctx, new, old))
+
+    def canonicalize(self, obj: CustomResourceDefinition) -> CustomResourceDefinition:
+        return replace(obj, spec=_with_integers(obj.spec)) if _WHOLE_FLOAT.search(encode(obj.spec)) else obj
 
     def keeps(self, obj: CustomResourceDefinition) -> bool:
         """The first DELETE never removes a definition."""

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kube.api.releases import gated_fields
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.gofmt import quote
@@ -64,6 +65,7 @@ class Store:
         self.resource = strategy.resource
         self._unattended = unattended
         self._group_kind = f"{self.resource.kind}.{self.resource.group}".removesuffix(".")
+        self._is_custom = self.resource.is_custom
         self._root = self.resource.prefix()
 
     def key(self, namespace: str, name: str) -> bytes:
@@ -129,12 +131,18 @@ class Store:
         """The object as it will be stored. Adds warnings for the client. Raises ApiError (400, 422)."""
         strategy = self.strategy
         new = with_namespace(new, ctx.namespace if self.resource.namespaced else "")
-        new = strategy.prepare_for_create(ctx, new)
+        new = strategy.prepare_for_create(ctx, self._without_disabled(ctx, new, None))
         if faults := strategy.validate(ctx, new):
             raise errors.invalid(self._group_kind, new.metadata.name, faults)
         if warnings := self.warnings_on_create(ctx, new):
             ctx.warn(*warnings)
         return strategy.canonicalize(new)
+
+    def _without_disabled(self, ctx: Context, new: Any, old: Any) -> Any:
+        if self._is_custom:
+            return new
+        fields = gated_fields.disabled(new.__class__, ctx.features)
+        return fields.dropped(new, old) if fields.occur_in(new) else new
 
     def warnings_on_create(self, ctx: Context, new: Any) -> Sequence[str]:
         own = self.strategy.warnings_on_create(ctx, new)
@@ -214,7 +222,9 @@ class Store:
         """Like ``checked_new``, for an object that replaces ``old``."""
         strategy = self.strategy
         new = with_kept_fields(new, old.metadata, ctx.namespace if self.resource.namespaced else "")
-        new = with_kept_times(strategy.prepare_for_update(ctx, new, old), old)
+        new = with_kept_times(
+            strategy.prepare_for_update(ctx, self._without_disabled(ctx, new, old), old), old
+        )
         faults = strategy.validate_update(ctx, new, old)
         finalizers = new.metadata.finalizers
         if faults or (finalizers and finalizers != old.metadata.finalizers):

@@ -102,7 +102,7 @@ class Strategy:
         """The errors of the kind's rules. A kind without rules has only its metadata checked."""
         rules = validation.rules(obj.__class__)
         if rules is not None:
-            return validation.errors_of(rules.create, obj)
+            return validation.errors_of(rules.create, obj, features=ctx.features)
         return validation.errors_of(
             validate_object_meta, obj.metadata, self.resource.namespaced, path_segment_name
         )
@@ -130,7 +130,7 @@ class Strategy:
         """As ``validate``, of replacing ``old`` by ``new``."""
         rules = validation.rules(new.__class__)
         if rules is not None and rules.update is not None:
-            faults = validation.errors_of(rules.update, new, old)
+            faults = validation.errors_of(rules.update, new, old, features=ctx.features)
             return self._without_inherited(ctx, faults, old) if faults else faults
         return self.metadata_errors(new, old)
 
@@ -239,7 +239,7 @@ class StatusStrategy(Strategy):
     def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
         rules = validation.rules(new.__class__)
         if rules is not None and self.subresource in rules.subresources:
-            return validation.errors_of(rules.subresources[self.subresource], new, old)
+            return validation.errors_of(rules.subresources[self.subresource], new, old, features=ctx.features)
         return self.metadata_errors(new, old)
 
     def warnings_on_update(self, ctx: Context, new: Any, old: Any) -> Sequence[str]:

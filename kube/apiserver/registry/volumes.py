@@ -1,4 +1,3 @@
-# ruff: noqa: ARG002  # hooks share signatures, whether or not they read every argument
 """Persistent volumes and their claims. New ones are Pending.
 
 Source of the semantics: pkg/registry/core/persistentvolume and persistentvolumeclaim (strategy.go); KEP-3762
@@ -42,22 +41,27 @@ class VolumeStatusStrategy(StatusStrategy):
 class ClaimStrategy(Strategy):
     def prepare_for_create(self, ctx: Context, obj: v1.PersistentVolumeClaim) -> v1.PersistentVolumeClaim:
         obj = replace(obj, status=v1.PersistentVolumeClaimStatus(phase=_PENDING))
-        return _with_both_sources(_without_unknown_sources(obj, None))
+        return _with_both_sources(_without_unknown_sources(ctx, obj, None))
 
     def prepare_for_update(
         self, ctx: Context, new: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim
     ) -> v1.PersistentVolumeClaim:
         new = super().prepare_for_update(ctx, new, old)
-        return _with_both_sources(_without_unknown_sources(new, old))
+        return _with_both_sources(_without_unknown_sources(ctx, new, old))
 
 
 def _without_unknown_sources(
-    claim: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim | None
+    ctx: Context, claim: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim | None
 ) -> v1.PersistentVolumeClaim:
     """Drop the sources that upstream ignores: those of other namespaces, and unknown kinds in dataSource."""
     spec, before = claim.spec, old.spec if old is not None else v1.PersistentVolumeClaimSpec()
     reference = spec.data_source_ref
-    if reference is not None and reference.namespace and before.data_source_ref is None:
+    if (
+        reference is not None
+        and reference.namespace
+        and before.data_source_ref is None
+        and "CrossNamespaceVolumeDataSource" not in ctx.features
+    ):
         spec = replace(spec, data_source_ref=None)
     source = spec.data_source
     is_new = source is not None and before.data_source is None and spec.data_source_ref is None

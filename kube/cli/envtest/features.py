@@ -1,19 +1,17 @@
 """kube-apiserver's flags that switch features on and off. What can't be honoured raises UsageError with its name."""
 
 from collections.abc import Iterator, Sequence
-from difflib import get_close_matches
 from typing import Any, Final
 
 import click
 
-from kube.api.resources import OPTIONAL_VERSIONS, POD_GROUPS, builtin_table
+from kube.api.releases.features import CHANGES, LATEST, features_of
+from kube.api.resources import OPTIONAL_VERSIONS
+from kube.api.resources.table import serving, switchable_names
 from kube.apiserver.admission.plugins import names
-from kube.cli.envtest import gates
 from kube.cli.errors import warn
 from kube.cli.flags.text import listed
 
-_GANG_GATES: Final = ("GenericWorkload", "GangScheduling")
-_GANG_VERSION: Final = "/".join(POD_GROUPS[:2])
 _MISSING_PLUGINS: Final = (
     *("AlwaysAdmit", "AlwaysDeny", "AlwaysPullImages", "DenyServiceExternalIPs", "EventRateLimit"),
     *("ExtendedResourceToleration", "ImagePolicyWebhook", "JobValidation", "LimitPodHardAntiAffinityTopology"),
@@ -27,22 +25,16 @@ def settings(
     runtime_config: str, feature_gates: str, enable: str, disable: str, version: str | None = None
 ) -> dict[str, Any]:
     """The arguments of ``Cluster`` for these flags and ``--enable-`` and ``--disable-admission-plugins``."""
-    versions = optional_versions(runtime_config, "--runtime-config")
+    versions = optional_versions(runtime_config, "--runtime-config", version)
     enabled, disabled = _plugins(listed(enable), listed(disable))
-    for name, is_on in _switches("--feature-gates", feature_gates):
-        if name in _GANG_GATES:
-            if versions.setdefault(_GANG_VERSION, is_on) != is_on:
-                raise click.UsageError(
-                    f"--feature-gates: {' and '.join(_GANG_GATES)} must agree with each other, "
-                    f"and with {_GANG_VERSION} in --runtime-config"
-                )
-        elif name == "PodTopologyLabelsAdmission" and not is_on:
-            enabled.discard("PodTopologyLabels")
-            disabled.add("PodTopologyLabels")
-        else:
-            _check_gate(name, is_on=is_on)
+    gates = chosen_gates(feature_gates, "--feature-gates")
+    try:
+        features_of(version, gates, versions)
+    except ValueError as error:
+        raise click.UsageError(f"--feature-gates: {error}") from None
     return {
         "kubernetes_version": version,
+        "feature_gates": gates,
         "runtime_config": versions,
         "enable_admission_plugins": enabled,
         "disable_admission_plugins": disabled,
@@ -59,39 +51,32 @@ def _plugins(enable: Sequence[str], disable: Sequence[str]) -> tuple[set[str], s
     return set(enable), {"NodeRestriction", *disable}.difference(enable)
 
 
-def optional_versions(text: str, flag: str) -> dict[str, bool]:
-    """The optional versions that ``--runtime-config`` chooses. Messages call it ``flag``."""
-    served = {"api/v1", "api/ga", "v1"}
-    served |= {f"{group}/{version}" for group, version in builtin_table().group_versions()}
+def optional_versions(text: str, flag: str, version: str | None = None) -> dict[str, bool]:
+    """The versions and resources that ``--runtime-config`` switches. Messages call it ``flag``."""
     chosen = dict[str, bool]()
-    for name, is_on in _switches(flag, text):
-        if name in OPTIONAL_VERSIONS:
+    for given, is_on in _switches(flag, text):
+        name = f"api/{given}" if given.partition("/")[0] == "v1" else given
+        is_served = serving(features_of(version), {})
+        if name in switchable_names() and is_served(name):
             chosen[name] = is_on
-        elif name == "api/beta" or (name == "api/all" and is_on):
-            chosen = dict.fromkeys(OPTIONAL_VERSIONS, is_on) | chosen
-            if is_on:
-                warn([f"{flag}: {name} adds only {', '.join(OPTIONAL_VERSIONS)}"])
-        elif not is_on and (name == "api/all" or name in served or name.rpartition("/")[0] in served):
-            raise click.UsageError(f"{flag}: {name} can't be turned off here")
-        elif is_on and name not in served:  # a test that does use it fails with the version's name
+        elif is_on:  # a test that does use it fails with the version's name
             warn([f"{flag}: {name} does not exist here, so requests for it get 404"])
+        if name in ("api/all", "api/beta") and is_on:
+            added = [each for each in OPTIONAL_VERSIONS if is_served(each)]
+            chosen = dict.fromkeys(added, True) | chosen
+            warn([f"{flag}: {name} adds {'only ' + ', '.join(added) if added else 'nothing'}"])
     return chosen
 
 
-def _check_gate(name: str, *, is_on: bool) -> None:
-    """For a gate that switches nothing here."""
-    if name not in gates.DEFAULTS:
-        near = get_close_matches(name, [*gates.DEFAULTS, *_GANG_GATES], 1)
-        hint = f": did you mean {near[0]}?" if near else ""
-        raise click.UsageError(f"--feature-gates: there is no gate {name} here{hint}")
-    if is_on == gates.DEFAULTS[name]:
-        return
-    if name not in gates.INVISIBLE:
-        raise click.UsageError(
-            f"--feature-gates: {name} can't be turned {'on' if is_on else 'off'} here: "
-            "leave it out, or run this suite with the real kube-apiserver"
-        )
-    warn([f"--feature-gates: {name} has no effect: it changes no answer of an API server"])
+def chosen_gates(text: str, flag: str) -> dict[str, bool]:
+    """The gates of ``--feature-gates``, unchecked. It warns of those that no client can see."""
+    gates = dict(_switches(flag, text))
+    warn(
+        f"{flag}: {name} has no effect: it changes no answer of an API server"
+        for name, is_on in gates.items()
+        if name in CHANGES and CHANGES[name].effect == "none" and is_on != (name in LATEST)
+    )
+    return gates
 
 
 def _switches(flag: str, text: str) -> Iterator[tuple[str, bool]]:

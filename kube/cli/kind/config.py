@@ -2,16 +2,16 @@
 
 import re
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Annotated, Any, Final, Literal
 
+import click
 from msgspec import Meta, Struct, field
 
 from kube.apimachinery.config_files import ConfigFile, ConfigFileError, FieldError
-from kube.base.version import KUBERNETES_GIT_VERSION
-from kube.cli.envtest import gates
+from kube.base.version import KUBERNETES_VERSIONS
 from kube.cli.errors import warn
 from kube.cri.network.node_network import NODE_CIDRS
 
@@ -144,10 +144,6 @@ class KindConfig(_Part):
             raise FieldError("nodes", "must have at least one control-plane node")
         if IPv4Network(self.networking.pod_subnet).num_addresses < 256 * len(self.nodes):
             raise FieldError("networking", "it is too small: each node needs a /24 of it", "podSubnet")
-        for name, is_on in self.feature_gates.items():
-            if gates.DEFAULTS.get(name) != is_on:
-                why = f"a gate can only have its default of Kubernetes {KUBERNETES_GIT_VERSION}: {_REMEDY}"
-                raise FieldError("featureGates", why, name)
 
 
 def read(data: bytes, source: str) -> KindConfig:
@@ -180,7 +176,7 @@ def settings(config: KindConfig, name: str, image: str, runtime: str) -> dict[st
         "listen": (network.api_server_address, max(network.api_server_port, 0)),
         "cluster_cidr": network.pod_subnet,
         "service_cluster_ip_range": network.service_subnet,
-        "runtime_config": _versions(config.runtime_config),
+        **_features(config, image),
     }
 
 
@@ -209,19 +205,43 @@ def _node_fields(config: KindConfig, node: Node, *, is_first: bool) -> dict[str,
     }
 
 
-def _versions(given: dict[str, str]) -> dict[str, bool]:
-    if not given:
-        return {}
-    from kube.cli.envtest.features import optional_versions  # noqa: PLC0415  # it imports the API
+def _image_version(image: str) -> str | None:
+    found = re.search(r"kindest/node:v(\d+\.\d+)\.", image)
+    return found[1] if found and found[1] in KUBERNETES_VERSIONS else None
 
-    return optional_versions(",".join(f"{name}={value}" for name, value in given.items()), "runtimeConfig")
+
+def _features(config: KindConfig, image: str) -> dict[str, Any]:
+    """The first control-plane node's image decides the version. Raises UsageError."""
+    version = _version(config, image)
+    if not config.runtime_config and not config.feature_gates:
+        return {"kubernetes_version": version, "runtime_config": {}}
+    from kube.api.releases.features import features_of  # noqa: PLC0415  # these import the API
+    from kube.cli.envtest.features import chosen_gates, optional_versions  # noqa: PLC0415  # as above
+
+    versions = optional_versions(_flag(config.runtime_config), "runtimeConfig", version)
+    gates = chosen_gates(_flag(config.feature_gates), "featureGates")
+    try:
+        changed = features_of(version, gates, versions) ^ features_of(version)
+    except ValueError as error:
+        raise click.UsageError(f"featureGates: {error}") from None
+    warn(f"featureGates: {name} is set only in the API server" for name in gates if name in changed)
+    return {"kubernetes_version": version, "runtime_config": versions, "feature_gates": gates}
+
+
+def _flag(switches: Mapping[str, object]) -> str:
+    return ",".join(f"{name}={value}" for name, value in switches.items())
+
+
+def _version(config: KindConfig, image: str) -> str:
+    first = next(node for node in config.nodes if node.role == "control-plane")
+    return _image_version(image or first.image) or KUBERNETES_VERSIONS[-1]
 
 
 def _without_effect(config: KindConfig, image: str, runtime: str) -> Iterator[str]:
-    minor = re.escape(KUBERNETES_GIT_VERSION.rpartition(".")[0])
+    version = _version(config, image)
     for node in config.nodes:
-        if (wanted := image or node.image) and not re.search(rf"kindest/node:{minor}\.", wanted):
-            yield f"the node image {wanted} has no effect: this cluster is Kubernetes {KUBERNETES_GIT_VERSION}"
+        if (wanted := image or node.image) and _image_version(wanted) != version:
+            yield f"the node image {wanted} has no effect: this cluster is Kubernetes v{version}.0"
         if runtime == "simulated" and (node.extra_mounts or node.extra_port_mappings):
             yield "extraMounts and extraPortMappings have no effect on simulated nodes"
         if any(port.listen_address != "127.0.0.1" for port in node.extra_port_mappings):

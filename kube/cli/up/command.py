@@ -14,6 +14,7 @@ from kube.cli.extra import require_etcd
 from kube.cli.flags.access_options import access, access_options, is_access_option
 from kube.cli.flags.directory import DATA_DIRECTORY
 from kube.cli.flags.groups import GroupedCommand
+from kube.cli.flags.kubernetes_version import kubernetes_version_option
 from kube.cli.flags.leader_election import election, election_options
 from kube.cli.flags.options import (
     RUNTIMES,
@@ -36,7 +37,7 @@ GROUPS: Final = {
     "Common options": ("--nodes", "--port", "--name", "--detach", "--merge", "--kubeconfig", "--data-dir", "--dashboard", "--runtime"),
     "Nodes and pods": ("--simulation", "--host-image", "--program*", "--dns-upstream"),
     "Reaching pods from this machine": ("--publish", "--load-balancers"),
-    "Control plane": ("--host", "--controllers", "--test-bench", "--scheduler-config", "--runtime-config", "--*-admission-plugins", "--service-cluster-ip-range"),
+    "Control plane": ("--host", "--controllers", "--test-bench", "--scheduler-config", "--kubernetes-version", "--feature-gates", "--runtime-config", "--*-admission-plugins", "--service-cluster-ip-range"),
     "Registries": ("--plain-http", "--registry-mirror"),
     "Store": ("--from", "--replicas", "--store*", "--etcd-port", "--encryption-*"),
     "Leader election, for several commands with the same --store": ("--leader-elect*",),
@@ -161,12 +162,20 @@ GROUPS: Final = {
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
     help="An EncryptionConfiguration: which resources are encrypted in the store, and with which keys.",
 )
+@kubernetes_version_option
+@click.option(
+    "--feature-gates",
+    callback=lambda _, __, text: _gates(text),
+    metavar="NAME=true",
+    default="",
+    help="Turn feature gates of the API server on or off, separated by commas.",
+)
 @click.option(
     "--runtime-config",
     callback=lambda _, __, text: _versions(text),
     metavar="VERSION=true",
     default="",
-    help="Serve API versions that are off by default, separated by commas: scheduling.k8s.io/v1beta1=true for "
+    help="Turn API versions on or off, separated by commas: scheduling.k8s.io/v1beta1=true for "
     "PodGroups, whose pods are scheduled together.",
 )
 @click.option(
@@ -256,10 +265,13 @@ def up(  # noqa: PLR0917  # click passes them by name
         "load_balancers": load_balancers,
         "host_images": others.pop("host_images"),
         "image_dir": image_directory(),
+        "kubernetes_version": others.pop("kubernetes_version"),
         "runtime_config": runtime_config,
         "enable_admission_plugins": enable_admission_plugins,
         "disable_admission_plugins": disable_admission_plugins,
     }
+    if gates := others.pop("feature_gates"):
+        settings["feature_gates"] = gates
     if service_cluster_ip_range is not None:
         settings["service_cluster_ip_range"] = service_cluster_ip_range
     if store is not None:
@@ -346,18 +358,26 @@ def _count(text: str) -> int:
     return int(text)
 
 
+def _gates(text: str) -> dict[str, bool]:
+    if not text:
+        return {}
+    from kube.cli.envtest.features import chosen_gates  # noqa: PLC0415  # help comes without the cluster
+
+    return chosen_gates(text, "--feature-gates")
+
+
 def _versions(text: str) -> dict[str, bool]:
     """Raises BadParameter."""
     if not text:
         return {}
-    from kube.api.resources import OPTIONAL_VERSIONS  # noqa: PLC0415  # help comes without the cluster
+    from kube.api.resources.table import switchable_names  # noqa: PLC0415  # help comes without the cluster
 
     chosen = dict[str, bool]()
     for part in text.split(","):
         version, _, value = part.strip().partition("=")
-        if version not in OPTIONAL_VERSIONS or value not in ("", "true", "false"):
+        if version not in switchable_names() or value not in ("", "true", "false"):
             raise click.BadParameter(
-                f"{part.strip()!r} is not VERSION=true or VERSION=false with one of {', '.join(OPTIONAL_VERSIONS)}"
+                f"{part.strip()!r} is not VERSION=true or VERSION=false with an API version that exists here"
             )
         chosen[version] = value != "false"
     return chosen

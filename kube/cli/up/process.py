@@ -13,7 +13,6 @@ from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.http.tls import CHECK_SECONDS
 from kube.apiserver.server import ListenError
 from kube.base.logging import get_logger
-from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.cli.clusters import OWN_KUBECONFIG, Facts, NamedCluster
 from kube.cli.errors import CommandError, warn
 from kube.cli.runner import at_signals, until
@@ -188,7 +187,7 @@ def _facts(running: Cluster, settings: dict[str, Any], cluster: NamedCluster, pa
         "name": cluster.name,
         "server": running.url,
         "kubeconfig": str(path.expanduser().absolute()),
-        "version": KUBERNETES_GIT_VERSION,
+        "version": f"v{running.kubernetes_version}.0",
         "nodes": len(running.nodes),
         "replicas": 0 if store else settings["replicas"],
         "store": f"etcd at {', '.join(store.endpoints)}"

@@ -47,7 +47,8 @@ class BindingRest(Action):
 
     async def create(self, ctx: Context, binding: Binding) -> StatusResult:
         """Raises ApiError (409) for a pod that is assigned already, gated or being deleted."""
-        bound, preconditions = partial(_bound, binding, ctx.now), _preconditions(binding.metadata)
+        clears = "ClearingNominatedNodeNameAfterBinding" in ctx.features
+        bound, preconditions = partial(_bound, binding, ctx.now, clears), _preconditions(binding.metadata)
         await self._pods.rewrite(ctx, ctx.namespace, binding.metadata.name, bound, preconditions)
         return _BOUND
 
@@ -58,7 +59,7 @@ def _preconditions(meta: ObjectMeta) -> Preconditions | None:
     return Preconditions(uid=meta.uid or None, resource_version=meta.resource_version or None)
 
 
-def _bound(binding: Binding, now: float, pod: Pod) -> Pod:
+def _bound(binding: Binding, now: float, clears_nomination: bool, pod: Pod) -> Pod:
     meta, spec = pod.metadata, pod.spec
     if meta.deletion_timestamp is not None:
         why = f"pod {meta.name} is being deleted, cannot be assigned to a host"
@@ -76,6 +77,8 @@ def _bound(binding: Binding, now: float, pod: Pod) -> Pod:
             labels={**meta.labels, **more.labels},
         )
     status = _scheduled(pod.status, from_seconds(now))
+    if not clears_nomination:
+        status = replace(status, nominated_node_name=pod.status.nominated_node_name)
     bound = with_field(spec, "node_name", binding.target.name)
     return replace(pod, metadata=meta, spec=bound, status=status)
 

@@ -16,12 +16,17 @@ from kube.base.cache import once_for_equals
 AffinityT = TypeVar("AffinityT", PodAffinity, PodAntiAffinity)
 
 
-def with_label_keys_merged(pod: Pod) -> PodSpec:
+def with_label_keys_merged(pod: Pod, *, in_constraints: bool = True) -> PodSpec:
     """The spec of a pod, with selectors that require the values of the pod's own labels."""
     spec = pod.spec
     if spec.affinity is None and not spec.topology_spread_constraints:
         return spec
-    return _merged_spec(spec, pod.metadata.labels)
+    merged = _merged_spec(spec, pod.metadata.labels)
+    return (
+        merged
+        if in_constraints
+        else replace(merged, topology_spread_constraints=spec.topology_spread_constraints)
+    )
 
 
 @once_for_equals

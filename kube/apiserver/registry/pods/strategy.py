@@ -50,7 +50,9 @@ class PodStrategy(Strategy):
             status = with_condition(status, _GATED, from_seconds(ctx.now))
         meta = obj.metadata if obj.metadata.generation == 1 else replace(obj.metadata, generation=1)
         obj = _with_valid_grace(obj)
-        spec = with_label_keys_merged(obj)
+        spec = with_label_keys_merged(
+            obj, in_constraints="MatchLabelKeysInPodTopologySpreadSelectorMerge" in ctx.features
+        )
         if meta.annotations:
             spec = with_app_armor_fields(ctx, obj, spec)
         if spec.scheduling_group is not None and not self._has_gangs:

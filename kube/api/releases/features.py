@@ -1,0 +1,148 @@
+"""The table of releases, and the features that one API server has.
+
+A row of ``releases.tsv`` is a feature gate, or a release with what it added. Its value in each version is ``on`` or ``off``
+(with ``!`` if it is locked), ``-`` before it exists, and ``gone`` after its removal. The last columns list the fields,
+resources and admission plugins that exist only while it is on. Source: pkg/features/kube_features.go and k8s.io/api of
+each release.
+"""
+
+from collections.abc import Iterator, Mapping
+from functools import cache
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+
+from kube.base.cache import memoize
+from kube.base.version import KUBERNETES_VERSIONS
+
+GANG_GATES: Final = ("GenericWorkload", "GangScheduling")
+GANG_VERSION: Final = "scheduling.k8s.io/v1beta1"
+
+
+class Change(Struct, frozen=True):
+    name: str
+    history: tuple[str, ...]
+    effect: str
+    """``release``; or for a gate ``api`` if both positions work, ``none`` if no client of the API server can see it,
+    ``locked``, and ``fixed`` if this server always behaves as with its latest default.
+    """
+    fields: tuple[str, ...] = ()
+    """As in ``core/v1.PodSpec.hostnameOverride``."""
+    resources: tuple[str, ...] = ()
+    """As ``--runtime-config`` names them, and also subresources."""
+    plugins: tuple[str, ...] = ()
+
+    def state(self, version: str) -> str:
+        return self.history[KUBERNETES_VERSIONS.index(version)]
+
+    def default(self, version: str) -> bool:
+        """A gate that was removed keeps its last value."""
+        known = self.history[: KUBERNETES_VERSIONS.index(version) + 1]
+        return [each for each in known if each != "gone"][-1].startswith("on")
+
+
+def _read() -> Iterator[Change]:
+    for line in Path(__file__).with_name("releases.tsv").read_text(encoding="utf-8").splitlines()[1:]:
+        name, *cells = line.split("\t")
+        effect, *lists = cells[len(KUBERNETES_VERSIONS) :]
+        yield Change(
+            name, tuple(cells[: len(KUBERNETES_VERSIONS)]), effect, *(tuple(each.split()) for each in lists)
+        )
+
+
+CHANGES: Final = {change.name: change for change in _read()}
+
+
+class Features(frozenset[str]):
+    """The names of the gates that are on, and of the releases up to the server's version."""
+
+    __slots__ = ()
+
+    @property
+    def version(self) -> str:
+        return max(self.intersection(KUBERNETES_VERSIONS), default=KUBERNETES_VERSIONS[0])
+
+    @property
+    def git_version(self) -> str:
+        return f"v{self.version}.0"
+
+    def lacking(self) -> list[Change]:
+        return [change for name, change in CHANGES.items() if name not in self]
+
+
+@cache
+def _defaults(version: str) -> Features:
+    return Features(name for name, change in CHANGES.items() if change.default(version))
+
+
+LATEST: Final = _defaults(KUBERNETES_VERSIONS[-1])
+
+
+def features_of(
+    version: str | None,
+    gates: Mapping[str, bool] | None = None,
+    runtime_config: Mapping[str, bool] | None = None,
+) -> Features:
+    """``version`` is ``1.34``, or None for the latest. Raises ValueError for a gate that can't have its value."""
+    defaults, chosen = _defaults(version or LATEST.version), dict(gates or {})
+    for name, is_on in chosen.items():
+        _check_gate(name, defaults.version, is_on=is_on)
+    gangs = {chosen[name] for name in GANG_GATES if name in chosen}
+    if runtime_config and GANG_VERSION in runtime_config:
+        gangs.add(runtime_config[GANG_VERSION])
+    if len(gangs) > 1:
+        raise ValueError(
+            f"{' and '.join(GANG_GATES)} must agree with each other, and with {GANG_VERSION} in the runtime config"
+        )
+    if True in gangs:
+        if defaults is not LATEST:
+            raise ValueError(
+                f"PodGroups ({GANG_VERSION}, {GANG_GATES[0]}) need Kubernetes {LATEST.version} here"
+            )
+        chosen |= dict.fromkeys(GANG_GATES, True)
+    found = Features(name for name in CHANGES if chosen.get(name, name in defaults)) if chosen else defaults
+    return defaults if found == defaults else found
+
+
+def _check_gate(name: str, version: str, *, is_on: bool) -> None:
+    gate = CHANGES.get(name)
+    if gate is None or gate.effect == "release":
+        from difflib import get_close_matches  # noqa: PLC0415  # only for this message
+
+        hint = "".join(f": did you mean {near}?" for near in get_close_matches(name, CHANGES, 1))
+        raise ValueError(f"there is no gate {name} here{hint}")
+    state = gate.state(version)
+    if state in ("-", "gone"):
+        having = [each for each in KUBERNETES_VERSIONS if gate.state(each) not in ("-", "gone")]
+        raise ValueError(f"Kubernetes {version} has no gate {name}: it exists in {', '.join(having)}")
+    if state.endswith("!") and is_on != gate.default(version):
+        raise ValueError(
+            f"cannot set feature gate {name} to {str(is_on).lower()}, feature is locked to {str(not is_on).lower()}"
+        )
+    if gate.effect == "fixed" and is_on != (name in LATEST):
+        raise ValueError(
+            f"the gate {name} can't be turned {'on' if is_on else 'off'} here: "
+            "leave it out, or use the real kube-apiserver"
+        )
+
+
+@memoize(16)
+def unknown_fields(version: str) -> frozenset[str]:
+    """The fields that only later versions have."""
+    return frozenset(
+        name for change in CHANGES.values() if change.state(version) == "-" for name in change.fields
+    )
+
+
+_CEL_FUNCTIONS: Final = {
+    "1.34": ("isSemver", "semver"),
+    "1.35": ("@sortByAssociatedKeys", "distinct", "flatten", "lists.range", "reverse", "slice", "sort"),
+}
+"""By the first release that accepts them in new expressions, which is the one after the release that added them."""
+
+
+def unknown_functions(features: Features) -> tuple[str, ...]:
+    return tuple(
+        name for release, names in _CEL_FUNCTIONS.items() if release not in features for name in names
+    )

@@ -1,0 +1,165 @@
+"""Drops the fields of features that are off. Source of the semantics: the dropDisabledFields functions of pkg/registry."""
+
+from collections.abc import Callable, Collection, Iterator
+from functools import cache
+from importlib import import_module
+from typing import Any, Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kube.api import schema
+from kube.api.releases.features import Features, unknown_fields
+from kube.apimachinery.gofmt import quote
+from kube.apimachinery.serializer import Decoded
+from kube.base.cache import memoize
+
+_IMAGE: Final = "core/v1.Volume.image"
+_RECURSIVE: Final = "JSONSchemaProps"
+
+
+class _Step(Struct, frozen=True):
+    """A field that is looked for if it has no ``inner`` steps, or else one that leads to such fields."""
+
+    name: str
+    attribute: str
+    default: Any
+    container: str
+    """``[]``, ``map``, or "" for a single struct."""
+    inner: tuple["_Step", ...]
+
+
+def _steps(
+    package: str, name: str, wanted: Collection[str], known: dict[str, tuple[_Step, ...]]
+) -> tuple[_Step, ...]:
+    key = f"{package}.{name}"
+    if key not in known:
+        known[key] = ()
+        found = []
+        for field in () if package == "meta/v1" or name == _RECURSIVE else schema.fields_of(package, name):
+            full, kind = f"{key}.{field.json}", field.type
+            inner = (
+                _steps(kind.package, kind.name, wanted, known)
+                if kind.is_struct and full not in wanted
+                else ()
+            )
+            if inner or full in wanted:
+                cls = getattr(import_module(f"kube.api.types.{package.replace('/', '_')}"), name)
+                attribute = cls.__struct_fields__[cls.__struct_encode_fields__.index(field.json)]
+                container = "".join(kind.wrappers).replace("*", "")
+                found.append(_Step(full, attribute, getattr(cls(), attribute), container, inner))
+        known[key] = tuple(found)
+    return known[key]
+
+
+def _tests(steps: tuple[_Step, ...], depth: int) -> Iterator[str]:
+    indent, value = " " * (depth + 1), f"v{depth + 1}"
+    for step in steps:
+        read = f"v{depth}.{step.attribute}"
+        if not step.inner:
+            is_pointer = step.default is None
+            test = f"{read} is not None" if is_pointer else f"{read} and {read} != defaults[{step.name!r}]"
+            yield f"{indent}if {test}: return True"
+            continue
+        if step.container:
+            yield f"{indent}for {value} in {read}{'.values()' if step.container == 'map' else ''}:"
+        else:
+            yield f"{indent}if ({value} := {read}) is not None:"
+        yield from _tests(step.inner, depth + 1)
+
+
+def _leaves(steps: tuple[_Step, ...]) -> Iterator[_Step]:
+    for step in steps:
+        yield from _leaves(step.inner) if step.inner else (step,)
+
+
+def _found(obj: Any, steps: tuple[_Step, ...], path: str) -> Iterator[tuple[str, str]]:
+    """The name and the path of each wanted field that is set."""
+    for step in steps:
+        value, at = getattr(obj, step.attribute), f"{path}.{step.name.rpartition('.')[2]}"
+        if value == step.default:
+            continue
+        if not step.inner:
+            yield step.name, at[1:]
+        elif step.container == "[]":
+            for index, each in enumerate(value):
+                yield from _found(each, step.inner, f"{at}[{index}]")
+        elif step.container:
+            for key, each in value.items():
+                yield from _found(each, step.inner, f"{at}.{key}")
+        else:
+            yield from _found(value, step.inner, at)
+
+
+def _without(obj: Any, steps: tuple[_Step, ...], names: Collection[str]) -> Any:
+    if _IMAGE in names and hasattr(obj, "ephemeral_containers"):
+        obj = _without_image_volumes(obj)
+    changes = {}
+    for step in steps:
+        value = getattr(obj, step.attribute)
+        if value == step.default:
+            continue
+        if not step.inner:
+            new = step.default if step.name in names else value
+        elif step.container == "[]":
+            new = tuple(_without(each, step.inner, names) for each in value)
+        elif step.container:
+            new = {key: _without(each, step.inner, names) for key, each in value.items()}
+        else:
+            new = _without(value, step.inner, names)
+        if new != value:
+            changes[step.attribute] = new
+    return replace(obj, **changes) if changes else obj
+
+
+def _without_image_volumes(spec: Any) -> Any:
+    """Upstream drops the whole volume, and its mounts."""
+    gone = {volume.name for volume in spec.volumes if volume.image is not None}
+    containers = {
+        attribute: tuple(
+            replace(
+                each, volume_mounts=tuple(mount for mount in each.volume_mounts if mount.name not in gone)
+            )
+            for each in getattr(spec, attribute)
+        )
+        for attribute in ("containers", "init_containers", "ephemeral_containers")
+    }
+    return replace(spec, volumes=tuple(each for each in spec.volumes if each.image is None), **containers)
+
+
+class Fields:
+    """Some fields, wherever they occur in the objects of one kind."""
+
+    def __init__(self, kind: type, wanted: Collection[str]) -> None:
+        package = "/".join(kind.__module__.rpartition(".")[2].rsplit("_", 1))
+        self._steps = _steps(package, kind.__name__, wanted, {})
+        # Every write asks, and few objects have such a field. So the test is compiled into one function.
+        scope: dict[str, Any] = {"defaults": {step.name: step.default for step in _leaves(self._steps)}}
+        exec("\n".join(("def occur_in(v0):", *_tests(self._steps, 0), " return False")), scope)  # noqa: S102  # made from the table
+        self.occur_in: Callable[[Any], bool] = scope["occur_in"]
+
+    def paths(self, obj: Any) -> list[str]:
+        return [path for _, path in _found(obj, self._steps, "")]
+
+    def dropped(self, obj: Any, old: Any = None) -> Any:
+        """``obj`` without the fields, except those that ``old`` uses already."""
+        kept = () if old is None else {name for name, _ in _found(old, self._steps, "")}
+        return _without(obj, self._steps, {name for name, _ in _found(obj, self._steps, "")}.difference(kept))
+
+
+@memoize(512)
+def disabled(kind: type, features: Features) -> Fields:
+    return Fields(kind, {name for change in features.lacking() for name in change.fields})
+
+
+@cache
+def unknown(kind: type, version: str) -> Fields:
+    """The fields that a server of this version does not know."""
+    return Fields(kind, unknown_fields(version))
+
+
+def decoded_by(version: str, decoded: Decoded[Any]) -> Decoded[Any]:
+    """A built-in object as a server of this version decodes it."""
+    fields = unknown(decoded.object.__class__, version)
+    problems = (f"unknown field {quote(path)}" for path in fields.paths(decoded.object))
+    return Decoded(fields.dropped(decoded.object), (*decoded.problems, *problems))

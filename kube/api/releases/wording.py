@@ -1,0 +1,142 @@
+"""Errors and warnings in the words of older releases. Validators write those of the latest one.
+
+Source: the differences between the validation packages of each release.
+"""
+
+import json
+import re
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from kube.api.releases.features import Features
+from kube.apimachinery.errors import ApiError
+from kube.apimachinery.field import aggregate
+from kube.apimachinery.gofmt import quote
+from kube.apimachinery.meta.v1 import StatusCause
+
+_ERRORS: Final = (
+    ("1.36", r"maxReplicas: Required value: must be set and greater than 0", "maxReplicas: Invalid value: 0: must be greater than 0"),
+    ("1.36", r"(maxReplicas: .*) or equal to 1$", r"\1 0"),
+    ("1.36", r"when pod `restartPolicy`", "when `restartPolicy`"),
+    ("1.36", r"^(provisioner|reclaimPolicy): Invalid value: .*: field is immutable$", r"\1: Forbidden: updates to \1 are forbidden."),
+    ("1.36", r"^parameters: Invalid value: .*: field is immutable$", "parameters: Forbidden: updates to parameters are forbidden."),
+    ("1.36", r"^spec\.initContainers\[\d+\](: .*) for init or sidecar ", r"spec\1 for sidecar "),
+    ("1.35", r"a valid label key must", "a qualified name must"),
+    ("1.35", r"((?:name|prefix) part must be no more than \d+) bytes", r"\1 characters"),
+    ("1.35", r"(abels: .*must be no more than 63) bytes", r"\1 characters"),
+    ("1.34", r"(ownerReferences(?:\[\d+\])?\.(kind|name|uid)): (?:Required value|Invalid value: \"\": must not be empty)$", r'\1: Invalid value: "": \2 must not be empty'),
+    ("1.34", r"(fieldPath: .*: )(must be a valid path|must not contain line breaks|must be non-empty if specified)", r"\1fieldPath \2"),
+    ("1.34", r"(\.message: .*: )(must not contain line breaks|must be non-empty if specified)", r"\1message \2"),
+    ("1.34", r"must be a valid CEL identifier", "name is not a valid CEL identifier"),
+    ("1.34", r"(openAPIV3Schema: Required value)$", r"\1: schemas are required"),
+    ("1.34", r"must be 'Exempt' if and only if `name` is", "type must be 'Exempt' if and only if name is"),
+    ("1.34", r"when `hostUsers` is false", "when `pod.Spec.HostUsers` is false"),
+    ("1.34", r"`configMapKeyRef`, `secretKeyRef` or `fileKeyRef`", "`configMapKeyRef` or `secretKeyRef`"),
+    ("1.34", r"((?:at most|more than) 1 (?:item|byte))$", r"\1s"),
+    ("1.34", r"^(spec\.parameters\.(kind|name): Required value)$", r"\1: \2 is required"),
+    ("1.34", r"must be equal to or after `startTime`", "completionTime cannot be set before startTime"),
+    ("1.34", r"must be empty for finished job", "uncountedTerminatedPods needs to be empty for finished job"),
+)  # fmt: skip
+"""The release that changed a message, a pattern for ``field: message``, and the text before. Newest first."""
+_WARNINGS: Final = (
+    ("1.37", "is excluded from admission webhooks; this rule will have no effect"),
+    ("1.37", "x-kubernetes-list-type: set for items of type"),
+    ("1.36", "spec.externalIPs is deprecated"),
+    ("1.36", "are reserved for static manifest-based configurations"),
+    ("1.35", 'spec.trafficDistribution: "PreferClose" is deprecated'),
+    ("1.35", "spec.serviceAccountTokenInSecrets is unset"),
+    ("1.34", "is ignored for headless services"),
+    ("1.34", "unrecognized format "),
+)
+"""The release that added a warning, and a part of its text."""
+_REASONS: Final = {"Invalid value": "FieldValueInvalid", "Required value": "FieldValueRequired", "Forbidden": "FieldValueForbidden"}  # fmt: skip
+_ODD_ADDRESS: Final = re.compile(r'(non-standard (?:IP address|CIDR value) "[^"]*") is invalid')
+_VALUE: Final = re.compile(r"(?:Invalid value|Duplicate value|Unsupported value|Not found): (?=[\[{]|null)")
+
+
+def known_warnings(warnings: list[str], features: Features) -> list[str]:
+    later = [part for release, part in _WARNINGS if release not in features]
+    kept = [text for text in warnings if not any(part in text for part in later)]
+    if "1.36" in features:
+        return kept
+    return [
+        _ODD_ADDRESS.sub(r"\1 will be considered invalid in a future Kubernetes release", text)
+        for text in kept
+    ]
+
+
+def reworded(error: ApiError, features: Features, *, is_custom: bool) -> ApiError:
+    """An error of validation as the server's version words it. Other errors, also those of webhooks, stay as they are."""
+    details = error.details
+    if (
+        error.code != 422
+        or details is None
+        or not details.causes
+        or error.message.startswith("admission webhook")
+    ):
+        return error
+    said = _joined(details.causes)
+    if not error.message.endswith(said):
+        return error
+    causes = tuple(_older(cause, features, is_custom=is_custom) for cause in details.causes)
+    message = error.message.removesuffix(said) + _joined(causes)
+    return ApiError(error.code, error.reason, message, replace(details, causes=causes))
+
+
+def _joined(causes: tuple[StatusCause, ...]) -> str:
+    return aggregate(f"{cause.field}: {cause.message}" for cause in causes)
+
+
+def _older(cause: StatusCause, features: Features, *, is_custom: bool) -> StatusCause:
+    text = given = f"{cause.field}: {cause.message}"
+    for release, pattern, before in _ERRORS:
+        # The messages of a custom resource's own rules come from its CRD.
+        if release not in features and (not is_custom or cause.field.startswith("metadata")):
+            text = re.sub(pattern, before, text, count=1)
+    if text != given:
+        field, message = (
+            (cause.field, text[len(cause.field) + 2 :])
+            if text.startswith(f"{cause.field}: ")
+            else text.split(": ", 1)
+        )
+        reason = _REASONS.get(message.partition(":")[0], cause.reason)
+        cause = StatusCause(reason=reason, message=message, field=field)
+    if "1.34" not in features and (label := _VALUE.match(cause.message)):
+        try:
+            value, end = json.JSONDecoder().raw_decode(cause.message, label.end())
+            shown = _go_syntax(value, is_untyped=is_custom and not cause.field.startswith("metadata"))
+        except (ValueError, RecursionError):  # a struct, or a value that was cut
+            return cause
+        return replace(cause, message=f"{label[0]}{shown}{cause.message[end:]}")
+    return cause
+
+
+def _go_syntax(value: Any, *, is_untyped: bool) -> str:
+    """Before 1.34, values were printed with ``%#v``. Raises ValueError for structs, whose text has Go's pointers."""
+    if value is None:
+        return '"null"'
+    if is_untyped:
+        return _untyped(value)
+    if isinstance(value, list) and all(isinstance(each, str) for each in value):
+        return _untyped(value).replace("[]interface {}", "[]string", 1)
+    if isinstance(value, dict) and all(
+        isinstance(each, str) and not key[:1].isupper() for key, each in value.items()
+    ):
+        return _untyped(value).replace("interface {}", "string", 1)
+    raise ValueError(value)
+
+
+def _untyped(value: Any) -> str:
+    if isinstance(value, dict):
+        entries = ", ".join(f"{quote(key)}:{_untyped(value[key])}" for key in sorted(value))
+        return f"map[string]interface {{}}{{{entries}}}"
+    if isinstance(value, list):
+        return f"[]interface {{}}{{{', '.join(map(_untyped, value))}}}"
+    return (
+        quote(value)
+        if isinstance(value, str)
+        else "interface {}(nil)"
+        if value is None
+        else json.dumps(value)
+    )

@@ -1,0 +1,37 @@
+"""The Kubernetes version of the data in a store, which is kept beside the objects."""
+
+from typing import Final
+
+from kube.apimachinery.config_files import ConfigurationError
+from kube.apiserver.coordination import stored_authority
+from kube.base.version import KUBERNETES_VERSIONS
+from kube.store.kv import KV
+
+KEY: Final = b"/kube-actors/kubernetes-version"
+_UNRECORDED: Final = "1.37"
+"""The version of a cluster that has no such key. Earlier releases wrote none."""
+
+
+async def read_version(store: KV, wanted: str | None) -> str:
+    """The version to run: ``wanted``, or else the stored one. Raises ConfigurationError for a downgrade, and StoreError."""
+    if found := (await store.range(KEY)).kvs:
+        stored = found[0].value.decode(errors="replace")
+    elif (await store.range(stored_authority.KEY)).kvs:
+        stored = _UNRECORDED
+    else:  # a new store, or the objects of a real cluster
+        return wanted or KUBERNETES_VERSIONS[-1]
+    if stored not in KUBERNETES_VERSIONS:
+        raise ConfigurationError(f"the stored data is from Kubernetes {stored}: upgrade kube-actors")
+    if wanted is not None and KUBERNETES_VERSIONS.index(wanted) < KUBERNETES_VERSIONS.index(stored):
+        raise ConfigurationError(
+            f"the stored data is from Kubernetes {stored}, and can't be opened with {wanted}: "
+            f"choose {stored} or newer, or start without this data"
+        )
+    return wanted or stored
+
+
+async def record_version(store: KV, version: str) -> None:
+    """Raises StoreError."""
+    found = (await store.range(KEY)).kvs
+    if (found[0].value.decode() if found else _UNRECORDED) != version:
+        await store.optimistic_put(KEY, version.encode(), found[0].mod_revision if found else 0)
