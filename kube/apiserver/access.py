@@ -14,10 +14,11 @@ from kube.apimachinery.field import aggregate
 from kube.apiserver.admission.plugins.lookup import Lookup, Stores
 from kube.apiserver.authentication.bootstrap_tokens import BootstrapTokens
 from kube.apiserver.authentication.configuration import ANYONE, AuthenticationConfiguration
-from kube.apiserver.authentication.interface import MASTERS, TokenAuthenticator
+from kube.apiserver.authentication.interface import MASTERS, Authenticator, TokenAuthenticator
 from kube.apiserver.authentication.jwt import SigningKey
 from kube.apiserver.authentication.legacy_tokens import LegacyTokens
 from kube.apiserver.authentication.options import AuthenticationOptions
+from kube.apiserver.authentication.request_header import ProxyAuthenticator
 from kube.apiserver.authentication.service_account_claims import TokenIssuer
 from kube.apiserver.authentication.service_account_metrics import TokenMetrics
 from kube.apiserver.authentication.service_account_tokens import ServiceAccountTokens
@@ -52,7 +53,7 @@ if TYPE_CHECKING:
 class Access:
     """``service_account_key`` signs the tokens of service accounts (PEM). ``tokens`` are static ones. ``client``
     makes the client for identity providers and webhooks when it is first needed. ``has_gangs``: whether PodGroups are
-    served, for which some default roles have more rules.
+    served, for which some default roles have more rules. ``client_ca`` has all CAs of users' certificates.
     """
 
     def __init__(
@@ -66,18 +67,21 @@ class Access:
         clock: Clock,
         metrics: Metrics,
         has_gangs: bool = False,
+        client_ca: bytes = b"",
+        aggregates_roles: bool = True,
     ) -> None:
         self._client = client
         self._clock = clock
         self._metrics = metrics
-        self.policy = Policy(default_objects(has_gangs))
+        self.policy = Policy(default_objects(has_gangs, aggregated=aggregates_roles))
         self._authorization = authorization
         self.authorizer = UnionAuthorizer(*self._authorizers(authorization))
         self.guard = EscalationGuard(self.authorizer, self.policy)
         self.issuer = TokenIssuer(
             authentication.signing_key or SigningKey(service_account_key),
             authentication.service_account_issuer,
-            authentication.api_audiences,
+            authentication.api_audiences
+            or (authentication.service_account_issuer, *authentication.other_issuers),
             other_keys=authentication.other_keys,
             max_seconds=authentication.max_token_seconds,
         )
@@ -86,16 +90,20 @@ class Access:
         self._inside: tuple[TokenAuthenticator, ...] = (
             StaticTokens(tokens),
             LegacyTokens(self.issuer.keys, self._find, clock, self._note_use, token_metrics),
-            ServiceAccountTokens(self.issuer, self._find, clock, token_metrics),
+            *(
+                ServiceAccountTokens(self.issuer, self._find, clock, token_metrics, name)
+                for name in ("", *authentication.other_issuers)
+            ),
             BootstrapTokens(self._peek, clock),
         )
         self._bearer = bearer = BearerAuthenticator(
             *self._inside, *self._outside(authentication), audiences=self.issuer.audiences
         )
         anonymous = authentication.configuration.anonymous or ANYONE
-        self.authenticator = RequestAuthenticator(
-            CertificateAuthenticator(without_jumps(clock), metrics), bearer, anonymous=anonymous
-        )
+        certificates: Authenticator = CertificateAuthenticator(without_jumps(clock), metrics)
+        if authentication.request_header is not None:
+            certificates = ProxyAuthenticator(authentication.request_header, certificates, client_ca)
+        self.authenticator = RequestAuthenticator(certificates, bearer, anonymous=anonymous)
         self.reviews = access_reviews(
             self.authorizer, self.policy, self._gap, offload=offload
         ) | identity_reviews(bearer)

@@ -35,6 +35,7 @@ from kube.apiserver.aggregator.controller import Aggregator
 from kube.apiserver.aggregator.rest import DiscoveryRest, ExtensionRest
 from kube.apiserver.apiextensions.controller import DefinitionController
 from kube.apiserver.authentication.interface import loopback
+from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.authorization.follower import PolicyFollower
 from kube.apiserver.backend.interface import Backend
 from kube.apiserver.backend.verbs import Verbs
@@ -143,7 +144,7 @@ class Instance:
             clock.now(), chance.fork("front-proxy"), FRONT_PROXY
         )
         self._client_authorities = authority.certificate + options.authentication.client_ca
-        self._service_ip = str(ip_network(options.service_range)[1])
+        self._service_ip = str(ip_network(options.service_range.partition(",")[0])[1])
         """The address of the Service `kubernetes`, the first of the range."""
         self.table = builtin_table(options.runtime_config)
         self.registry = Registry(self.table)
@@ -163,6 +164,8 @@ class Instance:
             authorization=options.authorization,
             tokens=options.tokens,
             has_gangs=POD_GROUPS in self.table,
+            client_ca=self._client_authorities,
+            aggregates_roles=options.aggregates_roles,
             service_account_key=service_account_key or token_key(chance.fork("service-account-key")),
             client=lambda: self.outgoing.servers,
             clock=clock,
@@ -178,6 +181,7 @@ class Instance:
             authorizer=self.authorizer,
             controllers=options.controllers,
             service_range=options.service_range,
+            tuning=options.tuning,
             components={"etcd-0": self._store_check.check}
             | {name: partial(_absence, options, name) for name in ("controller-manager", "scheduler")},
             prepare_ips=lambda: self._service_addresses.start(),  # noqa: PLW0108  # it is made from the stores
@@ -191,7 +195,12 @@ class Instance:
             metrics=metrics,
         )
         self.backend = Verbs(
-            self.registry, self.authorizer, self._make_admission(), clock=clock, chance=chance
+            self.registry,
+            self.authorizer,
+            self._make_admission(),
+            clock=clock,
+            chance=chance,
+            tuning=options.tuning,
         )
         self.local: Backend = self.backend
         """What the components of this process call."""
@@ -288,6 +297,8 @@ class Instance:
         )
 
     def _make_aggregator(self, client: TypedClient, add: Add) -> Aggregator:
+        issued = RenewedPair(partial(self.front_proxy.client, "front-proxy-client", ()), self._host_now)
+        given = self.options.authentication.proxy_client
         return Aggregator(
             self.stores["apiregistration.k8s.io", "apiservices"].storage,
             self.stores["apiextensions.k8s.io", "customresourcedefinitions"].storage,
@@ -295,7 +306,7 @@ class Instance:
             client=client,
             add=add,
             outgoing=lambda: self.outgoing.servers,
-            identity=RenewedPair(partial(self.front_proxy.client, "front-proxy-client", ()), self._host_now),
+            identity=issued if given is None else partial(KeyPair, *given),
             lookups=(
                 Lookup(self.stores["", "services"]),
                 Lookup(self.stores["discovery.k8s.io", "endpointslices"]),
@@ -471,7 +482,9 @@ class Instance:
                 tasks=self._tasks,
                 clock=self._clock,
                 metrics=self.metrics,
+                seats=options.tuning.seats,
             ),
+            tuning=options.tuning,
             clock=self._clock,
             chance=self._chance,
             causes=self._causes,
@@ -482,8 +495,9 @@ class Instance:
         names, given = (options.host, advertised(options.host)), options.serving_certificate
         current = RenewedPair(lambda now: self.authority.server(now, names, self._service_ip), self._host_now)
         pair = current() if given is None else KeyPair(*given)
-        context = tls.server_context(pair, self._client_authorities)
-        if not options.authentication.client_ca:  # the user's authorities may have intermediate ones
+        proxies = options.authentication.request_header
+        context = tls.server_context(pair, self._client_authorities + (proxies.client_ca if proxies else b""))
+        if not options.authentication.client_ca and not proxies:  # the user's CAs may have intermediate ones
             tls.accept_expired(context)
         if given is None:
             self._tasks.start(
@@ -504,13 +518,16 @@ class Instance:
             address = Address(port=options.entrance.port, ip=options.entrance.ip)
         if self._session is not None:
             self._leases = MasterLeases(self._store, self._session, address)
+        proxies = options.authentication.request_header or RequestHeader(
+            client_ca=self.front_proxy.certificate
+        )
         return SystemObjects(
             self._bootstrap,
             self._clock,
             service_ip=self._service_ip,
             address=address or NO_SERVER,
             leases=self._leases,
-            authorities=(self._client_authorities.decode(), self.front_proxy.certificate.decode()),
+            authorities=(self._client_authorities.decode(), proxies),
         )
 
     async def wait_written(self) -> None:
@@ -519,7 +536,8 @@ class Instance:
 
     async def _write_policies(self) -> None:
         # Until the roles are written, the policy has their future content. Then it follows the store.
-        await self.hooks.run(Hook.ROLES, self._bootstrap.roles, self._follower.start)
+        roles = partial(self._bootstrap.roles, aggregated=self.options.aggregates_roles)
+        await self.hooks.run(Hook.ROLES, roles, self._follower.start)
         if self.options.listen:
             await self.hooks.run(Hook.FLOW_CONTROL, self._bootstrap.flow_control)
             await self.hooks.run(Hook.API_SERVICES, self._aggregator.start)

@@ -12,6 +12,7 @@ from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authorization.options import AuthorizationOptions
 from kube.apiserver.http.address import Entrance
 from kube.apiserver.storage.lease_manager import MAX_EXPIRING
+from kube.apiserver.tuning import Tuning
 
 if TYPE_CHECKING:
     from kube.apiserver.admission.plugins.simulated_tests import Unscripted
@@ -41,6 +42,10 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     serving_certificate: tuple[bytes, bytes] | None = None
     """A certificate and its key, PEM. None: the cluster's authority issues and renews one."""
     service_range: str = DEFAULT_CIDR
+    """One network, or one of each IP family with a comma between them."""
+    tuning: Tuning = Tuning()
+    aggregates_roles: bool = True
+    """Whether the controller clusterrole-aggregation runs, so that the default roles may start with its result."""
     enabled_plugins: frozenset[str] = frozenset()
     disabled_plugins: frozenset[str] = frozenset()
     unscripted: "Unscripted | None" = None

@@ -12,25 +12,39 @@ from kube.cli.errors import CommandError
 
 PYTHON: Final = (sys.executable, "-P", "-m")
 """With -P, a folder named kube beside the user's tests can't hide this package."""
+_HEAD: Final = b"#!/bin/sh\nexec "
 
 
-def write_programs(tool: str, programs: Mapping[str, Sequence[str]]) -> Path:
-    """``programs`` has the command that each script runs. Returns the folder. Raises CommandError."""
+def is_foreign(path: Path) -> bool:
+    """Whether there is a file that ``write_programs`` has not written."""
+    try:
+        with path.open("rb") as file:
+            text = file.read(8192)
+    except (FileNotFoundError, NotADirectoryError):
+        return False
+    except OSError:
+        return True
+    return not (text.startswith(_HEAD) and text.endswith(b' "$@"\n') and text.count(b"\n") == 2)
+
+
+def write_programs(tool: str, programs: Mapping[str, Sequence[str]], folder: Path | None = None) -> Path:
+    """``programs`` has the command that each script runs. Returns the folder, by default in the cache. Raises CommandError."""
     if os.name == "nt":
         raise CommandError(f"kube {tool} writes shell scripts, which Windows can't start: use it in WSL")
-    # Suites with other options may run at the same time, so each choice has a folder of its own.
-    folder = (
-        Path("~/.cache/kube-actors", tool).expanduser() / sha256(repr(programs).encode()).hexdigest()[:12]
-    )
+    remedy = "set HOME to a writable folder" if folder is None else "choose another --dir"
+    if folder is None:
+        # Suites with other options may run at the same time, so each choice has a folder of its own.
+        choice = sha256(repr(programs).encode()).hexdigest()[:12]
+        folder = Path("~/.cache/kube-actors", tool).expanduser() / choice
+    elif taken := [folder / name for name in programs if is_foreign(folder / name)]:
+        raise CommandError(f"{taken[0]} is another program: remove it, or {remedy}")
     try:
         folder.mkdir(parents=True, exist_ok=True)
         for name, command in programs.items():
             new = folder / f".{name}.{os.getpid()}"
-            new.write_bytes(os.fsencode(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n'))
+            new.write_bytes(_HEAD + os.fsencode(f'{shlex.join(command)} "$@"\n'))
             new.chmod(0o755)
             new.replace(folder / name)
     except OSError as error:
-        raise CommandError(
-            f"cannot write to {folder}: {error.strerror}; set HOME to a writable folder"
-        ) from None
+        raise CommandError(f"cannot write to {folder}: {error.strerror}; {remedy}") from None
     return folder

@@ -31,6 +31,10 @@ class AddressPool:
         self._size = network.num_addresses - 1  # the last one is IPv4's broadcast address
         self._is_ipv6 = network.version == 6
 
+    @property
+    def has_range(self) -> bool:
+        return self._size > 0
+
     def occupy(self, addresses: Collection[str]) -> None:
         """Mark the addresses that were taken before this process has started. The last one is the newest."""
         taken = [int(ipaddress.ip_address(address)) - self._prefix for address in addresses]

@@ -149,6 +149,8 @@ class ClusterApi:
             runtime_config=config.runtime_config,
             serving_certificate=cast("tuple[bytes, bytes] | None", config.serving_certificate),
             service_range=config.service_cluster_ip_range,
+            tuning=config.tuning,
+            aggregates_roles="clusterrole-aggregation" in self._controllers,
             enabled_plugins=frozenset(config.enable_admission_plugins),
             disabled_plugins=frozenset(config.disable_admission_plugins),
             unscripted=None if config.listen is None else self._unscripted_images,  # Helm needs HTTPS

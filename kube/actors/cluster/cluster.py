@@ -159,6 +159,7 @@ class Cluster:
             causes = self._tracing.causes
         system = self._system = ActorSystem(clock=guard, chance=chance, metrics=metrics, causes=causes)
         store = self._store = await self._cluster_store.open(system, chance)
+        await self._store_opened(store)
         if config.is_kept and config.seed is not None:
             # With the seed alone this run would repeat names and uids that are in the store.
             chance = system.chance = chance.fork(f"revision {await store.current_revision()}")
@@ -188,6 +189,9 @@ class Cluster:
             self._steps.begin("the API server was", state=self._api.obstacle)
             await instance.wait_written()
         _running(self._machines).plan_failures(tuple(self.nodes))
+
+    async def _store_opened(self, store: Store) -> None:
+        """For subclasses: called before the API server starts."""
 
     def _routes(self) -> Routes:
         from kube.apiserver.testbench import routes  # noqa: PLC0415  # most clusters don't serve them

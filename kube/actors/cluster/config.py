@@ -4,7 +4,7 @@ import inspect
 import os
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
-from ipaddress import IPv4Network
+from ipaddress import ip_network
 from itertools import count
 from pathlib import Path
 from socket import gethostname
@@ -21,10 +21,12 @@ from kube.apiserver.audit.options import AuditOptions
 from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authorization.options import AuthorizationOptions
 from kube.apiserver.coordination.control_planes import AT_THE_STORE
+from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.clock import Clock, LoopClock
 from kube.base.logging import get_logger
 from kube.base.version import minor_version
 from kube.client.leaderelection.candidate import ElectionConfig
+from kube.controllers.nodeipam import default_range
 from kube.cri.programs.rules import ImageRule
 from kube.etcd.client.config import Etcd3Config
 from kube.kubelet.config import EVICTION_ON_SHARED_DISKS, NODE_PREFIX, KubeletConfig
@@ -45,6 +47,7 @@ else:
     )  # most clusters have none, so they don't import them
 
 RUNTIMES: Final = ("simulated", "process", "oci", "containerd", "auto")
+_IPV6_PODS: Final = "fd00:10:244::/48"
 
 File = str | os.PathLike[str]
 Configuration = File | Mapping[str, Any]
@@ -120,7 +123,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """
     cluster_cidr: str = ""
     """The range of the pods' addresses. The default is 10.244.0.0/16, or a larger range if there are too many
-    nodes for that. With a comma and a second range, for IPv6, pods with real containers have addresses of both.
+    nodes for that. With a comma and a second range, for IPv6, pods have addresses of both.
     """
     node_mask: int = 24
     """The length of a node's prefix in the first range. In the second one it is 64."""
@@ -141,7 +144,11 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     disable_admission_plugins: Collection[str] = ()
     """The admission plugins to leave out, by kube-apiserver's names."""
     service_cluster_ip_range: str = DEFAULT_CIDR
-    """The addresses of Services, IPv4. Only a cluster in memory can have another range."""
+    """The addresses of Services. Only a cluster in memory can have another range. With simulated nodes it may be IPv6, or
+    one range of each family for dual-stack: ``"10.96.0.0/16,fd00:10:96::/112"``. Pods then have IPv6 addresses too.
+    """
+    tuning: Tuning = DEFAULT_TUNING
+    """The API server's limits and timeouts, which ``kube envtest`` takes from kube-apiserver's flags."""
     serving_certificate: tuple[bytes, bytes] | tuple[File, File] | None = None
     """The server's certificate and key, as PEM or files. Clients then need its authority instead of the one in
     ``kubeconfig()``.
@@ -283,16 +290,37 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
             from kube.apiserver.admission.plugins import names  # noqa: PLC0415  # most clusters have the default ones
 
             names.check(self.enable_admission_plugins, self.disable_admission_plugins)
-        if (addresses := self.service_cluster_ip_range) != DEFAULT_CIDR:
-            try:
-                size = IPv4Network(addresses).num_addresses
-            except ValueError as error:
-                raise ValueError(f"the service cluster IP range must be one IPv4 network: {error}") from None
-            least = 8 if self.runtimes() == {RUNTIMES[0]} else 16  # the DNS server has the tenth
-            if size < least:
-                raise ValueError(f"the service cluster IP range must be at least {least} IP addresses")
-            if self.is_shared or self.data_dir is not None:
-                raise ValueError("service_cluster_ip_range is for a cluster in memory")
+        if self.service_cluster_ip_range != DEFAULT_CIDR:
+            self._check_service_ranges()
+
+    def _check_service_ranges(self) -> None:
+        try:
+            ranges = [
+                ip_network(each.strip(), strict=False) for each in self.service_cluster_ip_range.split(",")
+            ]
+        except ValueError as error:
+            raise ValueError(f"the service cluster IP range must be one or two networks: {error}") from None
+        if len({each.version for each in ranges}) < len(ranges):
+            raise ValueError("the service cluster IP range can have only one network of each IP family")
+        is_simulated = self.runtimes() == {RUNTIMES[0]}
+        least = 8 if is_simulated else 16  # the DNS server has the tenth
+        if any(each.num_addresses < least for each in ranges):
+            raise ValueError(f"the service cluster IP range must be at least {least} IP addresses")
+        if self.is_shared or self.data_dir is not None:
+            raise ValueError("service_cluster_ip_range is for a cluster in memory")
+        force_setattr(self, "service_cluster_ip_range", ",".join(map(str, ranges)))
+        for each in (each for each in ranges if each.version == 6):
+            if each.prefixlen < 64:
+                raise ValueError(
+                    f"shortest allowed prefix length for service CIDR is 64, got {each.prefixlen}"
+                )
+            if not is_simulated:
+                raise ValueError(
+                    "Services can have IPv6 addresses only on simulated nodes: give one IPv4 range"
+                )
+            if not self.cluster_cidr:  # or else such Services would have no endpoints
+                pods = default_range(len(self.node_configs()), self.node_mask)
+                force_setattr(self, "cluster_cidr", f"{pods},{_IPV6_PODS}")
 
     def _check_host_images(self) -> None:
         if self.host_images:

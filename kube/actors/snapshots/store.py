@@ -47,12 +47,17 @@ def restore(front: Front, contents: Contents, encryption: bytes, chance: Chance)
     """Give the members of a new store in memory their first state, before they start. ``encryption`` is the copy's
     EncryptionConfiguration. Raises SnapshotError if that can't read the values.
     """
-    keys, revision = contents.keys, contents.revision
+    keys = contents.keys
     if encryption:
         keys = tuple(_encrypted(keys, encryption, chance))
     elif unreadable := next((kv for kv in keys if kv.content.startswith(_ENCRYPTED)), None):
         raise _needs_key(unreadable)
-    state = StateSnapshot(KVSnapshot(revision, revision, revision, keys), contents.leases)
+    load(front, contents.revision, keys, contents.leases)
+
+
+def load(front: Front, revision: int, keys: tuple[KeyValue, ...], leases: tuple[LeaseSnapshot, ...]) -> None:
+    """Like ``restore``, but the values stay as they are."""
+    state = StateSnapshot(KVSnapshot(revision, revision, revision, keys), leases)
     for replica in front.all():
         replica.storage.apply_snapshot(Snapshot(1, 1, ConfState(front.voters), state))
         replica.storage.save(HardState(term=1, commit=1), [], must_sync=False)
@@ -69,7 +74,7 @@ def _encrypted(keys: tuple[KeyValue, ...], configuration: bytes, chance: Chance)
             yield kv
             continue
         # The prefix of a custom resource is its group and plural. A built-in one has one or two parts.
-        first, second, *_ = kv.key.removeprefix(_OBJECTS).decode().split("/")
+        first, second, *_ = *kv.key.removeprefix(_OBJECTS).decode(errors="replace").split("/"), ""
         group, plural = builtin.get(f"{first}/{second}") or builtin.get(first) or (first, second)
         transformer = encryption.transformer(group, plural, chance.token)
         if not kv.content.startswith(_ENCRYPTED):

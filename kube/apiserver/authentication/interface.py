@@ -3,12 +3,15 @@
 Source of the semantics: k8s.io/apiserver/pkg/authentication, and the page "Authenticating".
 """
 
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 from msgspec import Struct, field
 from msgspec.structs import replace
 
 from kube.api.types.authentication_v1 import UserInfo
+
+if TYPE_CHECKING:
+    from multidict import CIMultiDict
 
 ALL_AUTHENTICATED: Final = "system:authenticated"
 ALL_UNAUTHENTICATED: Final = "system:unauthenticated"
@@ -45,6 +48,8 @@ class Credentials(Struct, frozen=True):
     """The request's, which decides whether it may be anonymous."""
     warnings: list[str] = field(default_factory=list)
     """Gets warnings for the client."""
+    headers: "CIMultiDict[str] | None" = None
+    """Those of the request, in which a proxy may name the user."""
 
     @property
     def bearer_token(self) -> str:

@@ -7,6 +7,7 @@ from msgspec import Struct
 
 from kube.apiserver.authentication.configuration import AuthenticationConfiguration
 from kube.apiserver.authentication.jwt import ALGORITHMS, SigningKey, VerifyingKey
+from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.authentication.service_account_claims import DEFAULT_ISSUER
 from kube.base.callbacks import require_sync
 
@@ -25,7 +26,7 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
     max_token_seconds: int = 0
     """The longest time for which a service account's token is valid; 0 for any."""
     api_audiences: tuple[str, ...] = ()
-    """A token must be for one of these audiences. By default the only one is the issuer."""
+    """A token must be for one of these audiences. By default they are the issuers."""
     configuration: AuthenticationConfiguration = AuthenticationConfiguration()
     """The other issuers whose tokens are accepted, and whether anonymous requests are."""
     changes: "Callable[[], AuthenticationConfiguration | None] | None" = None
@@ -35,6 +36,12 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
     webhook_seconds: float = 120.0
     """How long the webhook's answers are kept."""
     oidc_signing_algorithms: tuple[str, ...] = ALGORITHMS
+    other_issuers: tuple[str, ...] = ()
+    """Service account tokens of these issuers are accepted too."""
+    request_header: RequestHeader | None = None
+    """The proxies that may name users in headers. Extension servers are told to trust the same ones."""
+    proxy_client: tuple[bytes, bytes] | None = None
+    """The certificate and key that extension servers see, PEM. By default the cluster issues them."""
 
     def __post_init__(self) -> None:
         require_sync("changes", self.changes)

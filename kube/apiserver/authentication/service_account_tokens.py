@@ -82,8 +82,11 @@ class VerifiedClaims(Generic[C]):
 class ServiceAccountTokens:
     """Authenticates the tokens of an issuer. Objects are looked up for every request."""
 
-    def __init__(self, issuer: TokenIssuer, find: Find, clock: Clock, metrics: TokenMetrics) -> None:
-        self._claims = VerifiedClaims(issuer.issuer, issuer.keys, Claims)
+    def __init__(
+        self, issuer: TokenIssuer, find: Find, clock: Clock, metrics: TokenMetrics, name: str = ""
+    ) -> None:
+        """``name`` is another name under which the issuer has signed tokens."""
+        self._claims = VerifiedClaims(name or issuer.issuer, issuer.keys, Claims)
         self._find = find
         self._metrics = metrics
         self._clock = clock

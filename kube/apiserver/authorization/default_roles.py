@@ -39,12 +39,19 @@ _ANNOTATIONS: Final[Mapping[str, str]] = MappingProxyType({AUTO_UPDATE: "true"})
 _Rules = Mapping[str, tuple[PolicyRule, ...]]
 
 
-def default_objects(has_gangs: bool = False) -> tuple[AnyRole | AnyBinding, ...]:
+def default_objects(has_gangs: bool = False, *, aggregated: bool = True) -> tuple[AnyRole | AnyBinding, ...]:
     """All default roles and bindings, in upstream's order: cluster roles first, namespaced bindings last.
 
-    The rules of the aggregated roles are already gathered. ``has_gangs``: whether PodGroups are served.
+    ``has_gangs``: whether PodGroups are served. With ``aggregated``, the roles admin, edit and view already have the rules
+    that the controller would gather. Without it they have none, as on a kube-apiserver alone.
     """
-    return _default_objects(has_gangs)
+    objects = _default_objects(has_gangs)
+    if aggregated:
+        return objects
+    return tuple(
+        replace(each, rules=()) if isinstance(each, ClusterRole) and each.aggregation_rule else each
+        for each in objects
+    )
 
 
 @cache

@@ -22,6 +22,7 @@ from kube.apiserver.registry.context import Context, Observation
 from kube.apiserver.registry.metadata import with_namespace, without_duplicate_owners
 from kube.apiserver.registry.rest import Registry, Result
 from kube.apiserver.storage.interface import EventSink, WatchOptions
+from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.chance import Chance
 from kube.base.clock import Clock, without_jumps
 from kube.base.tasks import TaskOwner
@@ -38,7 +39,14 @@ class Verbs:
     """Implements ``backend.interface.DirectBackend``. ``chance`` is for uids and generated names."""
 
     def __init__(
-        self, registry: Registry, authorizer: Authorizer, admission: Chain, *, clock: Clock, chance: Chance
+        self,
+        registry: Registry,
+        authorizer: Authorizer,
+        admission: Chain,
+        *,
+        clock: Clock,
+        chance: Chance,
+        tuning: Tuning = DEFAULT_TUNING,
     ) -> None:
         self._registry = registry
         self._authorizer = authorizer
@@ -46,6 +54,7 @@ class Verbs:
         self._writes = Writes(authorizer, admission)
         self._clock = clock
         self._chance = chance
+        self._min_watch_seconds = tuning.min_request_timeout or MIN_WATCH_SECONDS
         self._tasks = TaskOwner("watch timers")
         self._timers = Timers(without_jumps(clock), self._tasks)
         self._targets: dict[tuple[str, str, str, str], Target] = {}
@@ -141,7 +150,7 @@ class Verbs:
         if self._tasks.closed:
             handle.finish()
         else:
-            seconds = asked.timeout_seconds or MIN_WATCH_SECONDS * (1 + self._chance.random())
+            seconds = asked.timeout_seconds or self._min_watch_seconds * (1 + self._chance.random())
             watch.begin(handle, self._timers.after(float(seconds), handle.finish).cancel)
         return watch
 

@@ -8,13 +8,13 @@ objects stay, and missing ones are added.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import ExitStack, asynccontextmanager
 from functools import partial
 from typing import Any, Final
 
 import msgspec
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from kube.api.helpers.legacy_tokens import SINCE, TRACKING, TRACKING_NAMESPACE, day_of, start_of
 from kube.api.helpers.services import RANGE_FINALIZER
@@ -26,6 +26,7 @@ from kube.api.types.scheduling_v1 import PriorityClass
 from kube.apimachinery.errors import ApiError, is_already_exists, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import Condition, ObjectMeta
 from kube.apimachinery.time import from_seconds
+from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.authorization.default_roles import default_objects, reconcile
 from kube.apiserver.bootstrap import kubernetes_service as kubernetes
 from kube.apiserver.flowcontrol import default_objects as flow_control
@@ -47,14 +48,6 @@ PRIORITY_CLASSES: Final = (
     ),
 )
 """Upstream's two classes, with the highest values that exist."""
-
-_FRONT_PROXY: Final[Mapping[str, Sequence[str]]] = {
-    "requestheader-allowed-names": ("front-proxy-client",),
-    "requestheader-extra-headers-prefix": ("X-Remote-Extra-",),
-    "requestheader-group-headers": ("X-Remote-Group",),
-    "requestheader-username-headers": ("X-Remote-User",),
-}
-"""The clients that an extension server trusts to name users, and the headers for it; as in kubeadm."""
 
 _AUTHENTICATION: Final = "extension-apiserver-authentication"
 _RESTORED: Final = (
@@ -119,9 +112,10 @@ class Bootstrap:
                 alarm.closed(error)
             yield alarm
 
-    async def roles(self) -> None:
+    async def roles(self, *, aggregated: bool = True) -> None:
         """Write the default roles and bindings. The namespaces must exist. Raises ApiError."""
-        await self._ensure_defaults(default_objects(POD_GROUPS in self._client.resources), reconcile)
+        wanted = default_objects(POD_GROUPS in self._client.resources, aggregated=aggregated)
+        await self._ensure_defaults(wanted, reconcile)
 
     async def priority_classes(self) -> None:
         """Raises ApiError."""
@@ -137,10 +131,10 @@ class Bootstrap:
         merge = kubernetes.merged_service if update else _keep
         await self._ensure([kubernetes.service(service_ip, port)], merge)
 
-    async def service_range(self, cidr: str, now: float) -> None:
+    async def service_range(self, cidrs: str, now: float) -> None:
         """The ServiceCIDR `kubernetes` with the addresses of Services. Raises ApiError."""
         metadata = ObjectMeta(name=kubernetes.NAME, finalizers=(RANGE_FINALIZER,))
-        wanted = ServiceCIDR(metadata=metadata, spec=ServiceCIDRSpec(cidrs=(cidr,)))
+        wanted = ServiceCIDR(metadata=metadata, spec=ServiceCIDRSpec(cidrs=tuple(cidrs.split(","))))
         await self._ensure([wanted], _keep)
         stored = await self._client.get(ServiceCIDR, kubernetes.NAME)
         if not any(condition.type == "Ready" for condition in stored.status.conditions):
@@ -170,13 +164,12 @@ class Bootstrap:
         for superfluous in kubernetes.superfluous(existing, slices):
             await self._delete(superfluous)
 
-    async def authentication(self, client_ca: str, front_proxy_ca: str) -> None:
-        """The ConfigMap `extension-apiserver-authentication`; both are PEM. Raises ApiError."""
-        data = {
-            "client-ca-file": client_ca,
-            "requestheader-client-ca-file": front_proxy_ca,
-            **{name: msgspec.json.encode(value).decode() for name, value in _FRONT_PROXY.items()},
-        }
+    async def authentication(self, client_ca: str, proxies: RequestHeader) -> None:
+        """The ConfigMap `extension-apiserver-authentication`; ``client_ca`` is PEM. Raises ApiError."""
+        data = {"client-ca-file": client_ca, "requestheader-client-ca-file": proxies.client_ca.decode()}
+        for name, value in asdict(proxies).items():
+            if name != "client_ca" and (value or name != "uid_headers"):
+                data[f"requestheader-{name.replace('_', '-')}"] = msgspec.json.encode(value).decode()
         metadata = ObjectMeta(name=_AUTHENTICATION, namespace="kube-system")
         await self._ensure([ConfigMap(metadata=metadata, data=data)], _merge_authentication)
 

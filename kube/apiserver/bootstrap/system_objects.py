@@ -6,6 +6,7 @@ from contextlib import aclosing
 from typing import Final
 
 from kube.apimachinery.errors import ApiError
+from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.bootstrap.kubernetes_service import Address
 from kube.apiserver.bootstrap.master_leases import MasterLeases
 from kube.apiserver.bootstrap.objects import Bootstrap
@@ -31,9 +32,9 @@ class SystemObjects:
         service_ip: str,
         address: Address,
         leases: MasterLeases | None,
-        authorities: tuple[str, str],
+        authorities: tuple[str, RequestHeader],
     ) -> None:
-        """``leases``: None if there is only one API server. ``authorities``: PEM, for users and the front proxy."""
+        """``leases``: None if there is only one API server. ``authorities``: the CAs of users (PEM), and the trusted proxies."""
         self._bootstrap = bootstrap
         self._clock = clock
         self._service_ip = service_ip

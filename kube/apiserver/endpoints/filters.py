@@ -19,7 +19,7 @@ from kube.apimachinery import gofmt
 from kube.apimachinery.errors import ApiError, bad_request, internal_error, timeout
 from kube.apimachinery.meta.v1 import StatusCause
 from kube.apimachinery.time import duration_nanoseconds
-from kube.apiserver.authentication.interface import ANONYMOUS, Credentials
+from kube.apiserver.authentication.interface import ANONYMOUS, MASTERS, Credentials
 from kube.apiserver.authentication.union import RequestAuthenticator
 from kube.apiserver.authentication.websocket import take_authorization
 from kube.apiserver.authorization.interface import (
@@ -41,9 +41,11 @@ from kube.apiserver.endpoints.resources import ResourceHandler
 from kube.apiserver.endpoints.warnings import warning_headers
 from kube.apiserver.flowcontrol.controller import FlowController, RejectedError
 from kube.apiserver.flowcontrol.matching import Digest
+from kube.apiserver.flowcontrol.max_in_flight import MaxInFlight
 from kube.apiserver.http.deadlines import Deadline
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, first, text
 from kube.apiserver.registry.context import Observation
+from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.cause import Causes, because
 from kube.base.chance import Chance
 from kube.base.clock import Clock
@@ -127,6 +129,7 @@ class FilterChain:
         auditor: "Auditor | None" = None,
         trace: Filter | None = None,
         test_bench: Sequence[Filter] = (),
+        tuning: Tuning = DEFAULT_TUNING,
     ) -> None:
         self._authenticator = authenticator
         self._authorizer = authorizer
@@ -141,7 +144,9 @@ class FilterChain:
         self._clock = clock
         self._chance = chance
         self._causes = causes
-        self._deadline = Deadline(REQUEST_TIMEOUT)
+        self._timeout = tuning.request_timeout or REQUEST_TIMEOUT
+        self._deadline = Deadline(self._timeout)
+        self._in_flight = MaxInFlight(tuning.max_requests_inflight, tuning.max_mutating_requests_inflight)
         self._log = get_logger(__name__)
         filters: list[Filter | None] = [
             self._measure,
@@ -152,7 +157,7 @@ class FilterChain:
             None if auditor is None else partial(_audit_request, auditor),
             self._impersonate,
             *test_bench,
-            self._wait_for_seat,
+            self._wait_for_seat if tuning.enable_priority_and_fairness else self._limit_in_flight,
             trace,
             self._authorize,
         ]
@@ -227,7 +232,7 @@ class FilterChain:
 
     async def _limit_time(self, inner: Inner, exchange: Exchange) -> Answer:
         if "timeout" in exchange.request.query:
-            async with asyncio.timeout(_time_allowed(exchange.request)):
+            async with asyncio.timeout(_time_allowed(exchange.request, self._timeout)):
                 return await inner(exchange)
         if exchange.info.verb in _BOUNDED:
             return await inner(exchange)
@@ -239,7 +244,9 @@ class FilterChain:
         authorization = request.header("Authorization")
         if request.upgrade == "websocket" and not authorization:
             authorization = take_authorization(request.headers)
-        credentials = Credentials(request.certificate, authorization, request.path, exchange.warnings)
+        credentials = Credentials(
+            request.certificate, authorization, request.path, exchange.warnings, request.headers
+        )
         began = self._access.stopwatch()
         try:
             user = await self._authenticator.authenticate(credentials)
@@ -278,9 +285,7 @@ class FilterChain:
         try:
             waiter = await self._flows.enter(flow)
         except RejectedError:
-            self._metrics.terminated(exchange.info, TOO_MANY)
-            exchange.headers.append(("Retry-After", "1"))
-            return text(TOO_MANY, "Too many requests, please try again later.\n")
+            return self._too_many(exchange)
         started = arrived if waiter is None else self._clock.monotonic()
         exchange.observation.waited += started - arrived
         try:
@@ -290,6 +295,21 @@ class FilterChain:
         if isinstance(answer, HttpResponse) and isinstance(answer.body, Iterator):
             answer.body = self._flows.counted(flow, answer.body)
         return answer
+
+    async def _limit_in_flight(self, inner: Inner, exchange: Exchange) -> Answer:
+        """Takes the place of priority and fairness if that is turned off."""
+        info = exchange.info
+        if info.subresource in _LONG_RUNNING or info.verb == "watch":
+            return await inner(exchange)
+        with self._in_flight.slot(is_write=info.verb not in _BOUNDED) as is_free:
+            if is_free or MASTERS in exchange.user.groups:
+                return await inner(exchange)
+        return self._too_many(exchange)
+
+    def _too_many(self, exchange: Exchange) -> Answer:
+        self._metrics.terminated(exchange.info, TOO_MANY)
+        exchange.headers.append(("Retry-After", "1"))
+        return text(TOO_MANY, "Too many requests, please try again later.\n")
 
     async def _authorize(self, inner: Inner, exchange: Exchange) -> Answer:
         """Refuse before routing and before the body is read, so that a refused user learns and costs nothing."""
@@ -384,16 +404,16 @@ def attributes_of(user: UserInfo, info: RequestInfo) -> Attributes:
     )
 
 
-def _time_allowed(request: HttpRequest) -> float:
+def _time_allowed(request: HttpRequest, limit: float) -> float:
     """The request's time in seconds, which the query can shorten. Raises ApiError 400."""
     asked = first(request.query, "timeout")
     if not asked:
-        return REQUEST_TIMEOUT
+        return limit
     try:
         seconds = duration_nanoseconds(asked) / 1e9
     except ValueError as error:
         raise bad_request(f"invalid timeout specified in the request URL - {error}") from None
-    return min(seconds, REQUEST_TIMEOUT) if seconds > 0 else REQUEST_TIMEOUT
+    return min(seconds, limit) if seconds > 0 else limit
 
 
 async def _failure(request: HttpRequest, error: ApiError) -> HttpResponse:

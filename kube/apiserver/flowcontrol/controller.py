@@ -20,7 +20,7 @@ from kube.apiserver.flowcontrol.fair_queue import Waiter
 from kube.apiserver.flowcontrol.matching import Digest, matches
 from kube.apiserver.flowcontrol.metrics import FlowMetrics, SchemaMetrics
 from kube.apiserver.flowcontrol.schemas import in_order, level_of, with_conditions
-from kube.apiserver.flowcontrol.seats import Level, Seats
+from kube.apiserver.flowcontrol.seats import SERVER_SEATS, Level, Seats
 from kube.base.cache import LruCache
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
@@ -78,6 +78,7 @@ class FlowController:
         tasks: TaskOwner,
         clock: Clock,
         metrics: Metrics,
+        seats: int = SERVER_SEATS,
     ) -> None:
         """`client` writes the conditions of schemas, in the background."""
         self._levels = levels
@@ -86,7 +87,7 @@ class FlowController:
         self._tasks = tasks
         self._clock = clock
         self._read: tuple[object, object] = (None, None)
-        self._seats = Seats(STEPS_PER_TURN)
+        self._seats = Seats(STEPS_PER_TURN, seats)
         self._is_turn_scheduled = False
         self._order: list[FlowSchema] = []
         self._by_name: dict[str, Level] = {}

@@ -8,9 +8,9 @@ from msgspec import Struct
 
 from kube.api.types.flowcontrol_v1 import PriorityLevelConfiguration
 from kube.apiserver.flowcontrol.fair_queue import FairQueue, Waiter
+from kube.apiserver.tuning import DEFAULT_TUNING
 
-SERVER_SEATS: Final = 600
-"""The sum of upstream's --max-requests-inflight and --max-mutating-requests-inflight."""
+SERVER_SEATS: Final = DEFAULT_TUNING.seats
 
 
 class Limits(Struct, frozen=True):
@@ -21,17 +21,17 @@ class Limits(Struct, frozen=True):
     upper: int
 
 
-def limits(levels: Iterable[PriorityLevelConfiguration]) -> dict[str, Limits]:
+def limits(levels: Iterable[PriorityLevelConfiguration], seats: int = SERVER_SEATS) -> dict[str, Limits]:
     """The limits of all levels by name, from their shares of the server's seats."""
     parts = {level.metadata.name: level.spec.limited or level.spec.exempt for level in levels}
     shares = {name: (part and part.nominal_concurrency_shares) or 0 for name, part in parts.items()}
     total = sum(shares.values()) or 1
     found = {}
     for name, part in parts.items():
-        nominal = -(-SERVER_SEATS * shares[name] // total)
+        nominal = -(-seats * shares[name] // total)
         lendable = _per_cent(nominal, (part and part.lendable_percent) or 0)
         borrowing = getattr(part, "borrowing_limit_percent", None)
-        most = nominal + (SERVER_SEATS if borrowing is None else _per_cent(nominal, borrowing))
+        most = nominal + (seats if borrowing is None else _per_cent(nominal, borrowing))
         found[name] = Limits(nominal, nominal - lendable, most)
     return found
 
@@ -65,9 +65,10 @@ class Level:
 class Seats:
     """Distributes the seats. Each level always has its lower limit, and may borrow what others leave."""
 
-    def __init__(self, steps_per_turn: float = math.inf) -> None:
+    def __init__(self, steps_per_turn: float = math.inf, seats: int = SERVER_SEATS) -> None:
         """After so many steps, the requests of a level wait for `next_turn`, even if there are seats."""
         self._steps_per_turn = steps_per_turn
+        self._seats = seats
         self._levels: dict[str, Level] = {}
         self._size = 0
         self._committed = 0
@@ -78,7 +79,7 @@ class Seats:
     def configure(self, configs: Iterable[PriorityLevelConfiguration]) -> Mapping[str, Level]:
         """The levels by name. Requests that run or wait keep their places, even if their level was deleted."""
         configs = tuple(configs)
-        found = limits(configs)
+        found = limits(configs, self._seats)
         for config in configs:
             name = config.metadata.name
             level = self._levels.setdefault(name, Level(name))

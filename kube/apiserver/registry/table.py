@@ -9,6 +9,8 @@ from functools import cache
 from types import MappingProxyType
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from kube.api.helpers.services import DEFAULT_CIDR
 from kube.api.resources import POD_GROUPS, Resource
 from kube.apiserver.authentication.service_account_claims import TokenIssuer
@@ -56,6 +58,7 @@ from kube.apiserver.registry.unattended import UNATTENDED, Unattended
 from kube.apiserver.registry.volumes import ClaimStrategy, VolumeStatusStrategy, VolumeStrategy
 from kube.apiserver.registry.workloads import DaemonSetStrategy, DeploymentStrategy
 from kube.apiserver.storage.interface import Storage
+from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 
 Name = tuple[str, str]
 """Group and plural."""
@@ -173,6 +176,7 @@ def install(
     components: Checks = MappingProxyType({}),
     prepare_ips: Callable[[], Awaitable[None]] | None = None,
     service_range: str = DEFAULT_CIDR,
+    tuning: Tuning = DEFAULT_TUNING,
 ) -> Mapping[Name, Store]:
     """Serve every resource of the registry's table. Returns the stores by group and plural.
 
@@ -199,12 +203,15 @@ def install(
         match row.group, row.plural:
             case "", "pods":
                 return PodStrategy(row, has_gangs=POD_GROUPS in registry.table)
+            case "", "events" if tuning.event_ttl != row.ttl:
+                return STRATEGIES.get(("", "events"), Strategy)(replace(row, ttl=tuning.event_ttl))
             case "", "services":
                 addresses, cidrs = (
                     store_of("networking.k8s.io", each) for each in ("ipaddresses", "servicecidrs")
                 )
                 ips = IPAllocator(service_range, addresses, cidrs.storage, prepare_ips)
-                allocator = ServiceAllocator(ServiceRange(service_range), ips, _storage(row, make_storage))
+                ranges = ServiceRange(service_range, *tuning.service_node_port_range)
+                allocator = ServiceAllocator(ranges, ips, _storage(row, make_storage))
                 return ServiceStrategy(row, allocator, store_of("", "endpoints"))
             case "resource.k8s.io", "resourceclaims" | "resourceclaimtemplates":
                 return DeviceClaimStrategy(row, store_of("", "namespaces"), authorizer)

@@ -1,9 +1,10 @@
-"""Reads X.509 certificates (RFC 5280). Nothing is verified here: the TLS library verifies client certificates."""
+"""Reads X.509 certificates (RFC 5280). The TLS library verifies the chains of client certificates."""
 
+from contextlib import suppress
 from typing import NamedTuple
 
 from cryptography import x509
-from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from cryptography.x509.oid import NameOID
 
@@ -32,6 +33,17 @@ def read(der: bytes) -> Certificate:
         )
     except (ValueError, x509.InvalidVersion, UnsupportedAlgorithm) as error:
         raise ValueError(f"malformed certificate: {error}") from None
+
+
+def is_issued_by(der: bytes, authorities: bytes) -> bool:
+    """Whether the certificate is one of the CAs (PEM), or was signed by one of them. Raises ValueError."""
+    found = x509.load_der_x509_certificate(der)
+    for authority in x509.load_pem_x509_certificates(authorities):
+        with suppress(ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
+            if found != authority:
+                found.verify_directly_issued_by(authority)
+            return True
+    return False
 
 
 def _attributes(name: x509.Name, oid: x509.ObjectIdentifier) -> tuple[str, ...]:

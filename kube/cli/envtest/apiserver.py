@@ -2,141 +2,130 @@
 
 import gc
 import os
-from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any, Final
 
 import click
 
-from kube.cli.errors import warn
-from kube.cli.flags.access_options import access, access_options
+from kube.base.version import KUBERNETES_VERSIONS, minor_version
+from kube.cli.envtest import other_flags, pflag
+from kube.cli.flags.access_options import access_options
 from kube.cli.flags.kubernetes_version import kubernetes_version_option
+from kube.cli.flags.leader_election import DURATION
 from kube.cli.flags.text import HOST, listed
 
+_FILE: Final = click.Path(path_type=Path, dir_okay=False, exists=True)
+_FLAGS: Final[dict[str, dict[str, Any]]] = {
+    "bind-address": {"default": "127.0.0.1", "type": HOST, "help": "The address to serve the API at."},
+    "secure-port": {"default": 6443, "type": click.IntRange(1, 65535), "help": "Its port."},
+    "cert-dir": {"type": click.Path(path_type=Path, file_okay=False), "help": "The folder with apiserver.crt and apiserver.key. They are made if they are missing."},
+    "tls-cert-file": {"type": _FILE, "help": "The server's certificate, in place of that in --cert-dir."},
+    "tls-private-key-file": {"type": _FILE, "help": "Its key."},
+    "etcd-servers": {"default": "", "help": "The etcd of kube envtest, which keeps the objects for the next start."},
+    "etcd-prefix": {"default": "/registry", "help": "Each prefix has its own objects. Clients of etcd see only those of /registry."},
+    "encryption-provider-config": {"type": _FILE, "help": "An EncryptionConfiguration."},
+    "tracing-config-file": {"type": _FILE, "help": "A TracingConfiguration."},
+    "service-cluster-ip-range": {"default": "10.0.0.0/24", "help": "The addresses of Services: one range, or one of each IP family."},
+    "service-node-port-range": {"default": "30000-32767", "help": "The node ports of Services."},
+    "enable-admission-plugins": {"default": "", "help": "Plugins besides the default ones."},
+    "disable-admission-plugins": {"default": "", "help": "Default plugins to leave out."},
+    "runtime-config": {"default": "", "help": "API versions to serve or not: GROUP/VERSION=true or false."},
+    "feature-gates": {"default": "", "help": "NAME=true or NAME=false."},
+    "emulated-version": {"default": "", "help": "The version of the API, in place of the one chosen with kube envtest."},
+    "enable-priority-and-fairness": {"default": True, "type": bool, "help": "If false, requests beyond the next two limits get 429 at once."},
+    "max-requests-inflight": {"default": 400, "help": "The limit of concurrent reads."},
+    "max-mutating-requests-inflight": {"default": 200, "help": "The limit of concurrent writes."},
+    "request-timeout": {"default": "1m", "type": DURATION, "help": "The time limit of a request."},
+    "min-request-timeout": {"default": 1800, "help": "The least seconds that a watch without timeoutSeconds lasts."},
+    "event-ttl": {"default": "1h", "type": DURATION, "help": "How long Events are kept."},
+    "requestheader-client-ca-file": {"type": _FILE, "help": "The CAs of proxies that may name users in headers."},
+    "requestheader-allowed-names": {"default": "", "help": "The common names of these proxies.  [default: any]"},
+    "requestheader-username-headers": {"default": "", "help": "The headers with the user's name."},
+    "requestheader-uid-headers": {"default": "", "help": "The headers with the user's UID."},
+    "requestheader-group-headers": {"default": "", "help": "The headers with the user's groups."},
+    "requestheader-extra-headers-prefix": {"default": "", "help": "The prefixes of headers with the user's extra fields."},
+    "proxy-client-cert-file": {"type": _FILE, "help": "The certificate that extension servers see."},
+    "proxy-client-key-file": {"type": _FILE, "help": "Its key."},
+}  # fmt: skip
 _LISTS: Final = (
-    "--api-audiences",
-    "--authorization-mode",
-    "--disable-admission-plugins",
-    "--enable-admission-plugins",
-    "--feature-gates",
-    "--runtime-config",
-)
-"""envtest repeats a flag for each of its values."""
-_FIXED: Final = {
-    "--allow-privileged": "true",
-    "--audit-log-format": "json",
-    "--audit-log-truncate-enabled": "false",
-    "--audit-log-version": "audit.k8s.io/v1",
-    "--audit-webhook-mode": "batch",
-    "--audit-webhook-truncate-enabled": "false",
-    "--audit-webhook-version": "audit.k8s.io/v1",
-    "--service-account-extend-token-expiration": "true",
-    "--service-account-lookup": "true",
-}
-"""Flags that can have only one value."""
-_HARMLESS: Final = {
-    "--advertise-address": "the address of --bind-address is advertised",
-    "--audit-log-batch-*": "each event is written at once",
-    "--audit-log-compress": "old files stay as they are",
-    "--audit-log-mode": "each event is written at once",
-    "--audit-webhook-batch-*-size": "batches have up to 400 events",
-    "--audit-webhook-batch-throttle-*": "batches are sent one after the other",
-    "--audit-webhook-initial-backoff": "the first retry comes after 10 s",
-    "--etcd-servers": "the data is kept in this process",
-    "--profiling": "there is no Go profiler",
-    "--shutdown-*": "the server stops at once",
-    "--vmodule": "-v sets the level of the whole log",
-}
-_NODE_CONTROLLERS: Final = ("nodeipam", "nodelifecycle")
-"""Without them a node does not become Ready, and keeps its first taint."""
+    "-admission-plugins", "-allowed-names", "-headers", "-headers-prefix", "api-audiences", "authorization-mode",
+    "emulated-version", "etcd-servers", "feature-gates", "oidc-signing-algs", "runtime-config",
+)  # fmt: skip
+"""The ends of the names of flags whose values add up. envtest repeats a flag for each value."""
 
 
 class _Command(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Reads flags in envtest's form, ``--name=value``, or ``--name`` for true."""
-        lists, others = dict[str, list[str]](), list[str]()
-        for arg in args:
-            flag, equals, value = arg.partition("=")
-            if why := next((why for pattern, why in _HARMLESS.items() if fnmatchcase(flag, pattern)), ""):
-                warn([f"{flag} has no effect: {why}"])
-            elif flag in _FIXED:
-                if (value if equals else "true") != _FIXED[flag]:
-                    raise click.UsageError(f"{flag} can only be {_FIXED[flag]} here")
-            elif flag in _LISTS and equals:
-                lists.setdefault(flag, []).extend(listed(value))
+        """Rewrites pflag's syntax into click's, and checks the flags that set nothing."""
+        own = {each.opts[-1][2:]: each for each in self.get_params(ctx) if isinstance(each, click.Option)}
+        switches = {name: other_flags.is_switch(name) for name in other_flags.FLAGS}
+        switches |= {name: each.type.name == "boolean" for name, each in own.items()}
+        given = dict[str, list[str]]()
+        for name, value in pflag.split(args, switches):
+            given.setdefault(name, []).append(value)
+        if "help" in given:
+            return super().parse_args(ctx, ["--help"])
+        rewritten = list[str]()
+        for name, values in given.items():
+            if name not in own:
+                other_flags.check(name, values[-1])
+            elif name == "service-account-issuer":
+                rewritten += [f"--{name}={values[0]}", *(f"--other-issuer={each}" for each in values[1:])]
             else:
-                others.append(f"-{arg}" if flag == "-v" else arg)
-        if len({arg for arg in others if arg.startswith("--service-account-issuer=")}) > 1:
-            raise click.UsageError(
-                "--service-account-issuer: there can be only one issuer here, so use envtest's Set, not Append"
-            )
-        joined = [f"{flag}={','.join(dict.fromkeys(values))}" for flag, values in lists.items()]
-        return super().parse_args(ctx, others + joined)
+                rewritten += [f"--{name}={each}" for each in _values(name, own[name], values)]
+        return super().parse_args(ctx, rewritten)
+
+
+def _values(name: str, option: click.Option, values: list[str]) -> list[str]:
+    if option.multiple:
+        return values
+    if name.endswith(_LISTS):
+        items = [item for each in values for item in pflag.convert(name, each, pflag.strings)]
+        if name in ("feature-gates", "emulated-version"):  # they may name the component
+            items = [item.strip().removeprefix("kube:").removeprefix("kube=") for item in items]
+        # Of two values for one gate the last counts, while authorizers keep their first place.
+        values = [",".join(items if name in ("feature-gates", "runtime-config") else dict.fromkeys(items))]
+    if option.type.name == "boolean":
+        return [str(pflag.convert(name, values[-1], pflag.boolean))]
+    if option.type.name.startswith("integer"):
+        return [str(pflag.convert(name, values[-1], pflag.integer))]
+    return values[-1:] if values[-1] or option.type is DURATION else []  # Go's empty string means not set
+
+
+def _options(function: Any) -> Any:
+    for name, settings in reversed(_FLAGS.items()):
+        function = click.option(f"--{name}", **settings)(function)
+    return function
 
 
 @click.command(cls=_Command)
 @click.option("--nodes", default=0, hidden=True)
 @click.option("--controllers", default="", hidden=True)
+@click.option("--other-issuer", "other_issuers", multiple=True, hidden=True)
 @kubernetes_version_option
-@click.option("--bind-address", default="127.0.0.1", type=HOST, help="The address to serve the API at.")
-@click.option("--secure-port", default=6443, type=click.IntRange(1, 65535), help="Its port.")
-@click.option(
-    "--cert-dir",
-    required=True,
-    type=click.Path(path_type=Path, file_okay=False),
-    help="The folder with apiserver.crt and apiserver.key. They are made if they are missing.",
-)
-@click.option("--service-cluster-ip-range", default="10.0.0.0/24", help="The addresses of Services.")
-@click.option("--enable-admission-plugins", default="", help="Plugins besides the default ones.")
-@click.option("--disable-admission-plugins", default="", help="Default plugins to leave out.")
-@click.option("--runtime-config", default="", help="API versions to serve: GROUP/VERSION=true.")
-@click.option(
-    "--feature-gates", default="", help="NAME=true or NAME=false. Most gates must keep their default."
-)
+@_options
 @click.option("-v", "--v", default=0, help="The log has warnings at 0, information from 1, and all from 4.")
+@click.option("--version", type=bool, help="Print the version of Kubernetes and exit.")
 @access_options
-def apiserver(  # noqa: PLR0917  # click passes them by name
-    nodes: int,
-    controllers: str,
-    kubernetes_version: str | None,
-    bind_address: str,
-    secure_port: int,
-    cert_dir: Path,
-    service_cluster_ip_range: str,
-    enable_admission_plugins: str,
-    disable_admission_plugins: str,
-    runtime_config: str,
-    feature_gates: str,
-    v: int,
-    **others: Any,
-) -> None:
-    """The API server of kube-actors with the flags of kube-apiserver, for envtest."""
+def apiserver(**flags: Any) -> None:
+    """The API server of kube-actors with the flags of kube-apiserver, for envtest.
+
+    Upstream's other flags are reported as having no effect, or refused.
+    """
+    for each in listed(flags["emulated_version"]):
+        flags["kubernetes_version"] = pflag.convert("emulated-version", each, minor_version)
+    if flags["version"]:
+        click.echo(f"Kubernetes v{flags['kubernetes_version'] or KUBERNETES_VERSIONS[-1]}.0")
+        return
     gc.disable()  # the start makes hardly any garbage; the running cluster enables it again
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     # envtest asks for the help before each start, so the help comes without the cluster.
     from kube.base import logging  # noqa: PLC0415  # see above
-    from kube.cli.envtest import features, process  # noqa: PLC0415  # as above
+    from kube.cli.envtest import process, settings  # noqa: PLC0415  # as above
     from kube.cli.runner import run  # noqa: PLC0415  # as above
 
-    logging.configure(level="DEBUG" if v >= 4 else "INFO" if v >= 1 else "WARNING")
-    if nodes and "Node" not in listed(others["authorization_mode"]):  # RBAC gives kubelets no rights
-        others["authorization_mode"] = f"Node,{others['authorization_mode']}"
-    settings = features.settings(
-        runtime_config, feature_gates, enable_admission_plugins, disable_admission_plugins, kubernetes_version
-    )
-    settings |= access(others) | {
-        "nodes": nodes,
-        "scheduler": nodes > 0,
-        "controllers": (*listed(controllers), *(_NODE_CONTROLLERS if nodes else ())),
-        "leader_election": False,
-        "namespace_deletion_delay": 0,
-        "listen": (bind_address, secure_port),
-        "test_bench": True,
-        "service_cluster_ip_range": service_cluster_ip_range,
-        "serving_certificate": process.serving_certificate(cert_dir, bind_address),
-        "watches_first": True,
-    }
-    run(process.serve(settings))
+    logging.configure(level="DEBUG" if flags["v"] >= 4 else "INFO" if flags["v"] >= 1 else "WARNING")
+    run(process.serve_with_etcd(settings.of_flags(flags), flags["etcd_servers"], flags["etcd_prefix"]))
 
 
 if __name__ == "__main__":

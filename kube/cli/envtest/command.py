@@ -1,13 +1,28 @@
-"""``kube envtest``: a folder of programs for ``KUBEBUILDER_ASSETS``."""
+"""``kube envtest``: a folder of programs for envtest, and for the tools that look for them elsewhere."""
 
+import platform
+import re
 import shutil
+import sys
 from pathlib import Path
+from typing import Final
 
 import click
 
-from kube.cli.flags.kubernetes_version import kubernetes_version_option
+from kube.base.version import KUBERNETES_VERSIONS, minor_version
+from kube.cli.errors import CommandError, warn
 from kube.cli.flags.options import controller_names
-from kube.cli.stand_ins import PYTHON, write_programs
+from kube.cli.stand_ins import PYTHON, is_foreign, write_programs
+
+_LAYOUTS: Final = {
+    "plain": "",
+    "setup-envtest": "k8s/{}",
+    "download-binary-assets": "{}",
+    "kube-api-test": "k8s/{}",
+}
+"""Where each tool looks below its folder. ``{}`` is a name such as 1.37.0-linux-amd64."""
+_GO_ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
+_NO_KUBECTL: Final = ("sh", "-c", "echo 'install kubectl, and run kube envtest again' >&2; exit 1")
 
 
 @click.command()
@@ -23,24 +38,80 @@ from kube.cli.stand_ins import PYTHON, write_programs
     metavar="NUMBER",
     help="Add simulated nodes, the scheduler and the controllers of nodes.  [default: none]",
 )
-@kubernetes_version_option
-def envtest(controllers: tuple[str, ...], nodes: int, kubernetes_version: str | None) -> None:
-    """Print a folder with etcd and kube-apiserver for the tests of Go operators.
+@click.option(
+    "--kubernetes-version",
+    "version",
+    metavar="VERSION",
+    help=f"The version of the API, {KUBERNETES_VERSIONS[0]} to {KUBERNETES_VERSIONS[-1]}. A patch number goes only into "
+    f"the folder's name.  [default: {KUBERNETES_VERSIONS[-1]}]",
+)
+@click.option(
+    "--dir",
+    "root",
+    type=click.Path(path_type=Path, file_okay=False),
+    help="Where to write the programs.  [default: in ~/.cache/kube-actors]",
+)
+@click.option(
+    "--layout",
+    default="plain",
+    show_default=True,
+    type=click.Choice(list(_LAYOUTS)),
+    help="The tool that looks for the programs in a subfolder of --dir.",
+)
+def envtest(
+    controllers: tuple[str, ...], nodes: int, version: str | None, root: Path | None, layout: str
+) -> None:
+    """Print a folder with etcd and kube-apiserver for the tests of operators.
 
     Use it as: export KUBEBUILDER_ASSETS=$(kube envtest)
     """
     chosen = [f"--nodes={nodes}", f"--controllers={','.join(controllers)}"]
-    if kubernetes_version:
-        chosen.append(f"--kubernetes-version={kubernetes_version}")
-    programs = {
+    release = _release(version or KUBERNETES_VERSIONS[-1])
+    if version:
+        chosen.append(f"--kubernetes-version={minor_version(version)}")
+    programs: dict[str, tuple[str, ...]] = {
         "etcd": (*PYTHON, "kube.cli.envtest.etcd"),
         "kube-apiserver": (*PYTHON, "kube.cli.envtest.apiserver", *chosen),
     }
-    if kubectl := _kubectl():
-        programs["kubectl"] = (kubectl,)
-    click.echo(write_programs("envtest", programs))
+    if root is None and layout != "plain":
+        raise click.UsageError(f"--layout {layout} needs --dir: the folder in which that tool looks")
+    machine = platform.machine()
+    name = f"{release}-{sys.platform}-{_GO_ARCHITECTURES.get(machine, machine)}"
+    folder = None if root is None else root.expanduser().absolute() / _LAYOUTS[layout].format(name)
+    if kubectl := _kubectl(folder, layout):
+        programs["kubectl"] = kubectl
+    folder = write_programs("envtest", programs, folder)
+    if layout != "plain":
+        others = sorted(each for each in folder.parent.glob("*/kube-apiserver") if is_foreign(each))
+        warn(
+            f"{each.parent} has the real programs, and may be chosen instead: move it away" for each in others
+        )
+    click.echo(folder)
 
 
-def _kubectl() -> str:
+def _release(version: str) -> str:
+    """The version with a patch number, as folders are named."""
+    try:
+        minor = minor_version(version)
+    except ValueError as error:
+        raise click.BadParameter(str(error), param_hint="'--kubernetes-version'") from None
+    patch = re.fullmatch(r"v?\d+\.\d+\.(\d+)", version)
+    return f"{minor}.{patch[1] if patch else 0}"
+
+
+def _kubectl(folder: Path | None, layout: str) -> tuple[str, ...]:
+    """The command of the script ``kubectl``, or () if none is to be written."""
     found = shutil.which("kubectl")
-    return str(Path(found).absolute()) if found else ""
+    if folder is not None:
+        own = folder / "kubectl"
+        if is_foreign(own) or (
+            found and Path(found).resolve() == own.resolve()
+        ):  # a script must not run itself
+            return ()
+    if found:
+        return (str(Path(found).absolute()),)
+    if layout == "kube-api-test":
+        raise CommandError("kube-api-test runs kubectl at each start: put kubectl on the PATH")
+    return (
+        _NO_KUBECTL if layout == "download-binary-assets" else ()
+    )  # if one is missing, envtest downloads all three

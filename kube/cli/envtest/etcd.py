@@ -1,52 +1,174 @@
-"""The program ``etcd`` of ``kube envtest``. envtest starts it and waits for ``/health``; nothing else uses it."""
+"""The program ``etcd`` of ``kube envtest``. It answers ``/health``, and relays other clients to ``shared_store``.
 
+Every start of a suite runs it twice, and few suites use it. So it imports little, not even click.
+"""
+
+import os
+import signal
 import socket
-from http import HTTPStatus
-from http.server import BaseHTTPRequestHandler
-from socketserver import ThreadingTCPServer
-from urllib.parse import urlsplit
+import sys
+import threading
+from collections.abc import Callable
+from contextlib import chdir, suppress
+from pathlib import Path
+from typing import Final, NoReturn
 
-import click
+from kube.cli.envtest.handover import GRANTED, REQUEST, SOCKET
 
-from kube.cli.errors import CommandError, warn
+_HELP: Final = """Usage: etcd [OPTIONS]
+
+  The store of the kube-apiserver beside it, with etcd's API.
+
+Options:
+  --listen-client-urls URL  Where to serve: http://HOST:PORT.
+  --data-dir FOLDER         Where the data is kept.  [default: default.etcd]
+"""
+_IMPLIED: Final = (
+    *("advertise-client-urls", "initial-advertise-peer-urls", "initial-cluster", "listen-peer-urls"),
+    *("unsafe-no-fsync", "wal-dir"),
+)
+"""Launchers pass these flags, which mean nothing to one member that never syncs."""
+_HEALTH: Final = b"GET /health"
+_HEALTHY: Final = (
+    b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 29\r\nConnection: close\r\n\r\n"
+    b'{"health":"true","reason":""}'
+)
 
 
-class _Health(BaseHTTPRequestHandler):
-    def do_GET(self) -> None:
-        if self.path != "/health":
-            self.send_error(HTTPStatus.NOT_FOUND, "This placeholder of etcd answers only /health")
+class _Etcd:
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
+        self._turn = threading.Lock()
+        """Held while the store changes hands."""
+        self._release: Callable[[], None] | None = None
+        """Set while this process holds the store."""
+
+    def handle(self, client: socket.socket) -> None:
+        with client, suppress(OSError):
+            head = b""
+            while b"\r\n\r\n" not in head and len(head) < 65536:  # the preface of HTTP/2 has it too
+                if not (data := client.recv(65536)):
+                    return
+                head += data
+            if head.startswith((_HEALTH + b" ", _HEALTH + b"?")):
+                client.sendall(_HEALTHY)
+            elif head == REQUEST:
+                self._hand_over(client)
+            else:
+                with self._connect() as holder:
+                    holder.sendall(head)
+                    responses = threading.Thread(target=_relay, args=(holder, client), daemon=True)
+                    responses.start()
+                    _relay(client, holder)
+                    responses.join()
+
+    def _hand_over(self, client: socket.socket) -> None:
+        with self._turn:
+            if self._release is not None:
+                self._release()
+                self._release = None
+            client.settimeout(60)
+            client.sendall(GRANTED + os.fsencode(self._folder).hex().encode() + b"\r\n")
+            client.recv(1)  # the API server closes the connection when it has the store
+
+    def _connect(self) -> socket.socket:
+        with self._turn:
+            with suppress(FileNotFoundError, ConnectionRefusedError):
+                return _dial(self._folder)
+            self._hold()
+            return _dial(self._folder)
+
+    def _hold(self) -> None:
+        import asyncio  # noqa: PLC0415  # see the module's docstring
+
+        from kube.base import logging  # noqa: PLC0415  # as above
+        from kube.cli.envtest.shared_store import SharedStore  # noqa: PLC0415  # as above
+        from kube.cli.errors import CommandError  # noqa: PLC0415  # as above
+
+        logging.configure(level="WARNING")
+        try:
+            store, released = SharedStore(self._folder), threading.Event()
+        except CommandError as error:
+            error.show()
             return
-        self.send_response(HTTPStatus.OK)
-        self.send_header("Content-Type", "application/json")
-        self.end_headers()
-        self.wfile.write(b'{"health":"true","reason":""}')
+        thread = threading.Thread(target=asyncio.run, args=(store.hold(released),), daemon=True)
+        thread.start()
+
+        def release() -> None:
+            released.set()
+            thread.join()
+
+        self._release = release
 
 
-class _Server(ThreadingTCPServer):
-    allow_reuse_address = daemon_threads = True
-
-    def __init__(self, host: str, port: int) -> None:
-        self.address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
-        super().__init__((host, port), _Health)
+def _dial(folder: Path) -> socket.socket:
+    with socket.socket(socket.AF_UNIX) as holder, chdir(folder):
+        holder.connect(SOCKET)
+        return holder.dup()
 
 
-@click.command(context_settings={"ignore_unknown_options": True})
-@click.option("--listen-client-urls", "url", required=True, help="Where /health is served: http://HOST:PORT.")
-@click.argument("others", nargs=-1)
-def etcd(url: str, others: tuple[str, ...]) -> None:
-    """A placeholder that answers /health. The kube-apiserver beside it keeps all data in its own memory."""
-    if others:
-        warn([f"this etcd stores nothing, so these flags have no effect: {' '.join(others)}"])
+def _relay(source: socket.socket, target: socket.socket) -> None:
+    with suppress(OSError):
+        while data := source.recv(65536):
+            target.sendall(data)
+    with suppress(OSError):
+        target.shutdown(socket.SHUT_RDWR)  # which ends the other direction too
+
+
+def read_flags(args: list[str]) -> dict[str, str]:
+    """Go's package flag takes one dash or two, and the value after ``=`` or as the next argument."""
+    flags, name = dict[str, str](), ""
+    for arg in args:
+        if arg.startswith("-"):
+            name, equals, value = arg.lstrip("-").partition("=")
+            flags[name], name = value, "" if equals else name
+        elif name:
+            flags[name], name = arg, ""
+        else:
+            _fail(f"{arg!r} is not a valid flag")
+    return flags
+
+
+def _listen(url: str) -> socket.socket:
+    host, _, port = url.removeprefix("http://").removesuffix("/").rpartition(":")
+    if not url.startswith("http://") or "," in url or not host or not port.isdigit():
+        _fail(f"--listen-client-urls is one URL of the form http://HOST:PORT, not {url!r}")
     try:
-        parts = urlsplit(url)
-        if parts.scheme != "http" or not parts.hostname or parts.port is None:
-            raise CommandError(f"--listen-client-urls is one URL of the form http://HOST:PORT, not {url!r}")
-        server = _Server(parts.hostname, parts.port)
-    except (OSError, ValueError) as error:
-        raise CommandError(f"--listen-client-urls: cannot listen on {url}: {error}") from None
-    with server:
-        server.serve_forever()
+        family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        return socket.create_server((host.strip("[]"), int(port)), family=family)
+    except (OSError, OverflowError) as error:
+        _fail(f"--listen-client-urls: cannot listen on {url}: {error}")
+
+
+def _fail(message: str) -> NoReturn:
+    sys.exit(f"Error: {message}")
+
+
+def main() -> None:
+    flags = read_flags(sys.argv[1:])
+    if "help" in flags or "h" in flags:
+        sys.stdout.write(_HELP)
+        return
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    listener = _listen(flags.pop("listen-client-urls", ""))
+    folder = Path(flags.pop("data-dir", "") or "default.etcd").absolute()
+    if (folder / "member").exists():
+        _fail(
+            f"--data-dir {folder} has the data of a real etcd, which can't be read here: give an empty folder"
+        )
+    try:
+        folder.mkdir(0o700, parents=True, exist_ok=True)
+    except OSError as error:
+        _fail(f"--data-dir: {error}")
+    if others := [f"--{name}" for name in flags if name not in _IMPLIED]:
+        sys.stderr.write(f"Warning: these flags of etcd have no effect: {' '.join(others)}\n")
+    etcd = _Etcd(folder)
+    while True:
+        with suppress(ConnectionError):
+            client = listener.accept()[0]
+            client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            threading.Thread(target=etcd.handle, args=(client,), daemon=True).start()
 
 
 if __name__ == "__main__":
-    etcd(prog_name="etcd")
+    main()

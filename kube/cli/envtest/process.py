@@ -4,48 +4,63 @@ import asyncio
 import gc
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
-from pathlib import Path
-from typing import Any
+from functools import partial
+from typing import TYPE_CHECKING, Any, cast
 
 from kube.actors.cluster.cluster import Cluster
-from kube.apiserver.http.tls import server_context
-from kube.apiserver.pki import CertificateAuthority, KeyPair
+from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.server import ListenError
-from kube.base.chance import Chance
-from kube.base.clock import SystemClock
-from kube.base.wire.pem import PEMError
+from kube.cli.envtest.shared_store import SharedStore, take_over
 from kube.cli.errors import CommandError
 from kube.cli.runner import at_signals, until
 from kube.cli.up.process import GC_THRESHOLDS
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
+from kube.store.kv import Store
+
+if TYPE_CHECKING:
+    from kube.store.local import LocalStore
 
 
-def serving_certificate(folder: Path, host: str) -> tuple[bytes, bytes]:
-    """The certificate and the key in ``--cert-dir``. As upstream, it makes them if both are missing. Raises CommandError."""
-    certificate, key = folder / "apiserver.crt", folder / "apiserver.key"
-    try:
-        if not certificate.exists() and not key.exists():
-            now = SystemClock().now()
-            authority = CertificateAuthority.create(now, Chance.system())
-            made = authority.server(now, (host,))
-            folder.mkdir(parents=True, exist_ok=True)
-            KeyPair(made.certificate + authority.certificate, made.key).write(folder, "apiserver")
-        pair = KeyPair(certificate.read_bytes(), key.read_bytes())
-        server_context(pair, b"")  # to name the flag if they are damaged
-    except (OSError, PEMError) as error:
-        raise CommandError(f"--cert-dir {folder}: {error}") from None
-    return pair.certificate, pair.key
+class _ClusterWithEtcd(Cluster):
+    """Continues with the data that the program ``etcd`` has kept, and shares its store with etcd's clients."""
+
+    def __init__(self, shared: SharedStore, **settings: Any) -> None:
+        if (state := shared.journal.state) is not None:
+            from kube.actors.snapshots.contents import Contents  # noqa: PLC0415  # a first start restores nothing
+            from kube.actors.snapshots.snapshot import Snapshot  # noqa: PLC0415  # as above
+
+            contents = Contents(
+                revision=state.revision, keys=state.keys, leases=state.leases, time=state.time
+            )
+            settings["snapshot"] = Snapshot(contents)
+        super().__init__(**settings)
+        self._shared = shared
+
+    async def _store_opened(self, store: Store) -> None:
+        await self._shared.share(cast("LocalStore", store), self._clock)
+
+    async def stop(self) -> None:
+        await self._shared.close_front()
+        await super().stop()
+
+
+async def serve_with_etcd(settings: dict[str, Any], servers: str, prefix: str) -> None:
+    """``servers`` and ``prefix`` are the flags ``--etcd-servers`` and ``--etcd-prefix``. Raises CommandError."""
+    shared = take_over(servers, prefix)
+    await serve(settings, make=Cluster if shared is None else partial(_ClusterWithEtcd, shared))
 
 
 async def serve(
-    settings: dict[str, Any], when_ready: Callable[[Cluster], AbstractContextManager[object]] = nullcontext
+    settings: dict[str, Any],
+    when_ready: Callable[[Cluster], AbstractContextManager[object]] = nullcontext,
+    make: Callable[..., Cluster] = Cluster,
 ) -> None:
     """``settings`` are the arguments of ``Cluster``, which runs in the context of ``when_ready``. Raises CommandError."""
     stopped = asyncio.Event()
     at_signals(stopped.set)
     try:
-        cluster = Cluster(**settings)
-    except ValueError as error:
+        cluster = make(**settings)
+    except (ValueError, ConfigurationError) as error:
         raise CommandError(str(error)) from None
     try:
         if await until(stopped, cluster.start()):
@@ -54,7 +69,13 @@ async def serve(
             gc.enable()
             with when_ready(cluster):
                 await until(stopped, cluster.wait())
-    except (ListenError, TimeoutError, RuntimeServiceError, RuntimeUnavailableError) as error:
+    except (
+        ListenError,
+        ConfigurationError,
+        TimeoutError,
+        RuntimeServiceError,
+        RuntimeUnavailableError,
+    ) as error:
         raise CommandError(str(error)) from None
     finally:
         await cluster.stop()

@@ -177,7 +177,7 @@ GROUPS: Final = {
 @click.option(
     "--service-cluster-ip-range",
     metavar="CIDR",
-    help="The IPv4 addresses of Services, for a cluster in memory.  [default: 10.96.0.0/12]",
+    help="The addresses of Services, for a cluster in memory. With simulated nodes, IPV4,IPV6 is dual-stack.  [default: 10.96.0.0/12]",
 )
 @click.option(
     "--enable-admission-plugins",

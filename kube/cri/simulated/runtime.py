@@ -80,6 +80,8 @@ class SimulatedRuntime:
         self._pods: dict[str, SimulatedPod] = {}
         self._containers: dict[str, SimulatedContainer] = {}
         self._addresses = AddressPool()
+        self._second_addresses: AddressPool | None = None
+        """Those of the second IP family, on a dual-stack node."""
         self._files = SimulatedFiles()
         self.delay = 0.0
         """Seconds that are added to the start of each container on this machine."""
@@ -92,7 +94,17 @@ class SimulatedRuntime:
         self._processes.listener = listener
 
     def set_pod_cidr(self, pod_cidr: str) -> None:
-        self._addresses.set_range(pod_cidr.partition(",")[0])
+        first, _, second = pod_cidr.partition(",")
+        self._addresses.set_range(first)
+        if second:
+            self._pool(1).set_range(second)
+
+    def _pool(self, index: int) -> AddressPool:
+        """The pool of a pod's first or second address."""
+        if not index:
+            return self._addresses
+        self._second_addresses = self._second_addresses or AddressPool()
+        return self._second_addresses
 
     def vanish(self) -> None:
         """Lose all pods and containers without an event, as when the machine loses power."""
@@ -117,8 +129,8 @@ class SimulatedRuntime:
         pod = self._pods[sandbox.uid] = SimulatedPod(sandbox, config)
         if self._programs is not None:
             pod.config = config
-        for ip in sandbox.ips:
-            self._addresses.reserve(ip)
+        for index, ip in enumerate(sandbox.ips):
+            self._pool(index).reserve(ip)
         for each, status in containers:
             behaviour = default = self._default(each)
             with suppress(RuntimeServiceError):  # the next start of the container reports the mistake
@@ -140,7 +152,9 @@ class SimulatedRuntime:
         return ""
 
     async def run_pod_sandbox(self, config: PodSandboxConfig, runtime_handler: str = "") -> str:  # noqa: ARG002  # all handlers are the same
-        ips = () if config.host_network else (self._addresses.take(),)
+        ips: tuple[str, ...] = () if config.host_network else (self._addresses.take(),)
+        if ips and self._second_addresses is not None and self._second_addresses.has_range:
+            ips += (self._second_addresses.take(),)
         status = PodSandboxStatus(
             id=f"{config.uid}/{config.attempt}" if config.attempt else config.uid,
             uid=config.uid,
@@ -166,8 +180,8 @@ class SimulatedRuntime:
             return
         for container in pod.containers:
             self._processes.end(container)
-        for ip in pod.sandbox.ips:
-            self._addresses.give_back(ip)
+        for index, ip in enumerate(pod.sandbox.ips):
+            self._pool(index).give_back(ip)
         pod.sandbox = replace(pod.sandbox, state=SandboxState.NOT_READY, ips=())
         pod.view = None
 

@@ -4,6 +4,7 @@ It runs on the loop on which it was made, starts no thread, and leaves no task w
 """
 
 import asyncio
+import socket
 import ssl
 from collections.abc import Callable
 from pathlib import Path
@@ -111,6 +112,11 @@ class EtcdServer:
         acceptor = UnixAcceptor(self._protocols(tls, pages_alone=pages_alone), tls)
         await acceptor.listen_at(path)
         self._acceptors.append(acceptor)
+
+    def serve(self, listening: socket.socket) -> None:
+        """Serve without TLS at a socket that listens already. The server closes it."""
+        self._acceptors.append(Acceptor(self._protocols(None, pages_alone=False)))
+        self._acceptors[-1].serve(listening)
 
     def _protocols(self, tls: ssl.SSLContext | None, *, pages_alone: bool) -> Callable[[], ServerProtocol]:
         """A function that creates the protocol of a connection."""

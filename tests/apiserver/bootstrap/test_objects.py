@@ -12,6 +12,7 @@ from kube.apimachinery.errors import ApiError, bad_request, conflict, not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.aggregator.api_services import local_services
 from kube.apiserver.authentication.interface import loopback
+from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.authorization.default_roles import default_objects
 from kube.apiserver.bootstrap.kubernetes_service import Address
 from kube.apiserver.bootstrap.objects import NAMESPACES, Bootstrap
@@ -87,7 +88,7 @@ async def everything(bootstrap, ip="192.0.2.7", port=6443, others=()):
     await bootstrap.namespaces()
     await bootstrap.roles()
     await bootstrap.priority_classes()
-    await bootstrap.authentication("users", "proxies")
+    await bootstrap.authentication("users", RequestHeader(client_ca=b"proxies"))
     await bootstrap.kubernetes_service("10.96.0.1", port)
     await bootstrap.kubernetes_endpoints((Address(port, ip), *others))
 

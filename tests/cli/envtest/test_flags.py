@@ -1,5 +1,10 @@
 """Each flag of ``kube-apiserver`` is honoured, reported or refused by name."""
 
+import os
+import re
+import shutil
+import subprocess
+from tempfile import TemporaryDirectory
 from typing import Any
 
 import click
@@ -9,20 +14,28 @@ from click.testing import CliRunner
 from kube import Cluster
 from kube.apiserver.admission.chain import Chain
 from kube.apiserver.admission.plugins.names import OPTIONAL_PLUGINS, PLUGINS
-from kube.cli.envtest import features
+from kube.apiserver.tuning import Tuning
+from kube.cli.envtest import other_flags
 from kube.cli.envtest.apiserver import apiserver
-from kube.cli.flags.access_options import access
+from kube.cli.envtest.settings import of_flags
 from kube.cli.main import kube
+from tests.e2e.harness import missing
 
 GANGS = "scheduling.k8s.io/v1beta1"
 
 
+def parse(*flags: str) -> dict[str, Any]:
+    with apiserver.make_context("kube-apiserver", list(flags)) as context:
+        return dict(context.params)
+
+
 def read(*flags: str) -> dict[str, Any]:
-    """The arguments of ``Cluster`` for the flags of features and of access."""
-    with apiserver.make_context("kube-apiserver", ["--cert-dir=unused", *flags]) as context:
-        given = context.params
-        names = "runtime_config", "feature_gates", "enable_admission_plugins", "disable_admission_plugins"
-        return features.settings(*(given[name] for name in names)) | access(given) | {"v": given["v"]}
+    """The arguments of ``Cluster``, without the server's certificate."""
+    with (
+        TemporaryDirectory() as folder,
+        apiserver.make_context("", [f"--cert-dir={folder}", *flags]) as context,
+    ):
+        return of_flags(context.params) | {"serving_certificate": None, "v": context.params["v"]}
 
 
 @pytest.mark.parametrize(
@@ -39,7 +52,16 @@ def read(*flags: str) -> dict[str, Any]:
         ("--enable-admission-plugins=Priority --disable-admission-plugins=Priority", "Priority is both"),
         ("--service-account-lookup=false", "--service-account-lookup can only be true"),
         ("--audit-log-truncate-enabled", "--audit-log-truncate-enabled can only be false"),
-        ("--service-account-issuer=https://a --service-account-issuer=https://b", "only one issuer"),
+        ("--max-requests-inflight=many", 'invalid argument "many" for "--max-requests-inflight"'),
+        ("--max-requests-inflight=0 --max-mutating-requests-inflight=0", "must add up to something positive"),
+        ("--profiling=no", 'invalid argument "no" for "--profiling"'),
+        ("--profiling false", "does not take any arguments"),
+        ("--insecure-port=0", "unknown flag: --insecure-port"),
+        ("-secure-port=1", "unknown shorthand flag: 's'"),
+        ("--event-ttl", "flag needs an argument: --event-ttl"),
+        ("--service-node-port-range=9-1", "--service-node-port-range: 9-1"),
+        ("--tls-min-version=VersionTLS13", "--tls-min-version can only be"),
+        (f"--tls-cert-file={os.devnull}", "--tls-private-key-file must be given together"),
         ("--service-account-jwks-uri=https://a", "--service-account-jwks-uri"),
     ],
 )
@@ -54,6 +76,8 @@ def test_what_cannot_be_honoured_is_refused_by_name(flags: str, message: str) ->
         ("--runtime-config=apps/v1=true,resource.k8s.io/v1beta2=true", "v1beta2 does not exist here"),
         ("--feature-gates=NodeSwap=false", "NodeSwap has no effect"),
         ("--audit-log-batch-max-size=1", "--audit-log-batch-max-size has no effect"),
+        ("--delete-collection-workers=10", "--delete-collection-workers has no effect"),
+        ("--requestheader-group-headers=X-Remote-Group", "no effect without --requestheader-client-ca-file"),
         ("--audit-log-path=audit.log", "nothing is audited"),
     ],
 )
@@ -75,9 +99,71 @@ def test_gates_switch_the_api_and_the_plugin_that_they_stand_for() -> None:
     assert found["disable_admission_plugins"] == {"NodeRestriction", "PodTopologyLabels"}
 
 
-@pytest.mark.parametrize("flags", ["-v=4", "--v=4", "-v 4"])
+@pytest.mark.parametrize("flags", ["-v=4", "--v=4", "-v 4", "-v4", "--v 4"])
 def test_the_level_of_the_log_is_read_in_each_of_its_forms(flags: str) -> None:
     assert read(*flags.split())["v"] == 4
+
+
+@pytest.mark.parametrize(
+    ("flags", "name", "value"),
+    [
+        ("--secure_port 0x10", "secure_port", 16),
+        ("--secure-port=1 --secure-port=010", "secure_port", 8),
+        ("--anonymous-auth --allow-privileged", "anonymous_auth", True),
+        ("--anonymous-auth=F", "anonymous_auth", False),
+        ("--client-ca-file=", "client_ca_file", None),
+        ('--api-audiences a,"b" --api-audiences=c --', "api_audiences", "a,b,c"),
+        (
+            "--feature-gates kube:A=true,A=false --feature-gates A=true",
+            "feature_gates",
+            "A=true,A=false,A=true",
+        ),
+        ("--emulated-version kube=1.34", "emulated_version", "1.34"),
+        ("--oidc-username-prefix -", "oidc_username_prefix", "-"),
+    ],
+)
+def test_flags_are_parsed_as_pflag_does(flags: str, name: str, value: object) -> None:
+    assert parse(*flags.split())[name] == value
+
+
+def test_tuning_flags_reach_the_cluster() -> None:
+    flags = "--event-ttl=2m --max-requests-inflight=9 --enable-priority-and-fairness=false --service-node-port-range=80+9"
+    assert read(*flags.split())["tuning"] == Tuning(
+        event_ttl=120,
+        max_requests_inflight=9,
+        enable_priority_and_fairness=False,
+        service_node_port_range=(80, 89),
+        request_timeout=60,
+        min_request_timeout=1800,
+    )
+
+
+@pytest.mark.long
+def test_each_flag_of_the_real_program_is_honoured_reported_or_refused(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    program = os.environ.get("KUBE_TEST_APISERVER") or shutil.which("kube-apiserver") or ""
+    if not program:
+        missing("kube-apiserver", "not installed, and KUBE_TEST_APISERVER names none")
+    text = subprocess.check_output([program, "--help"], text=True)
+    real = dict(re.findall(r"(?m)^ {2}(?:-\w, | {4})--([\w-]+) ?(\S*)", text))
+    assert len(real) > 150
+    own = {each.opts[-1][2:]: each for each in apiserver.params}
+    assert not own.keys() & other_flags.FLAGS.keys()
+    assert real.keys() - {"help"} <= own.keys() | other_flags.FLAGS.keys()
+    for name in real.keys() & own.keys() - {"version"}:
+        assert (own[name].type.name == "boolean") == (not real[name]), name
+    for name in real.keys() & other_flags.FLAGS.keys():
+        assert other_flags.is_switch(name) == (not real[name]), name
+        opposite = "false" if other_flags.FLAGS[name][0] == "true" else "true"
+        try:
+            parse(f"--{name}", "7s" if real[name] == "duration" else "7") if real[name] else parse(
+                f"--{name}={opposite}"
+            )
+            said = capsys.readouterr().err
+        except click.UsageError as error:
+            said = error.message
+        assert re.search(f"--{name} (has no effect|can only be|is not supported)", said)
 
 
 async def test_the_list_of_admission_plugins_is_that_of_a_server(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -98,7 +184,9 @@ async def test_the_list_of_admission_plugins_is_that_of_a_server(monkeypatch: py
     [
         ({"disable_admission_plugins": ["Serviceaccount"]}, "'Serviceaccount' is not one of"),
         ({"enable_admission_plugins": ["AlwaysDeny"]}, "'AlwaysDeny' is not one of"),
-        ({"service_cluster_ip_range": "fd00::/108"}, "one IPv4 network"),
+        ({"service_cluster_ip_range": "fd00::/108", "runtime": "oci"}, "only on simulated nodes"),
+        ({"service_cluster_ip_range": "10.0.0.0/24,10.1.0.0/24"}, "one network of each IP family"),
+        ({"service_cluster_ip_range": "10.0.0.0/24,fd00::/48"}, "shortest allowed prefix length"),
         ({"service_cluster_ip_range": "10.0.0.0/30"}, "at least 8"),
         ({"service_cluster_ip_range": "10.0.0.0/29", "runtime": "oci"}, "at least 16"),
         ({"service_cluster_ip_range": "10.0.0.0/24", "data_dir": "data"}, "in memory"),

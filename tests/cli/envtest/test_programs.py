@@ -56,7 +56,9 @@ def reserved_port() -> Iterator[int]:
 
 
 @contextmanager
-def started(program: Path, flags: list[str], health: HTTPConnection, path: str) -> Iterator[None]:
+def started(
+    program: Path, flags: list[str], health: HTTPConnection, path: str
+) -> Iterator[subprocess.Popen[bytes]]:
     assert b"--insecure-port" not in subprocess.check_output([program, "--help"])
 
     def is_healthy() -> bool:
@@ -70,10 +72,11 @@ def started(program: Path, flags: list[str], health: HTTPConnection, path: str) 
     with subprocess.Popen([program, *flags], stdout=subprocess.DEVNULL) as process:
         try:
             until(is_healthy)
-            yield
+            yield process
+            was_killed = process.returncode == -9
         finally:
             process.terminate()
-    assert process.returncode == (-15 if program.name == "etcd" else 0)
+    assert was_killed or process.returncode == (-15 if program.name == "etcd" else 0)
 
 
 class Plane:

@@ -121,11 +121,11 @@ class Operation:
         await self._allocator.ips.take(self._ctx, self._service, ip)
         self._ips.append(ip)
 
-    async def next_ip(self) -> str:
+    async def next_ip(self, family: str) -> str:
         """Raises AllocationError, ApiError."""
         if self._ctx.dry_run:
-            return self._allocator.ips.example()
-        ip = await self._allocator.ips.next(self._ctx, self._service)
+            return self._allocator.ips.example(family)
+        ip = await self._allocator.ips.next(self._ctx, self._service, family)
         self._ips.append(ip)
         return ip
 

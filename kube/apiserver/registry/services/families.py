@@ -1,4 +1,4 @@
-"""ipFamilyPolicy and ipFamilies of a service in a cluster of one family, IPv4.
+"""ipFamilyPolicy and ipFamilies of a service.
 
 Source of the semantics: pkg/registry/core/service/storage/alloc.go (initIPFamilyFields); KEP-563.
 """
@@ -18,14 +18,20 @@ from kube.apimachinery.field import FieldError, Path, invalid
 IPV4: Final = "IPv4"
 IPV6: Final = "IPv6"
 SINGLE: Final = "SingleStack"
+PREFER_DUAL: Final = "PreferDualStack"
 REQUIRE_DUAL: Final = "RequireDualStack"
 _SPEC: Final = Path("spec")
 _POLICY: Final = _SPEC.child("ipFamilyPolicy")
 
 
-def with_families(spec: ServiceSpec, old: ServiceSpec | None, name: str) -> ServiceSpec:
-    """The spec with default values for policy and families. Raises ApiError (422)."""
-    if spec.type == EXTERNAL_NAME:
+def with_families(
+    spec: ServiceSpec, old: ServiceSpec | None, name: str, configured: tuple[str, ...]
+) -> ServiceSpec:
+    """The spec with default values for policy and families. ``configured`` are the cluster's, the primary one first.
+
+    Raises ApiError (422).
+    """
+    if spec.type == EXTERNAL_NAME or (old is not None and _keeps_preference(spec, old)):
         return spec
     headless = spec.cluster_ip == CLUSTER_IP_NONE
     selectorless = headless and not spec.selector
@@ -41,18 +47,25 @@ def with_families(spec: ServiceSpec, old: ServiceSpec | None, name: str) -> Serv
     if errors:
         raise invalid_object("Service", name, errors)
     changes: dict[str, Any] = _reduced(spec, old, policy, errors)
-    families = _inferred(replace(spec, **changes), errors)
+    families = _inferred(replace(spec, **changes), configured, errors)
     if errors:
         raise invalid_object("Service", name, errors)
-    if selectorless:
-        families = families or (IPV4,)
-        if len(families) < 2 and policy != SINGLE:
-            families = (*families, IPV6 if families[0] == IPV4 else IPV4)
-        return replace(spec, **{**changes, "ip_families": families})
-    _check_configured(policy, families, errors)
+    if not selectorless:
+        _check_configured(policy, families, configured, errors)
     if errors:
         raise invalid_object("Service", name, errors)
-    return replace(spec, **{**changes, "ip_families": families or (IPV4,)})
+    families = families or configured[:1]
+    if len(families) == 1 and policy != SINGLE and (selectorless or len(configured) == 2):
+        families = (*families, IPV6 if families[0] == IPV4 else IPV4)
+    return replace(spec, **{**changes, "ip_families": families})
+
+
+def _keeps_preference(spec: ServiceSpec, old: ServiceSpec) -> bool:
+    """A PreferDualStack service is not upgraded by an unrelated update after the cluster has become dual-stack."""
+    return spec.ip_family_policy == PREFER_DUAL and all(
+        getattr(spec, name) == getattr(old, name)
+        for name in ("type", "ip_family_policy", "cluster_ips", "ip_families")
+    )
 
 
 def _reduced(
@@ -62,6 +75,11 @@ def _reduced(
     changes: dict[str, Any] = {}
     ips, families = spec.cluster_ips, spec.ip_families
     if policy != SINGLE:
+        release = "must be 'SingleStack' to release the secondary {}"
+        if old is not None and 0 < len(ips) < len(old.cluster_ips):
+            errors.append(invalid(_POLICY, policy, release.format("cluster IP")))
+        if old is not None and 0 < len(families) < len(old.ip_families):
+            errors.append(invalid(_POLICY, policy, release.format("IP family")))
         return changes
     if old is not None and ips == old.cluster_ips and len(ips) > 1:
         changes["cluster_ips"] = ips = ips[:1]
@@ -75,7 +93,7 @@ def _reduced(
     return changes
 
 
-def _inferred(spec: ServiceSpec, errors: list[FieldError]) -> tuple[str, ...]:
+def _inferred(spec: ServiceSpec, configured: tuple[str, ...], errors: list[FieldError]) -> tuple[str, ...]:
     """The families, including those of the given addresses."""
     families = spec.ip_families
     for at, ip in enumerate(spec.cluster_ips):
@@ -83,19 +101,22 @@ def _inferred(spec: ServiceSpec, errors: list[FieldError]) -> tuple[str, ...]:
             break
         if at < len(families):
             continue
-        if is_ipv6(ip):
+        family = IPV6 if is_ipv6(ip) else IPV4
+        if family not in configured:
             where = _SPEC.child("clusterIPs").index(at)
-            errors.append(invalid(where, spec.cluster_ips, f"{IPV6} is not configured on this cluster"))
+            errors.append(invalid(where, spec.cluster_ips, f"{family} is not configured on this cluster"))
         else:
-            families = (*families, IPV4)
+            families = (*families, family)
     return families
 
 
-def _check_configured(policy: str, families: tuple[str, ...], errors: list[FieldError]) -> None:
-    if policy == REQUIRE_DUAL:
+def _check_configured(
+    policy: str, families: tuple[str, ...], configured: tuple[str, ...], errors: list[FieldError]
+) -> None:
+    if policy == REQUIRE_DUAL and len(configured) < 2:
         why = "this cluster is not configured for dual-stack services"
         errors.append(invalid(_POLICY, policy, why))
     for at, family in enumerate(families):
-        if family != IPV4:
+        if family not in configured:
             where = _SPEC.child("ipFamilies").index(at)
             errors.append(invalid(where, family, "not configured on this cluster"))

@@ -6,7 +6,7 @@ KEP-3070 (the lower part of a range is used automatically only when the upper pa
 
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address, IPv6Address, ip_network
 from typing import Final
 
 from kube.api.types.core_v1 import Service
@@ -15,7 +15,7 @@ from kube.api.validation.checks import parse_cidr, parse_ip
 from kube.apimachinery.errors import ApiError, is_already_exists
 from kube.apimachinery.gofmt import quote
 from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.services.ip_addresses import ip_address, name_of
+from kube.apiserver.registry.services.ip_addresses import family_of, ip_address, name_of
 from kube.apiserver.registry.services.number_allocator import FULL, AllocationError, Span
 from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.errors import StorageError
@@ -24,6 +24,9 @@ from kube.store.errors import StoreError
 
 ALLOCATED: Final = "provided IP is already allocated"
 OUT_OF_NETWORK: Final = "the provided network does not match the current range"
+
+_Spans = dict[str, list[Span]]
+"""By IP family."""
 
 
 class InvalidAddressError(AllocationError):
@@ -36,7 +39,7 @@ class InvalidAddressError(AllocationError):
 
 
 class IPAllocator:
-    """``default``: the network of the ServiceCIDR `kubernetes`, which some clusters don't store.
+    """``default``: the networks of the ServiceCIDR `kubernetes`, which some clusters don't store, with a comma between them.
 
     ``prepare`` waits until all stored Services have their IPAddresses, which earlier releases did not write.
     """
@@ -44,7 +47,9 @@ class IPAllocator:
     def __init__(
         self, default: str, addresses: Store, ranges: Storage, prepare: Callable[[], Awaitable[None]] | None
     ) -> None:
-        self._default = default
+        self._default = {family_of(cidr): cidr for cidr in default.split(",")}
+        self.families = tuple(self._default)
+        """The cluster's IP families, the primary one first."""
         self._addresses = addresses
         self.ranges = ranges
         self._prepare = prepare
@@ -57,13 +62,14 @@ class IPAllocator:
         if not await self.write(ctx, service, ip):
             raise AllocationError(ALLOCATED)
 
-    async def next(self, ctx: Context, service: Service) -> str:
-        """Allocate any free IP to a Service. Raises AllocationError, ApiError."""
+    async def next(self, ctx: Context, service: Service, family: str) -> str:
+        """Allocate any free IP of a family to a Service. Raises AllocationError, ApiError."""
         await self._prepared()
         addresses = self._addresses
-        for span in await self._spans():
+        address = IPv4Address if family == "IPv4" else IPv6Address
+        for span in (await self._spans())[family]:
             for number in span.search(ctx.chance):
-                ip = str(IPv4Address(number))
+                ip = str(address(number))
                 if addresses.storage.peek(addresses.unchecked_key("", ip)) is not None:
                     continue
                 if await self.write(ctx, service, ip):
@@ -78,13 +84,14 @@ class IPAllocator:
     async def try_take(self, ip: str) -> None:
         """What a dry run does instead of ``take``. Raises AllocationError."""
         if not _contains(await self._spans(), ip):
+            valid = self._default.get(family_of(ip), "")
             raise AllocationError(
-                f"the provided IP ({ip}) is not in the valid range. The range of valid IPs is {self._default}"
+                f"the provided IP ({ip}) is not in the valid range. The range of valid IPs is {valid}"
             )
 
-    def example(self) -> str:
+    def example(self, family: str) -> str:
         """What a dry run shows instead of a free IP."""
-        return self._default.partition("/")[0]
+        return self._default[family].partition("/")[0]
 
     async def _prepared(self) -> None:
         """Raises ApiError."""
@@ -108,39 +115,44 @@ class IPAllocator:
     def covers(self, ip: str) -> bool:
         """Whether any range has this IP, usable or not, as far as the cache of ranges knows."""
         cidrs = {
-            self._default,
+            *self._default.values(),
             *(cidr for entry in self.ranges.peek_all() for cidr in entry.object.spec.cidrs),
         }
         return _contains(_spans_of(cidrs), ip)
 
-    async def _spans(self) -> tuple[Span, ...]:
+    async def _spans(self) -> _Spans:
         """The addresses of the usable ranges, the default one first. Raises ApiError."""
         await self.ranges.start()
         memo = self.ranges.memo
         if IPAllocator not in memo:
-            usable = {self._default: True}
+            usable = dict.fromkeys(self._default.values(), True)
             stored = [entry.object for entry in self.ranges.peek_all()]
             for found in sorted(stored, key=_is_usable):
                 usable.update(dict.fromkeys(found.spec.cidrs, _is_usable(found)))
             memo[IPAllocator] = _spans_of(cidr for cidr, is_usable in usable.items() if is_usable)
-        spans: tuple[Span, ...] = memo[IPAllocator]
+        spans: _Spans = memo[IPAllocator]
         return spans
 
 
-def _spans_of(cidrs: Iterable[str]) -> tuple[Span, ...]:
-    """Leaves out IPv6 ranges and invalid ones."""
-    return tuple(addresses_in(str(each)) for each in map(parse_cidr, cidrs) if isinstance(each, IPv4Network))
+def _spans_of(cidrs: Iterable[str]) -> _Spans:
+    """Leaves out invalid ranges."""
+    spans: _Spans = {"IPv4": [], "IPv6": []}
+    for network in filter(None, map(parse_cidr, cidrs)):
+        spans[f"IPv{network.version}"].append(addresses_in(str(network)))
+    return spans
 
 
-def _contains(spans: tuple[Span, ...], ip: str) -> bool:
+def _contains(spans: _Spans, ip: str) -> bool:
     address = parse_ip(ip)
-    return isinstance(address, IPv4Address) and any(span.first <= int(address) <= span.last for span in spans)
+    return address is not None and any(
+        span.first <= int(address) <= span.last for span in spans[f"IPv{address.version}"]
+    )
 
 
 def addresses_in(cidr: str) -> Span:
     """The addresses of a network. Its lower part has a sixteenth of them, at least 16 and at most 256 (KEP-3070)."""
-    network = IPv4Network(cidr)
-    first, last = int(network.network_address) + 1, int(network.broadcast_address) - 1
+    network = ip_network(cidr)
+    first, last = int(network.network_address) + 1, int(network.broadcast_address) - (network.version == 4)
     size = last - first + 1
     return Span(first, last, 0 if size < 16 else min(max(16, size // 16), 256))
 

@@ -1,6 +1,6 @@
 """Services: they get cluster IPs and node ports, keep them in updates, and lose them when their type changes.
 
-The cluster has one IP family, IPv4. Source of the semantics: pkg/registry/core/service (strategy.go,
+Source of the semantics: pkg/registry/core/service (strategy.go,
 storage/alloc.go, storage/storage.go); the page "Service"; KEP-563 (IP families).
 """
 
@@ -47,14 +47,16 @@ class ServiceStrategy(Strategy):
         operation = Operation(self._allocator, ctx, new)
         undo.append(operation.undo)
         if old is None:
-            spec = with_families(_normalized(new.spec), None, name)
-            spec = await _with_cluster_ip(spec, operation, name)
+            spec = with_families(_normalized(new.spec), None, name, self.ips.families)
+            spec = await _with_cluster_ips(spec, operation, name)
             spec = _with_new_ports(spec, operation, name)
         else:
             spec = _normalized_update(_with_known_values(new.spec, old.spec), old.spec)
-            spec = with_families(spec, old.spec, name)
+            spec = with_families(spec, old.spec, name, self.ips.families)
             if not _needs_cluster_ip(old.spec):
-                spec = await _with_cluster_ip(spec, operation, name)
+                spec = await _with_cluster_ips(spec, operation, name)
+            elif len(spec.ip_families) > len(old.spec.ip_families) == 1:
+                spec = await _with_cluster_ips(spec, operation, name, held=1)
             spec = _with_changed_ports(spec, old.spec, operation, name)
         spec = _with_health_port(spec, None if old is None else old.spec, operation)
         return replace(new, spec=spec)
@@ -158,25 +160,26 @@ def _with_known_ports(new: tuple[ServicePort, ...], old: tuple[ServicePort, ...]
 # cluster IPs
 
 
-async def _with_cluster_ip(spec: ServiceSpec, operation: Operation, name: str) -> ServiceSpec:
+async def _with_cluster_ips(spec: ServiceSpec, operation: Operation, name: str, held: int = 0) -> ServiceSpec:
+    """Allocate an IP of each family, except for the first ``held`` ones."""
     if not _needs_cluster_ip(spec) or spec.cluster_ips[:1] == (services.CLUSTER_IP_NONE,):
         return spec
-    if not spec.cluster_ips:
+    asked = spec.cluster_ips + ("",) * (len(spec.ip_families) - len(spec.cluster_ips))
+    ips = list(asked)
+    for at, family in tuple(enumerate(spec.ip_families))[held:]:
         try:
-            ip = await operation.next_ip()
-        except InvalidAddressError as error:
-            raise _refuse(name, invalid(_CLUSTER_IPS, ("",), f"failed to allocate IP: {error}")) from None
+            if asked[at]:
+                await operation.take_ip(asked[at])
+            else:
+                ips[at] = await operation.next_ip(family)
         except AllocationError as error:
-            why = f"failed to allocate a serviceIP for Service {quote(name)}: {error}"
-            raise internal_error(why) from None
-        return replace(spec, cluster_ip=ip, cluster_ips=(ip,))
-    ip = spec.cluster_ips[0]
-    try:
-        await operation.take_ip(ip)
-    except AllocationError as error:
-        why = f"failed to allocate IP {ip}: {error}"
-        raise _refuse(name, invalid(_CLUSTER_IPS, spec.cluster_ips, why)) from None
-    return spec
+            if not asked[at] and not isinstance(error, InvalidAddressError):
+                raise internal_error(
+                    f"failed to allocate a serviceIP for Service {quote(name)}: {error}"
+                ) from None
+            why = f"failed to allocate IP {asked[at]}".rstrip()
+            raise _refuse(name, invalid(_CLUSTER_IPS, asked, f"{why}: {error}")) from None
+    return replace(spec, cluster_ip=ips[0], cluster_ips=tuple(ips))
 
 
 # node ports

@@ -1,0 +1,84 @@
+"""Authenticating proxies: a client with a certificate of their CA names the user in headers.
+
+Source of the semantics: k8s.io/apiserver/pkg/authentication/request/headerrequest.
+"""
+
+from collections.abc import MutableMapping
+from typing import TYPE_CHECKING, Final
+from urllib.parse import unquote
+
+from msgspec import Struct
+
+from kube.api.types.authentication_v1 import UserInfo
+from kube.apiserver.authentication.interface import Authenticator, Credentials, InvalidCredentialsError
+from kube.base.cache import LruCache
+from kube.base.wire import certificate as x509
+
+if TYPE_CHECKING:
+    from multidict import CIMultiDict
+
+_CACHE_SIZE: Final = 1024
+
+
+class RequestHeader(Struct, frozen=True, kw_only=True):
+    """The flags ``--requestheader-*``. The defaults are kubeadm's. Without ``allowed_names`` any common name is allowed."""
+
+    client_ca: bytes
+    allowed_names: tuple[str, ...] = ("front-proxy-client",)
+    username_headers: tuple[str, ...] = ("X-Remote-User",)
+    uid_headers: tuple[str, ...] = ()
+    group_headers: tuple[str, ...] = ("X-Remote-Group",)
+    extra_headers_prefix: tuple[str, ...] = ("X-Remote-Extra-",)
+
+
+class ProxyAuthenticator:
+    """Takes the place of ``certificates`` on a server that also trusts proxies.
+
+    The handshake accepts the CAs of users and of proxies alike, and does not tell which one has signed. So a certificate
+    counts for a role only if one of that role's CAs has signed it directly.
+    """
+
+    def __init__(self, options: RequestHeader, certificates: Authenticator, client_ca: bytes) -> None:
+        self._options = options
+        self._certificates = certificates
+        self._client_ca = client_ca
+        self._roles: LruCache[bytes, tuple[bool, bool]] = LruCache(_CACHE_SIZE)
+
+    async def authenticate(self, credentials: Credentials) -> UserInfo | None:
+        named = None if credentials.headers is None else self._take_user(credentials.headers)
+        owner = await self._certificates.authenticate(credentials)  # it checks the period of validity
+        if (der := credentials.certificate) is None:
+            return None
+        if (roles := self._roles.get(der)) is None:
+            is_proxy = x509.is_issued_by(der, self._options.client_ca)
+            roles = self._roles[der] = is_proxy, x509.is_issued_by(der, self._client_ca)
+        is_proxy, is_user = roles
+        allowed = self._options.allowed_names
+        if named is not None and is_proxy and (not allowed or (owner and owner.username in allowed)):
+            return named
+        if not is_user:
+            raise InvalidCredentialsError(
+                "x509: no CA of --client-ca-file has signed the certificate, and it is no allowed proxy that names a user"
+            )
+        return owner
+
+    def _take_user(self, headers: "CIMultiDict[str]") -> UserInfo | None:
+        """Removes the headers whoever has sent them, because extension servers trust them in forwarded requests."""
+        options = self._options
+        name, uid = _first(headers, options.username_headers), _first(headers, options.uid_headers)
+        groups = tuple(value for each in options.group_headers for value in headers.getall(each, ()) if value)
+        extra = dict[str, tuple[str, ...]]()
+        taken = [*options.username_headers, *options.uid_headers, *options.group_headers]
+        for prefix in map(str.lower, options.extra_headers_prefix):
+            for header, value in headers.items():
+                if header.lower().startswith(prefix):
+                    key = unquote(header[len(prefix) :].lower())
+                    extra[key] = (*extra.get(key, ()), value)
+                    taken.append(header)
+        for header in taken:
+            headers.popall(header, None)
+        return UserInfo(username=name, uid=uid, groups=groups, extra=extra) if name else None
+
+
+def _first(headers: MutableMapping[str, str], names: tuple[str, ...]) -> str:
+    return next(filter(None, map(headers.get, names)), "")

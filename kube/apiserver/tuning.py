@@ -1,0 +1,46 @@
+"""The limits and timeouts of an API server, named after kube-apiserver's flags."""
+
+from typing import Final
+
+from msgspec import Struct
+
+from kube.api.resources.builtin import EVENT_TTL
+
+
+class Tuning(Struct, frozen=True, kw_only=True):
+    """Times are in seconds. Raises ValueError, which names the flag."""
+
+    enable_priority_and_fairness: bool = True
+    max_requests_inflight: int = 400
+    """With priority and fairness, both limits add up to the server's seats. Without it, 0 means no limit."""
+    max_mutating_requests_inflight: int = 200
+    request_timeout: float | None = None
+    """None means a minute."""
+    min_request_timeout: float | None = None
+    """A watch without timeoutSeconds lasts between this and twice as long. None means half an hour."""
+    event_ttl: int = EVENT_TTL
+    """0 keeps Events until they are deleted."""
+    service_node_port_range: tuple[int, int] = (30000, 32767)
+
+    def __post_init__(self) -> None:
+        for name in ("max_requests_inflight", "max_mutating_requests_inflight", "event_ttl"):
+            if getattr(self, name) < 0:
+                raise ValueError(f"--{name.replace('_', '-')} can not be negative value")
+        for name in ("request_timeout", "min_request_timeout"):
+            if getattr(self, name) is not None and not getattr(self, name) > 0:
+                raise ValueError(f"--{name.replace('_', '-')} must be positive")
+        if self.enable_priority_and_fairness and not self.seats:
+            raise ValueError(
+                "with priority and fairness, --max-requests-inflight and --max-mutating-requests-inflight "
+                "must add up to something positive"
+            )
+        first, last = self.service_node_port_range
+        if not 0 < first <= last <= 65535:
+            raise ValueError(f"--service-node-port-range: {first}-{last} is not a range of ports")
+
+    @property
+    def seats(self) -> int:
+        return self.max_requests_inflight + self.max_mutating_requests_inflight
+
+
+DEFAULT_TUNING: Final = Tuning()

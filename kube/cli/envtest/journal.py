@@ -1,0 +1,135 @@
+"""The file in etcd's data directory that carries a store in memory from one process to the next.
+
+It has a copy of all keys, and then the changes. A change is written before its writer gets a response, so it survives SIGKILL.
+Nothing is synced to the disk. A data directory would be safer, but makes the start and every write slower.
+"""
+
+import fcntl
+import os
+import time
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from kube.base.clock import Clock
+from kube.base.logging import get_logger
+from kube.cli.errors import CommandError
+from kube.store.kv import KeyValue, WatchBatch
+from kube.store.lease import LeaseSnapshot
+from kube.store.local import LocalStore
+
+SLACK_BYTES: Final = 64 << 20
+"""The file is rewritten when it is this much larger than twice its copy of all keys."""
+LOCK_SECONDS: Final = 5.0
+"""How long the previous owner may take to stop."""
+_LENGTH_BYTES: Final = 8
+
+
+class State(msgspec.Struct, array_like=True):
+    """All keys, or some changes, in which a deleted key has version 0. ``time`` is that of a clock that may have jumped."""
+
+    time: float
+    revision: int
+    keys: tuple[KeyValue, ...]
+    leases: tuple[LeaseSnapshot, ...]
+
+
+class Journal:
+    def __init__(self, path: Path) -> None:
+        """Locks the file and reads ``state``, which is None for a new store. Raises CommandError, OSError."""
+        self._path = path
+        self._lock = _locked(path.with_suffix(".lock"))
+        self._file = -1
+        self._room = 0
+        try:
+            self.state = _read(path) if path.exists() else None
+        except BaseException:
+            self.close()
+            raise
+
+    async def follow(self, store: LocalStore, clock: Clock) -> None:
+        """Record the store's contents from now on."""
+        machine = (await store.front.reader()).machine
+        earliest = 0.0 if self.state is None else self.state.time
+
+        def encode(revision: int, kvs: Iterable[KeyValue]) -> bytes:
+            keys = tuple(replace(kv, content=kv.value) for kv in kvs)
+            held = {kv.lease for kv in keys if kv.lease in machine.lessor}
+            leases = tuple(LeaseSnapshot(each, machine.lessor.get(each).ttl) for each in held)
+            data = msgspec.msgpack.encode(State(max(earliest, clock.now()), revision, keys, leases))
+            return len(data).to_bytes(_LENGTH_BYTES) + data
+
+        def record(batch: WatchBatch) -> None:
+            try:
+                if self._room <= 0:
+                    self._rewrite(encode(machine.kv.revision, machine.kv.live.values()))
+                elif batch.events:
+                    self._append(encode(batch.revision, [event.kv for event in batch.events]))
+            except OSError as error:
+                get_logger(__name__).error("the store will not survive a restart", error=str(error))
+                watch.cancel()
+                if self._file >= 0:
+                    os.ftruncate(self._file, 0)  # so that the next start does not continue with old data
+
+        watch = await store.watch(b"\0", b"\0", sink=record, patient=True)
+        record(WatchBatch((), 0))
+        self.state = None
+
+    def _rewrite(self, data: bytes) -> None:
+        new = self._path.with_suffix(".new")
+        new.touch(0o600)
+        new.write_bytes(data)
+        new.replace(self._path)
+        old, self._file = self._file, os.open(self._path, os.O_WRONLY | os.O_APPEND)
+        if old >= 0:
+            os.close(old)
+        self._room = len(data) + SLACK_BYTES
+
+    def _append(self, data: bytes) -> None:
+        self._room -= len(data)
+        while data:
+            data = data[os.write(self._file, data) :]
+
+    def close(self) -> None:
+        """The store must have stopped."""
+        if self._file >= 0:
+            os.close(self._file)
+        os.close(self._lock)
+
+
+def _locked(path: Path) -> int:
+    file = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
+    for _ in range(round(LOCK_SECONDS / 0.01) + 1):
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            time.sleep(0.01)
+        else:
+            return file
+    os.close(file)
+    raise CommandError(
+        "--etcd-servers: another kube-apiserver uses this etcd, and two can't share their objects here: "
+        "stop it first, or run this suite with the real programs"
+    )
+
+
+def _read(path: Path) -> State:
+    data, last = memoryview(path.read_bytes()), None
+    keys, leases = dict[bytes, KeyValue](), dict[int, LeaseSnapshot]()
+    # The last record is incomplete if its writer was killed. That write was not acknowledged.
+    while (end := _LENGTH_BYTES + int.from_bytes(data[:_LENGTH_BYTES])) <= len(data):
+        try:
+            last, data = msgspec.msgpack.decode(data[_LENGTH_BYTES:end], type=State), data[end:]
+        except msgspec.DecodeError:
+            last = None
+            break
+        keys.update((kv.key, kv) for kv in last.keys)
+        leases.update((each.id, each) for each in last.leases)
+    if last is None:
+        raise CommandError(f"{path} is damaged, or could not be written: give etcd an empty --data-dir")
+    alive = tuple(kv for _, kv in sorted(keys.items()) if kv.version and (not kv.lease or kv.lease in leases))
+    held = sorted({kv.lease for kv in alive} - {0})
+    return State(last.time, last.revision, alive, tuple(leases[each] for each in held))

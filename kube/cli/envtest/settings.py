@@ -1,0 +1,128 @@
+"""The arguments of ``Cluster`` for the parsed flags of ``kube-apiserver``."""
+
+import re
+from pathlib import Path
+from typing import Any, Final
+
+import click
+from msgspec.structs import replace
+
+from kube.apiserver.authentication.options import AuthenticationOptions
+from kube.apiserver.authentication.request_header import RequestHeader
+from kube.apiserver.http.tls import server_context
+from kube.apiserver.pki import CertificateAuthority, KeyPair
+from kube.apiserver.tuning import Tuning
+from kube.base.chance import Chance
+from kube.base.clock import SystemClock
+from kube.base.wire import pem
+from kube.cli.envtest import features
+from kube.cli.errors import CommandError, warn
+from kube.cli.flags.access_options import access, is_access_option
+from kube.cli.flags.text import listed
+
+Flags = dict[str, Any]
+
+_NODE_CONTROLLERS: Final = ("nodeipam", "nodelifecycle")
+"""Without them a node does not become Ready, and keeps its first taint."""
+
+
+def of_flags(flags: Flags) -> dict[str, Any]:
+    """Raises UsageError, CommandError."""
+    nodes = flags["nodes"]
+    if nodes and "Node" not in listed(flags["authorization_mode"]):  # RBAC gives kubelets no rights
+        flags = flags | {"authorization_mode": f"Node,{flags['authorization_mode']}"}
+    settings = features.settings(
+        flags["runtime_config"],
+        flags["feature_gates"],
+        flags["enable_admission_plugins"],
+        flags["disable_admission_plugins"],
+        flags["kubernetes_version"],
+    )
+    settings |= access({name: value for name, value in flags.items() if is_access_option(name)})
+    settings["authentication"] = replace(
+        settings.get("authentication", AuthenticationOptions()),
+        other_issuers=flags["other_issuers"],
+        request_header=_request_header(flags),
+        proxy_client=_given_pair(flags, "proxy-client-cert-file", "proxy-client-key-file"),
+    )
+    serving = _given_pair(flags, "tls-cert-file", "tls-private-key-file")
+    return settings | {
+        "nodes": nodes,
+        "scheduler": nodes > 0,
+        "controllers": (*listed(flags["controllers"]), *(_NODE_CONTROLLERS if nodes else ())),
+        "leader_election": False,
+        "namespace_deletion_delay": 0,
+        "listen": (flags["bind_address"], flags["secure_port"]),
+        "test_bench": True,
+        "service_cluster_ip_range": flags["service_cluster_ip_range"],
+        "tuning": _tuning(flags),
+        "encryption": flags["encryption_provider_config"] or b"",
+        "tracing": flags["tracing_config_file"],
+        "serving_certificate": serving or _pair_in(flags["cert_dir"], flags["bind_address"]),
+        "watches_first": True,
+    }
+
+
+def _tuning(flags: Flags) -> Tuning:
+    text = flags["service_node_port_range"].strip()
+    if (ports := re.fullmatch(r"(\d+)(?:([-+])(\d+))?", text)) is None:
+        raise click.UsageError(f"--service-node-port-range: write it like 30000-32767, not {text!r}")
+    first, second = int(ports[1]), int(ports[3] or 0)
+    values = {name: flags[name] for name in Tuning.__struct_fields__}
+    values["service_node_port_range"] = first, second if ports[2] == "-" else first + second
+    values["event_ttl"] = int(flags["event_ttl"])
+    try:
+        return Tuning(**values)
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
+
+
+def _request_header(flags: Flags) -> RequestHeader | None:
+    names = (name for name in RequestHeader.__struct_fields__ if name != "client_ca")
+    lists = {name: listed(flags[f"requestheader_{name}"]) for name in names}
+    if (path := flags["requestheader_client_ca_file"]) is None:
+        unused = (name.replace("_", "-") for name, values in lists.items() if values)
+        warn(
+            f"--requestheader-{name} has no effect without --requestheader-client-ca-file" for name in unused
+        )
+        return None
+    try:
+        authorities = pem.certificates(path.read_bytes())
+        server_context(None, authorities)  # to name the flag if they are damaged
+    except (OSError, pem.PEMError) as error:
+        raise CommandError(f"--requestheader-client-ca-file {path}: {error}") from None
+    return RequestHeader(client_ca=authorities, **lists)
+
+
+def _given_pair(flags: Flags, *names: str) -> tuple[bytes, bytes] | None:
+    certificate, key = (flags[name.replace("-", "_")] for name in names)
+    both = f"--{names[0]} and --{names[1]}"
+    if (certificate is None) != (key is None):
+        raise click.UsageError(f"{both} must be given together")
+    return None if certificate is None else _read_pair(both, certificate, key)
+
+
+def _pair_in(folder: Path | None, host: str) -> tuple[bytes, bytes]:
+    """The certificate and the key in ``--cert-dir``. As upstream, it makes them if both are missing."""
+    if folder is None:
+        raise click.UsageError("give --cert-dir, or --tls-cert-file and --tls-private-key-file")
+    certificate, key = folder / "apiserver.crt", folder / "apiserver.key"
+    try:
+        if not certificate.exists() and not key.exists():
+            now = SystemClock().now()
+            authority = CertificateAuthority.create(now, Chance.system())
+            made = authority.server(now, (host,))
+            folder.mkdir(parents=True, exist_ok=True)
+            KeyPair(made.certificate + authority.certificate, made.key).write(folder, "apiserver")
+    except OSError as error:
+        raise CommandError(f"--cert-dir {folder}: {error}") from None
+    return _read_pair(f"--cert-dir {folder}", certificate, key)
+
+
+def _read_pair(flag: str, certificate: Path, key: Path) -> tuple[bytes, bytes]:
+    try:
+        pair = KeyPair(certificate.read_bytes(), key.read_bytes())
+        server_context(pair, b"")  # to name the flag if they are damaged
+    except (OSError, pem.PEMError) as error:
+        raise CommandError(f"{flag}: {error}") from None
+    return pair.certificate, pair.key

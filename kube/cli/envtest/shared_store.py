@@ -1,0 +1,159 @@
+"""The store that ``kube-apiserver`` and ``etcd`` take turns to hold.
+
+The API server holds it while it runs, so its requests pass no socket. Otherwise ``etcd`` holds it, but only once a client
+asks for it. The holder writes the journal, and serves etcd's API at a Unix socket to which ``etcd`` relays its clients.
+"""
+
+import asyncio
+import socket
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import AsyncExitStack, chdir, contextmanager, suppress
+from hashlib import sha256
+from pathlib import Path
+from typing import Final
+from urllib.parse import urlsplit
+
+from kube.actors.runtime.system import ActorSystem
+from kube.actors.store_member import start_members
+from kube.base.chance import Chance
+from kube.base.clock import Clock, SystemClock
+from kube.base.logging import get_logger
+from kube.base.tasks import TaskOwner
+from kube.cli.envtest.handover import GRANTED, REQUEST, SOCKET
+from kube.cli.envtest.journal import Journal
+from kube.cli.errors import CommandError, warn
+from kube.etcd.protobuf.extra import MESSAGES, MissingExtraError, require_etcd_extra
+from kube.store.config import StoreConfig
+from kube.store.local import LocalStore
+
+PREFIX: Final = "/registry"
+CONNECT_SECONDS: Final = 5.0
+"""Some launchers start the API server without waiting for etcd."""
+
+
+class SharedStore:
+    def __init__(self, folder: Path, prefix: str = PREFIX) -> None:
+        """Another ``prefix`` has a journal of its own, and no clients. Raises CommandError."""
+        self._listener: socket.socket | None = None
+        self._parts = AsyncExitStack()
+        suffix = "" if prefix == PREFIX else f"-{sha256(prefix.encode()).hexdigest()[:12]}"
+        try:
+            self.journal = Journal(folder / f"journal{suffix}")
+            if not suffix:
+                with chdir(folder):  # the path of a socket can have only about 100 bytes
+                    Path(SOCKET).unlink(missing_ok=True)
+                    self._listener = socket.socket(socket.AF_UNIX)
+                    self._listener.bind(SOCKET)
+                    Path(SOCKET).chmod(0o600)
+                self._listener.listen(1024)
+        except OSError as error:
+            raise CommandError(f"cannot use etcd's data directory {folder}: {error}") from None
+
+    async def share(self, store: LocalStore, clock: Clock) -> None:
+        """Write the journal, and serve clients until ``close_front``."""
+        await self.journal.follow(store, clock)
+        if self._listener is not None:
+            self._parts.callback(self._listener.close)
+            tasks = await self._parts.enter_async_context(TaskOwner("etcd clients"))
+            tasks.start(_serve_on_demand(self._listener, store), name="serve")
+
+    async def close_front(self) -> None:
+        await self._parts.aclose()
+
+    def close(self) -> None:
+        """After the store has stopped."""
+        if self._listener is not None:
+            self._listener.close()
+        self.journal.close()
+
+    async def hold(self, released: threading.Event) -> None:
+        """Run the store without an API server until ``released`` is set, and close it."""
+        from kube.actors.snapshots.store import load  # noqa: PLC0415  # a first start restores nothing
+
+        clock, chance = SystemClock(), Chance.system()
+        async with AsyncExitStack() as parts:
+            parts.callback(self.close)
+            store = LocalStore(StoreConfig(replicas=1), clock, chance.fork("store"))
+            parts.push_async_callback(store.aclose)
+            if (state := self.journal.state) is not None:
+                load(store.front, state.revision, state.keys, state.leases)
+            system = ActorSystem(clock=clock, chance=chance)
+            parts.push_async_callback(system.stop)
+            await start_members(system, store)
+            parts.push_async_callback(self.close_front)
+            await self.share(store, clock)
+            await asyncio.to_thread(released.wait)
+
+
+async def _serve_on_demand(listener: socket.socket, store: LocalStore) -> None:
+    """Few suites talk to etcd, so the gRPC server is imported when the first client connects."""
+    loop, called = asyncio.get_running_loop(), asyncio.Event()
+    loop.add_reader(listener.fileno(), called.set)
+    try:
+        await called.wait()
+    finally:
+        loop.remove_reader(listener.fileno())
+    try:
+        require_etcd_extra(MESSAGES)
+    except MissingExtraError as error:
+        get_logger(__name__).error("a client of etcd cannot be served", error=str(error))
+        listener.setblocking(False)
+        while True:
+            (await loop.sock_accept(listener))[0].close()
+    from kube.etcd.server.server import EtcdServer  # noqa: PLC0415  # see above
+
+    async with EtcdServer(store, SystemClock()) as server:
+        server.serve(listener)
+        await asyncio.Event().wait()
+
+
+def take_over(servers: str, prefix: str) -> SharedStore | None:
+    """Take the store from the etcd of ``--etcd-servers``. Returns None if that is not ours. Raises CommandError."""
+    prefix = "/" + prefix.strip("/")
+    with _handed_over(servers) as folder:
+        if folder is not None:
+            if prefix != PREFIX:
+                warn([f"--etcd-prefix: the objects are kept, but clients of etcd see only those of {PREFIX}"])
+            return SharedStore(folder, prefix)
+    if servers:
+        warn(
+            [
+                f"--etcd-servers has no effect: {servers} is not the etcd of kube envtest, so the data ends with this process"
+            ]
+        )
+    elif prefix != PREFIX:
+        warn(["--etcd-prefix has no effect without --etcd-servers"])
+    return None
+
+
+@contextmanager
+def _handed_over(servers: str) -> Iterator[Path | None]:
+    """Yields etcd's data directory. Within the block, etcd does not take the store back."""
+    connection = _connect(servers.partition(",")[0])
+    if connection is None:
+        yield None
+        return
+    with connection, connection.makefile("rb") as response:
+        line = b""
+        with suppress(OSError):
+            connection.sendall(REQUEST)
+            line = response.readline(8192)
+        is_ours = line.startswith(GRANTED)
+        yield (
+            Path(bytes.fromhex(line.removeprefix(GRANTED).decode()).decode(errors="surrogateescape"))
+            if is_ours
+            else None
+        )
+
+
+def _connect(url: str) -> socket.socket | None:
+    with suppress(ValueError, OSError):
+        parts = urlsplit(url if "://" in url else f"http://{url}")
+        if parts.scheme == "http" and parts.hostname and parts.port:
+            for _ in range(round(CONNECT_SECONDS / 0.05)):
+                with suppress(ConnectionRefusedError):
+                    return socket.create_connection((parts.hostname, parts.port), timeout=60)
+                time.sleep(0.05)
+    return None
