@@ -24,6 +24,7 @@ from kube.apiserver.registry.context import Context, Observation
 from kube.apiserver.registry.metadata import with_namespace, without_duplicate_owners
 from kube.apiserver.registry.rest import Registry, Result
 from kube.apiserver.storage.interface import EventSink, WatchOptions
+from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.chance import Chance
 from kube.base.clock import Clock, without_jumps
 from kube.base.tasks import TaskOwner
@@ -48,6 +49,7 @@ class Verbs:
         clock: Clock,
         chance: Chance,
         features: Features = LATEST,
+        tuning: Tuning = DEFAULT_TUNING,
     ) -> None:
         self._features = features
         self._registry = registry
@@ -56,6 +58,7 @@ class Verbs:
         self._writes = Writes(authorizer, admission)
         self._clock = clock
         self._chance = chance
+        self._min_watch_seconds = tuning.min_request_timeout or MIN_WATCH_SECONDS
         self._tasks = TaskOwner("watch timers")
         self._timers = Timers(without_jumps(clock), self._tasks)
         self._targets: dict[tuple[str, str, str, str], Target] = {}
@@ -158,7 +161,7 @@ class Verbs:
         if self._tasks.closed:
             handle.finish()
         else:
-            seconds = asked.timeout_seconds or MIN_WATCH_SECONDS * (1 + self._chance.random())
+            seconds = asked.timeout_seconds or self._min_watch_seconds * (1 + self._chance.random())
             watch.begin(handle, self._timers.after(float(seconds), handle.finish).cancel)
         return watch
 
