@@ -123,7 +123,5 @@ async def test_without_the_api_the_name_of_a_group_is_dropped():
 
 
 def test_runtime_config_names_versions_that_exist():
-    with pytest.raises(
-        ValueError, match=r"runtime_config is for scheduling.k8s.io/v1beta1, not for 'apps/v1'"
-    ):
-        Cluster(runtime_config={"apps/v1": False})
+    with pytest.raises(ValueError, match=r"no API version or resource 'apps/v2'"):
+        Cluster(runtime_config={"apps/v2": True})

@@ -64,6 +64,10 @@ class Features(frozenset[str]):
         return max(self.intersection(KUBERNETES_VERSIONS), default=KUBERNETES_VERSIONS[0])
 
     @property
+    def minor(self) -> int:
+        return int(self.version.partition(".")[2])
+
+    @property
     def git_version(self) -> str:
         return f"v{self.version}.0"
 

@@ -9,10 +9,10 @@ from typing import Any, Final
 
 from msgspec.structs import astuple, replace
 
-from kube.apimachinery.meta.struct import ApiStruct
-from kube.apimachinery.serializer import encode
 from kube.api.apiextensions.conditions import CLEANUP_FINALIZER, DELETION_PENDING, with_condition
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
+from kube.apimachinery.meta.struct import ApiStruct
+from kube.apimachinery.serializer import encode
 from kube.apimachinery.time import from_seconds
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.strategy import Strategy

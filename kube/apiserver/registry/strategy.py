@@ -7,6 +7,7 @@ rules of the kind. Resources with other rules override its methods. Only the cor
 objects are immutable, so methods that change one return the new one.
 """
 
+import re
 from collections.abc import Iterable, Sequence
 from typing import Any, ClassVar, Final
 
@@ -46,6 +47,9 @@ _NOT_COMPARED: Final = frozenset(
     )
 )
 """Kinds whose own rules check the metadata upstream, but don't compare it with that of the old object."""
+_ONCE_ACCEPTED: Final = re.compile(
+    r"\.image\.reference: |tolerations\[\d+\]\.operator: |leading 0s|IPv4-mapped|beyond the prefix length"
+)
 
 
 def _taken(faults: list[FieldError], fault: FieldError) -> bool:
@@ -135,8 +139,8 @@ class Strategy:
         return self.metadata_errors(new, old)
 
     def _without_inherited(self, ctx: Context, faults: list[FieldError], old: Any) -> list[FieldError]:
-        """Earlier versions stored templates with image volumes that have no reference. They can still be updated."""
-        if not any(fault.field.endswith(".image.reference") for fault in faults):
+        """An object that an earlier release, an older version or other gates have accepted can still be updated."""
+        if not any(_ONCE_ACCEPTED.search(f"{fault.field}: {fault.detail}") for fault in faults):
             return faults
         inherited = self.validate(ctx, old)
         return [fault for fault in faults if fault not in inherited]

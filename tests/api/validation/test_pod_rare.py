@@ -388,10 +388,7 @@ REFERENCES = {
         [
             'spec.tolerations[0].key: Invalid value: "a b": name part must consist of',
             'spec.tolerations[1].operator: Invalid value: "v v": a valid label must be an empty string',
-            (
-                "spec.tolerations[2].operator: Invalid value: \"x\": value must be a valid integer when `operator` is 'Lt' or"
-                " 'Gt'"
-            ),
+            'spec.tolerations[2].operator: Unsupported value: "Lt"',
         ],
     ),
     "resources of a windows pod": (

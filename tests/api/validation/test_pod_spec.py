@@ -255,11 +255,12 @@ SPEC_CASES = {
                 "spec.tolerations[2].effect: Invalid value: \"NoSchedule\": effect must be 'NoExecute' when"
                 " `tolerationSeconds` is set"
             ),
-            'spec.tolerations[3].operator: Unsupported value: "Is": supported values: "Equal", "Exists", "Lt", "Gt"',
+            'spec.tolerations[3].operator: Unsupported value: "Is": supported values: "Equal", "Exists"',
             (
                 'spec.tolerations[3].effect: Unsupported value: "Now": supported values: "NoSchedule", "PreferNoSchedule",'
                 ' "NoExecute"'
             ),
+            'spec.tolerations[4].operator: Unsupported value: "Gt"',
         ],
     ),
     "topology spread": (

@@ -41,11 +41,10 @@ def read(*flags: str) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("flags", "message"),
     [
-        ("--feature-gates=WatchList=false", "WatchList can't be turned off"),
-        ("--feature-gates=ContainerStopSignals=true", "ContainerStopSignals can't be turned on"),
+        ("--feature-gates=ImageVolume=false", "ImageVolume to false, feature is locked to true"),
+        ("--feature-gates=CBORServingAndStorage=true", "CBORServingAndStorage can't be turned on"),
         ("--feature-gates=Watchlist=true", "no gate Watchlist here: did you mean WatchList"),
         (f"--feature-gates=GenericWorkload=false --runtime-config={GANGS}=true", "must agree"),
-        ("--runtime-config=apps/v1=false", "apps/v1 can't be turned off"),
         ("--runtime-config=apps/v1=maybe", "write apps/v1=true"),
         ("--enable-admission-plugins=AlwaysPullImages", "'AlwaysPullImages' is not one of"),
         ("--disable-admission-plugins=Serviceaccount", "'Serviceaccount' is not one of"),
@@ -74,7 +73,7 @@ def test_what_cannot_be_honoured_is_refused_by_name(flags: str, message: str) ->
     ("flag", "message"),
     [
         ("--runtime-config=apps/v1=true,resource.k8s.io/v1beta2=true", "v1beta2 does not exist here"),
-        ("--feature-gates=NodeSwap=false", "NodeSwap has no effect"),
+        ("--feature-gates=EventedPLEG=true", "EventedPLEG has no effect"),
         ("--audit-log-batch-max-size=1", "--audit-log-batch-max-size has no effect"),
         ("--delete-collection-workers=10", "--delete-collection-workers has no effect"),
         ("--requestheader-group-headers=X-Remote-Group", "no effect without --requestheader-client-ca-file"),
@@ -89,14 +88,15 @@ def test_what_is_harmless_is_reported(flag: str, message: str, capsys: pytest.Ca
 
 def test_defaults_are_accepted_without_a_word(capsys: pytest.CaptureFixture[str]) -> None:
     gates = "--feature-gates=WatchList=true,HPAScaleToZero=true,ContainerStopSignals=false,NodeSwap=true"
-    assert read(gates, "--allow-privileged", "--disable-admission-plugins=AlwaysPullImages") == read()
+    found = read(gates, "--allow-privileged", "--disable-admission-plugins=AlwaysPullImages")
+    assert found | {"feature_gates": {}} == read()
     assert capsys.readouterr().err == ""
 
 
-def test_gates_switch_the_api_and_the_plugin_that_they_stand_for() -> None:
-    found = read("--feature-gates=GenericWorkload=true", "--feature-gates=PodTopologyLabelsAdmission=false")
-    assert found["runtime_config"] == {GANGS: True}
-    assert found["disable_admission_plugins"] == {"NodeRestriction", "PodTopologyLabels"}
+def test_gates_and_versions_reach_the_cluster() -> None:
+    found = read("--feature-gates=WatchList=false", "--runtime-config=apps/v1=false,v1/podtemplates=false")
+    assert found["feature_gates"] == {"WatchList": False}
+    assert found["runtime_config"] == {"apps/v1": False, "api/v1/podtemplates": False}
 
 
 @pytest.mark.parametrize("flags", ["-v=4", "--v=4", "-v 4", "-v4", "--v 4"])

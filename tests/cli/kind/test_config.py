@@ -52,7 +52,6 @@ def test_labels_come_from_the_node_and_its_patches(flags: str) -> None:
         ("nodes: [{extraMounts: [{hostPath: /run/a, containerPath: /a}]}]", "hostPath"),
         ("containerdConfigPatches: [a]", "containerdConfigPatches"),
         ("containerdConfigPatchesJSON6902: [a]", "containerdConfigPatchesJSON6902"),
-        ("featureGates: {NodeSwap: false}", "featureGates.NodeSwap"),
         ("networking: {disableDefaultCNI: true}", "networking.disableDefaultCNI"),
         ("networking: {dnsSearch: [a]}", "networking.dnsSearch"),
         ("networking: {ipFamily: dual}", "networking.ipFamily"),
@@ -94,3 +93,8 @@ def test_harmless_fields_are_reported(
 ) -> None:
     translate(text, runtime)
     assert warning in capsys.readouterr().err
+
+
+def test_the_image_decides_the_version_and_its_gates() -> None:
+    found = translate("featureGates: {WatchList: true}\nnodes: [{image: 'kindest/node:v1.33.1@sha256:0'}]")
+    assert (found["kubernetes_version"], found["feature_gates"]) == ("1.33", {"WatchList": True})

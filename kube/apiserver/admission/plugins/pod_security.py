@@ -88,7 +88,7 @@ class PodSecurity:
     def _judge_pod(self, ctx: AdmissionContext, labels: Mapping[str, str]) -> None:
         pod: Pod = ctx.object
         standard = _enforced(labels)
-        found = standard.violations(pod.metadata.annotations, pod.spec)
+        found = standard.violations(pod.metadata.annotations, pod.spec, ctx.features.minor)
         self._metrics.evaluated(ctx, "enforce", standard, allowed=not found)
         if found:
             raise refusal(ctx, f"violates PodSecurity {quote(str(standard))}: {describe(found)}")
@@ -97,7 +97,7 @@ class PodSecurity:
             self._warn(ctx, warned, pod)
 
     def _warn(self, ctx: AdmissionContext, standard: Standard, pod: Pod | PodTemplateSpec) -> None:
-        if found := standard.violations(pod.metadata.annotations, pod.spec):
+        if found := standard.violations(pod.metadata.annotations, pod.spec, ctx.features.minor):
             ctx.warn(f"would violate PodSecurity {quote(str(standard))}: {describe(found)}")
             self._metrics.evaluated(ctx, "warn", standard, allowed=False)
 
@@ -105,7 +105,7 @@ class PodSecurity:
         """Annotate the audit event with the violations of the audited standard."""
         level = labels.get(AUDIT, "privileged")
         standard = Standard(level if level in LEVELS else "privileged", _version(labels, "audit"))
-        if found := standard.violations(pod.metadata.annotations, pod.spec):
+        if found := standard.violations(pod.metadata.annotations, pod.spec, ctx.features.minor):
             text = f"would violate PodSecurity {quote(str(standard))}: {describe(found)}"
             ctx.annotate(f"{PREFIX}audit-violations", text)
             self._metrics.evaluated(ctx, "audit", standard, allowed=False)
@@ -118,16 +118,16 @@ class PodSecurity:
         old = _enforced(ctx.old_object.metadata.labels)
         eased = new.version == old.version and LEVELS.index(new.level) <= LEVELS.index(old.level)
         if new.level != "privileged" and not eased:
-            for text in _content_warnings(ctx.name, new, await self._pods.list(ctx.name)):
+            for text in _content_warnings(ctx.name, new, await self._pods.list(ctx.name), ctx.features.minor):
                 ctx.warn(text)
 
 
-def _content_warnings(namespace: str, standard: Standard, pods: Iterable[Pod]) -> list[str]:
+def _content_warnings(namespace: str, standard: Standard, pods: Iterable[Pod], latest: int) -> list[str]:
     """One warning for each set of violations, with the first of the pods."""
     ordered = _one_per_controller_first(pods)
     found: dict[str, list[str]] = {}
     for pod in ordered[:MAX_PODS]:
-        if violations := standard.violations(pod.metadata.annotations, pod.spec):
+        if violations := standard.violations(pod.metadata.annotations, pod.spec, latest):
             found.setdefault(", ".join(violations), []).append(pod.metadata.name)
     texts: list[str] = []
     if len(ordered) > MAX_PODS:

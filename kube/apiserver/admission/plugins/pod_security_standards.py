@@ -74,9 +74,11 @@ class Standard(Struct, frozen=True):
     def __str__(self) -> str:
         return f"{self.level}:{self.version}"
 
-    def violations(self, annotations: Mapping[str, str], spec: PodSpec) -> dict[str, str]:
-        """The violations of a pod: reasons with their details, in upstream's words and order."""
-        minor = LATEST if self.version == "latest" else min(int(self.version[3:]), LATEST)
+    def violations(
+        self, annotations: Mapping[str, str], spec: PodSpec, latest: int = LATEST
+    ) -> dict[str, str]:
+        """The violations of a pod: reasons with their details, in upstream's words and order. ``latest`` is the server's minor version."""
+        minor = latest if self.version == "latest" else min(int(self.version[3:]), latest)
         judged = Judged(annotations, spec, minor)
         found = (check(judged) for check in _checks(self.level, minor))
         return dict(violation for violation in found if violation is not None)
