@@ -15,6 +15,7 @@ from kube.apimachinery.serializer import Decoded
 from kube.base.cache import memoize
 
 _IMAGE: Final = "core/v1.Volume.image"
+_RESTART_POLICY: Final = "core/v1.Container.restartPolicy"
 _RECURSIVE: Final = "JSONSchemaProps"
 
 
@@ -94,6 +95,8 @@ def _found(obj: Any, steps: tuple[_Step, ...], path: str) -> Iterator[tuple[str,
 def _without(obj: Any, steps: tuple[_Step, ...], names: Collection[str]) -> Any:
     if _IMAGE in names and hasattr(obj, "ephemeral_containers"):
         obj = _without_image_volumes(obj)
+    if _RESTART_POLICY in names and hasattr(obj, "ephemeral_containers"):
+        obj, names = _with_only_sidecars_restarting(obj), {*names} - {_RESTART_POLICY}
     changes = {}
     for step in steps:
         value = getattr(obj, step.attribute)
@@ -108,7 +111,8 @@ def _without(obj: Any, steps: tuple[_Step, ...], names: Collection[str]) -> Any:
         else:
             new = _without(value, step.inner, names)
         if new != value:
-            changes[step.attribute] = new
+            is_emptied = step.attribute == "lifecycle" and new == new.__class__()
+            changes[step.attribute] = None if is_emptied else new
     return replace(obj, **changes) if changes else obj
 
 
@@ -125,6 +129,17 @@ def _without_image_volumes(spec: Any) -> Any:
         for attribute in ("containers", "init_containers", "ephemeral_containers")
     }
     return replace(spec, volumes=tuple(each for each in spec.volumes if each.image is None), **containers)
+
+
+def _with_only_sidecars_restarting(spec: Any) -> Any:
+    return replace(
+        spec,
+        containers=tuple(replace(each, restart_policy=None) for each in spec.containers),
+        init_containers=tuple(
+            each if each.restart_policy == "Always" else replace(each, restart_policy=None)
+            for each in spec.init_containers
+        ),
+    )
 
 
 class Fields:
@@ -149,7 +164,10 @@ class Fields:
 
 @memoize(512)
 def disabled(kind: type, features: Features) -> Fields:
-    return Fields(kind, {name for change in features.lacking() for name in change.fields})
+    names = {name for change in features.lacking() for name in change.fields}
+    if "1.34" in features and "ContainerRestartRules" not in features:  # 1.33 refuses the field instead
+        names.add(_RESTART_POLICY)
+    return Fields(kind, names)
 
 
 @cache

@@ -10,6 +10,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.api.releases.features import Features
+from kube.apimachinery import names
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.field import aggregate
 from kube.apimachinery.gofmt import quote
@@ -22,23 +23,30 @@ _ERRORS: Final = (
     ("1.36", r"^(provisioner|reclaimPolicy): Invalid value: .*: field is immutable$", r"\1: Forbidden: updates to \1 are forbidden."),
     ("1.36", r"^parameters: Invalid value: .*: field is immutable$", "parameters: Forbidden: updates to parameters are forbidden."),
     ("1.36", r"^spec\.initContainers\[\d+\](: .*) for init or sidecar ", r"spec\1 for sidecar "),
+    ("1.36", r"^handler: Required value$", f'handler: Invalid value: "": {names.dns1123_label("")[0]}'.replace("\\", r"\\")),
     ("1.35", r"a valid label key must", "a qualified name must"),
     ("1.35", r"((?:name|prefix) part must be no more than \d+) bytes", r"\1 characters"),
     ("1.35", r"(abels: .*must be no more than 63) bytes", r"\1 characters"),
     ("1.34", r"(ownerReferences(?:\[\d+\])?\.(kind|name|uid)): (?:Required value|Invalid value: \"\": must not be empty)$", r'\1: Invalid value: "": \2 must not be empty'),
     ("1.34", r"(fieldPath: .*: )(must be a valid path|must not contain line breaks|must be non-empty if specified)", r"\1fieldPath \2"),
     ("1.34", r"(\.message: .*: )(must not contain line breaks|must be non-empty if specified)", r"\1message \2"),
+    ("1.34", r"([lL]abels: Invalid value: )null", r"\1map[string]string(nil)"),
+    ("1.34", r"^(spec\.capacity: Unsupported value: )null", r"\1core.ResourceList(nil)"),
+    ("1.34", r"^(spec\.request: Invalid value: )null", r"\1[]byte(nil)"),
+    ("1.34", r"null(: either `defaultBackend`)", r"[]networking.IngressRule(nil)\1"),
+    ("1.34", r"^(spec\.versions: Invalid value: )null", r"\1[]apiextensions.CustomResourceDefinitionVersion(nil)"),
+    ("1.34", r"^(status\.storedVersions: Invalid value: )null", r"\1[]string(nil)"),
     ("1.34", r"must be a valid CEL identifier", "name is not a valid CEL identifier"),
     ("1.34", r"(openAPIV3Schema: Required value)$", r"\1: schemas are required"),
     ("1.34", r"must be 'Exempt' if and only if `name` is", "type must be 'Exempt' if and only if name is"),
     ("1.34", r"when `hostUsers` is false", "when `pod.Spec.HostUsers` is false"),
-    ("1.34", r"`configMapKeyRef`, `secretKeyRef` or `fileKeyRef`", "`configMapKeyRef` or `secretKeyRef`"),
+    ("EnvFiles", r"`configMapKeyRef`, `secretKeyRef` or `fileKeyRef`", "`configMapKeyRef` or `secretKeyRef`"),
     ("1.34", r"((?:at most|more than) 1 (?:item|byte))$", r"\1s"),
     ("1.34", r"^(spec\.parameters\.(kind|name): Required value)$", r"\1: \2 is required"),
     ("1.34", r"must be equal to or after `startTime`", "completionTime cannot be set before startTime"),
     ("1.34", r"must be empty for finished job", "uncountedTerminatedPods needs to be empty for finished job"),
 )  # fmt: skip
-"""The release that changed a message, a pattern for ``field: message``, and the text before. Newest first."""
+"""The release or gate that changed a message, a pattern for ``field: message``, and the text before. Newest first."""
 _WARNINGS: Final = (
     ("1.37", "is excluded from admission webhooks; this rule will have no effect"),
     ("1.37", "x-kubernetes-list-type: set for items of type"),

@@ -17,7 +17,7 @@ def validate_pod_annotations(annotations: Mapping[str, str], spec: PodSpec, fiel
     if MIRROR_POD_ANNOTATION in annotations and not spec.node_name:
         detail = "must set spec.nodeName if mirror pod annotation is set"
         field.key(MIRROR_POD_ANNOTATION).invalid(annotations[MIRROR_POD_ANNOTATION], detail)
-    if deletion_cost(annotations) is None:
+    if deletion_cost(annotations) is None and "PodDeletionCost" in field.features:
         at = field.key(DELETION_COST_ANNOTATION)
         at.invalid(annotations[DELETION_COST_ANNOTATION], "must be a 32bit integer")
     if security_context.has_profile_annotations(annotations):

@@ -68,7 +68,8 @@ def _validate_spec(spec: apps_v1.StatefulSetSpec, old: apps_v1.StatefulSetSpec |
         field.child("ordinals.start").not_negative(spec.ordinals.start)
     if old is None:
         field.check_members(spec, service_name=names.dns1123_label)
-        for at, claim in field.child("volumeClaimTemplates").each(spec.volume_claim_templates):
+        claims = spec.volume_claim_templates if "1.34" in field.features else ()
+        for at, claim in field.child("volumeClaimTemplates").each(claims):
             validate_claim_spec(claim.spec, at.child("spec"))
     workload.validate_workload_selector(spec.selector, field.child("selector"), _EMPTY_SELECTOR)
     _validate_pods(spec, old, field)
@@ -80,8 +81,9 @@ def _validate_pods(spec: apps_v1.StatefulSetSpec, old: apps_v1.StatefulSetSpec |
         field.child("selector").invalid(spec.selector, "")
     else:
         workload.validate_selected(spec.template, selects, field.child("template"))
-        accepted = None if old is None else with_claims(old)
-        workload.validate_template(with_claims(spec), accepted, field.child("template"))
+        if "1.34" in field.features:
+            accepted = None if old is None else with_claims(old)
+            workload.validate_template(with_claims(spec), accepted, field.child("template"))
     workload.validate_long_running(spec.template, "StatefulSet", field.child("template"))
 
 

@@ -250,7 +250,8 @@ def validate_local(source: core_v1.LocalVolumeSource, field: Field) -> None:
 def validate_csi_driver_name(name: str, field: Field) -> None:
     if not name:
         field.required()
-        return
+        if "1.35" in field.features:
+            return
     field.max_bytes(name, _CSI_DRIVER_MAX)
     field.invalid(name, *names.dns1123_subdomain(name.lower()))
 

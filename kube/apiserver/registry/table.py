@@ -79,6 +79,7 @@ STRATEGIES: Final[Mapping[Name, type[Strategy]]] = {
     ("apiregistration.k8s.io", "apiservices"): APIServiceStrategy,
     ("apps", "daemonsets"): DaemonSetStrategy,
     ("apps", "deployments"): DeploymentStrategy,
+    ("autoscaling", "horizontalpodautoscalers"): traits.AutoscalerStrategy,
     ("batch", "jobs"): JobStrategy,
     ("certificates.k8s.io", "certificatesigningrequests"): CertificateStrategy,
     ("discovery.k8s.io", "endpointslices"): traits.EndpointSliceStrategy,

@@ -4,7 +4,7 @@
 Source of the semantics: pkg/registry (strategy.go of each kind).
 """
 
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from msgspec.structs import replace
 
@@ -67,6 +67,16 @@ class PriorityClassStrategy(Strategy):
     def prepare_for_update(self, ctx: Context, new: PriorityClass, old: PriorityClass) -> PriorityClass:
         """The generation stays 1."""
         return new
+
+
+class AutoscalerStrategy(Strategy):
+    def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
+        obj = super().prepare_for_create(ctx, obj)
+        return obj if "HPAGeneration" in ctx.features else with_generation(obj, 0)
+
+    def prepare_for_update(self, ctx: Context, new: Any, old: Any) -> Any:
+        new = super().prepare_for_update(ctx, new, old)
+        return new if "HPAGeneration" in ctx.features else with_generation(new, old.metadata.generation)
 
 
 class PodGroupStrategy(Strategy):

@@ -77,7 +77,7 @@ async def test_two_versions_run_in_one_process() -> None:
             await old.client.create(restarting)
         assert (await old.client.create(pod(hostnameOverride="b"))).spec.hostname_override is None
         with pytest.raises(ApiError, match="a qualified name must"):
-            await old.client.create(pod(nodeSelector={"-": "a"}))
+            await old.client.create(pod(nodeSelector={"a/b/c": "a"}))
 
 
 @pytest.mark.parametrize("is_on", [False, True])

@@ -45,7 +45,7 @@ class TokenRest(Action):
             raise invalid_object(KIND, name, [invalid(Path("metadata").child("name"), meta.name, why)])
         account: ServiceAccount = await self._get(ctx, "serviceaccounts", name)
         uid = account.metadata.uid
-        if meta.uid not in ("", uid):
+        if meta.uid not in ("", uid) and "TokenRequestServiceAccountUIDValidation" in ctx.features:
             why = f"the UID in the token request ({meta.uid}) does not match the UID of the service account ({uid})"
             raise _conflict("authentication.k8s.io", "TokenRequest", name, why)
         meta = replace(
