@@ -38,7 +38,7 @@ def merged(row: Resource, foreign: bytes) -> Any:
     pods = builtin_table().get("", "v1", "pods")
     assert pods is not None
     table = ResourceTable([pods, row])
-    documents = OpenAPI(table, "v1", texts=lambda: Descriptions("", {}))
+    documents = OpenAPI(table, "v1.37.0", texts=lambda: Descriptions("", {}))
     others = [ForeignDocument("example.com", "v1", foreign, "1")]
     assert documents.v2("protobuf", others)().body
     return json.loads(documents.v2("json", others)().body)

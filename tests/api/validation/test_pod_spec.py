@@ -260,7 +260,7 @@ SPEC_CASES = {
                 'spec.tolerations[3].effect: Unsupported value: "Now": supported values: "NoSchedule", "PreferNoSchedule",'
                 ' "NoExecute"'
             ),
-            'spec.tolerations[4].operator: Unsupported value: "Gt"',
+            'spec.tolerations[4].operator: Unsupported value: "Gt": supported values: "Equal", "Exists", "Lt", "Gt"',
         ],
     ),
     "topology spread": (
