@@ -70,14 +70,14 @@ class SharedStore:
 
     async def hold(self, released: threading.Event) -> None:
         """Run the store without an API server until ``released`` is set, and close it."""
-        from kube.actors.snapshots.store import load  # noqa: PLC0415  # a first start restores nothing
-
         clock, chance = SystemClock(), Chance.system()
         async with AsyncExitStack() as parts:
             parts.callback(self.close)
             store = LocalStore(StoreConfig(replicas=1), clock, chance.fork("store"))
             parts.push_async_callback(store.aclose)
             if (state := self.journal.state) is not None:
+                from kube.actors.snapshots.store import load  # noqa: PLC0415  # a first start restores nothing
+
                 load(store.front, state.revision, state.keys, state.leases)
             system = ActorSystem(clock=clock, chance=chance)
             parts.push_async_callback(system.stop)

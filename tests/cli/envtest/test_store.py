@@ -5,16 +5,18 @@ import json
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, closing, contextmanager
 from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from kube import Cluster
 from kube.base.clock import SystemClock
 from kube.cli.errors import CommandError
 from tests.cli.envtest.test_programs import MAPS, POD, PODS, Plane, assets, reserved_port, started, until
+from tests.cli.envtest.test_programs import call as call_http
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="the programs are shell scripts")
 
@@ -43,13 +45,17 @@ class ControlPlane(Plane):
         from kube.etcd.client.store import Etcd3Store
 
         async def call():
-            store = Etcd3Store(parse_url(f"etcd://127.0.0.1:{self.etcd_port}"), SystemClock())
+            config = parse_url(f"etcd://127.0.0.1:{self.etcd_port}")
+            store = Etcd3Store(replace(config, request_timeout=120), SystemClock())
             try:
                 await store.ready()
                 return await getattr(store, method)(*args)
             finally:
                 await store.aclose()
 
+        # The first client waits for imports, which on a busy machine takes longer than gRPC does.
+        with closing(HTTPConnection("127.0.0.1", self.etcd_port, timeout=120)) as connection:
+            assert "etcdserver" in call_http(connection, "GET", "/version")
         return asyncio.run(call())
 
 
