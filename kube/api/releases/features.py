@@ -95,6 +95,8 @@ def features_of(
     gangs = {chosen[name] for name in GANG_GATES if name in chosen}
     if runtime_config and GANG_VERSION in runtime_config:
         gangs.add(runtime_config[GANG_VERSION])
+    elif runtime_config and not gangs and defaults is LATEST:
+        gangs.add(runtime_config.get("api/beta", runtime_config.get("api/all", False)))
     if len(gangs) > 1:
         raise ValueError(
             f"{' and '.join(GANG_GATES)} must agree with each other, and with {GANG_VERSION} in the runtime config"
@@ -106,6 +108,9 @@ def features_of(
             )
         chosen |= dict.fromkeys(GANG_GATES, True)
     found = Features(name for name in CHANGES if chosen.get(name, name in defaults)) if chosen else defaults
+    for name, is_on in (runtime_config or {}).items():
+        if is_on and any(name in change.resources for change in found.lacking()):
+            raise ValueError(f"Kubernetes {found.version} does not serve {name} with these feature gates")
     return defaults if found == defaults else found
 
 

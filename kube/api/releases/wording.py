@@ -60,7 +60,9 @@ _WARNINGS: Final = (
 """The release that added a warning, and a part of its text."""
 _REASONS: Final = {"Invalid value": "FieldValueInvalid", "Required value": "FieldValueRequired", "Forbidden": "FieldValueForbidden"}  # fmt: skip
 _ODD_ADDRESS: Final = re.compile(r'(non-standard (?:IP address|CIDR value) "[^"]*") is invalid')
-_VALUE: Final = re.compile(r"(?:Invalid value|Duplicate value|Unsupported value|Not found): (?=\{|\[(?!\]\w)|null)")
+_VALUE: Final = re.compile(
+    r"(?:Invalid value|Duplicate value|Unsupported value|Not found): (?=\{|\[(?!\]\w)|null)"
+)
 
 
 def known_warnings(warnings: list[str], features: Features) -> list[str]:

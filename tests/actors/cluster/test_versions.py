@@ -61,6 +61,12 @@ def test_what_a_version_cannot_do_is_refused(version: str, gates: dict[str, bool
         Cluster(kubernetes_version=version, feature_gates=gates)
 
 
+def test_a_runtime_config_is_honoured_or_refused() -> None:
+    assert "GenericWorkload" in features_of(None, {}, {"api/all": True})
+    with pytest.raises(ValueError, match=r"1\.33 does not serve resource\.k8s\.io/v1"):
+        features_of("1.33", {}, {"resource.k8s.io/v1": True})
+
+
 def test_a_removed_gate_keeps_its_last_value() -> None:
     assert "LoadBalancerIPMode" in features_of("1.37")
 
