@@ -1,15 +1,16 @@
 """kube-apiserver's flags that switch features on and off. What can't be honoured raises UsageError with its name."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Any, Final
 
 import click
 
-from kube.api.releases.features import CHANGES, LATEST, features_of
+from kube.api.releases.features import features_of
 from kube.api.resources import OPTIONAL_VERSIONS
 from kube.api.resources.table import serving, switchable_names
 from kube.apiserver.admission.plugins import names
 from kube.cli.errors import warn
+from kube.cli.flags.switches import chosen_gates, switches
 from kube.cli.flags.text import listed
 
 _MISSING_PLUGINS: Final = (
@@ -54,7 +55,7 @@ def _plugins(enable: Sequence[str], disable: Sequence[str]) -> tuple[set[str], s
 def optional_versions(text: str, flag: str, version: str | None = None) -> dict[str, bool]:
     """The versions and resources that ``--runtime-config`` switches. Messages call it ``flag``."""
     chosen = dict[str, bool]()
-    for given, is_on in _switches(flag, text):
+    for given, is_on in switches(flag, text):
         name = f"api/{given}" if given.partition("/")[0] == "v1" else given
         is_served = serving(features_of(version), {})
         if name in switchable_names() and is_served(name):
@@ -66,22 +67,3 @@ def optional_versions(text: str, flag: str, version: str | None = None) -> dict[
             chosen = dict.fromkeys(added, True) | chosen
             warn([f"{flag}: {name} adds {'only ' + ', '.join(added) if added else 'nothing'}"])
     return chosen
-
-
-def chosen_gates(text: str, flag: str) -> dict[str, bool]:
-    """The gates of ``--feature-gates``, unchecked. It warns of those that no client can see."""
-    gates = dict(_switches(flag, text))
-    warn(
-        f"{flag}: {name} has no effect: it changes no answer of an API server"
-        for name, is_on in gates.items()
-        if name in CHANGES and CHANGES[name].effect == "none" and is_on != (name in LATEST)
-    )
-    return gates
-
-
-def _switches(flag: str, text: str) -> Iterator[tuple[str, bool]]:
-    for part in listed(text):
-        name, _, value = part.partition("=")
-        if value.lower() not in ("", "true", "false"):
-            raise click.UsageError(f"{flag}: write {name}=true or {name}=false, not {part!r}")
-        yield name, value.lower() != "false"

@@ -216,7 +216,8 @@ def _features(config: KindConfig, image: str) -> dict[str, Any]:
     if not config.runtime_config and not config.feature_gates:
         return {"kubernetes_version": version, "runtime_config": {}}
     from kube.api.releases.features import features_of  # noqa: PLC0415  # these import the API
-    from kube.cli.envtest.features import chosen_gates, optional_versions  # noqa: PLC0415  # as above
+    from kube.cli.envtest.features import optional_versions  # noqa: PLC0415  # as above
+    from kube.cli.flags.switches import chosen_gates  # noqa: PLC0415  # as above
 
     versions = optional_versions(_flag(config.runtime_config), "runtimeConfig", version)
     gates = chosen_gates(_flag(config.feature_gates), "featureGates")

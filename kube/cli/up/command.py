@@ -361,7 +361,7 @@ def _count(text: str) -> int:
 def _gates(text: str) -> dict[str, bool]:
     if not text:
         return {}
-    from kube.cli.envtest.features import chosen_gates  # noqa: PLC0415  # help comes without the cluster
+    from kube.cli.flags.switches import chosen_gates  # noqa: PLC0415  # help comes without the cluster
 
     return chosen_gates(text, "--feature-gates")
 
