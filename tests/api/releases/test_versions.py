@@ -11,6 +11,7 @@ from kube import ApiError, Cluster, ConfigurationError
 from kube.api import schema
 from kube.api.releases.features import CHANGES, features_of
 from kube.api.resources.table import switchable_names
+from kube.api.types.core_v1 import Lifecycle
 from kube.apiserver.admission.plugins.names import PLUGINS
 from kube.base.version import KUBERNETES_VERSIONS
 
@@ -91,7 +92,7 @@ async def test_a_gate_decides_whether_its_field_is_kept(is_on: bool) -> None:
     stopping = pod(os={"name": "linux"}, containers=[CONTAINER | {"lifecycle": {"stopSignal": "SIGINT"}}])
     async with Cluster(feature_gates={"ContainerStopSignals": is_on}, **BARE) as cluster:
         made = await cluster.client.create(stopping)
-        assert made.spec.containers[0].lifecycle.stop_signal == ("SIGINT" if is_on else None)
+        assert made.spec.containers[0].lifecycle == (Lifecycle(stop_signal="SIGINT") if is_on else None)
 
 
 async def test_a_served_version_can_be_turned_off() -> None:
