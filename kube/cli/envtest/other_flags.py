@@ -5,7 +5,7 @@ A flag is written with the value that describes this server, which is accepted w
 
 import re
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import click
 
@@ -96,6 +96,10 @@ def _type_of(value: str) -> Callable[[str], Any]:
     if re.fullmatch(r"\d+[sm]", value):
         from kube.apimachinery.time import duration_seconds  # noqa: PLC0415  # the help comes without it
 
-        return duration_seconds
-    types = {"true|false": pflag.boolean, r"\d+": pflag.integer, r"\d+\.\d+": float}
+        return cast("Callable[[str], Any]", duration_seconds)
+    types: dict[str, Callable[[str], Any]] = {
+        "true|false": pflag.boolean,
+        r"\d+": pflag.integer,
+        r"\d+\.\d+": float,
+    }
     return next((kind for pattern, kind in types.items() if re.fullmatch(pattern, value)), str)
