@@ -14,7 +14,8 @@ from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
 from kube.api.discovery import Discovery
-from kube.api.resources import POD_GROUPS, builtin_table
+from kube.api.releases.features import LATEST
+from kube.api.resources import POD_GROUPS
 from kube.api.resources.extension import (
     METRICS,
     NODE_METRICS,
@@ -23,6 +24,8 @@ from kube.api.resources.extension import (
     POD_METRICS_V1,
     RESOURCE_LIST,
 )
+from kube.api.resources.table import complete_table
+from kube.api.resources.table import serving as served_paths
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver import server, server_metrics
 from kube.apiserver.access import Access
@@ -35,6 +38,7 @@ from kube.apiserver.aggregator.controller import Aggregator
 from kube.apiserver.aggregator.rest import DiscoveryRest, ExtensionRest
 from kube.apiserver.apiextensions.controller import DefinitionController
 from kube.apiserver.authentication.interface import loopback
+from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.authorization.follower import PolicyFollower
 from kube.apiserver.backend.interface import Backend
 from kube.apiserver.backend.verbs import Verbs
@@ -79,7 +83,6 @@ from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
 from kube.base.on_demand import Deferred, OnDemand
 from kube.base.tasks import TaskOwner
-from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.client.typed import TypedClient
 from kube.store.errors import StoreError
 from kube.store.kv import Store
@@ -143,9 +146,9 @@ class Instance:
             clock.now(), chance.fork("front-proxy"), FRONT_PROXY
         )
         self._client_authorities = authority.certificate + options.authentication.client_ca
-        self._service_ip = str(ip_network(options.service_range)[1])
+        self._service_ip = str(ip_network(options.service_range.partition(",")[0])[1])
         """The address of the Service `kubernetes`, the first of the range."""
-        self.table = builtin_table(options.runtime_config)
+        self.table = complete_table(options.features)
         self.registry = Registry(self.table)
         self.factory = self._make_factory()
         self.health = HealthChecks()
@@ -163,6 +166,8 @@ class Instance:
             authorization=options.authorization,
             tokens=options.tokens,
             has_gangs=POD_GROUPS in self.table,
+            client_ca=self._client_authorities,
+            aggregates_roles=options.aggregates_roles,
             service_account_key=service_account_key or token_key(chance.fork("service-account-key")),
             client=lambda: self.outgoing.servers,
             clock=clock,
@@ -178,10 +183,17 @@ class Instance:
             authorizer=self.authorizer,
             controllers=options.controllers,
             service_range=options.service_range,
+            tuning=options.tuning,
             components={"etcd-0": self._store_check.check}
             | {name: partial(_absence, options, name) for name in ("controller-manager", "scheduler")},
             prepare_ips=lambda: self._service_addresses.start(),  # noqa: PLW0108  # it is made from the stores
         )
+        stored = self.table.copy()
+        self.hidden = frozenset[tuple[str, str, str]]()
+        """The built-in resources that only the components of this process can reach."""
+        if options.features is not LATEST or options.runtime_config:
+            self.table.hide(served_paths(options.features, options.runtime_config))
+            self.hidden = frozenset(row.gvr for row in stored if row.gvr not in self.table)
         self.outgoing = Outgoing(
             self.stores,
             authority,
@@ -191,7 +203,13 @@ class Instance:
             metrics=metrics,
         )
         self.backend = Verbs(
-            self.registry, self.authorizer, self._make_admission(), clock=clock, chance=chance
+            self.registry,
+            self.authorizer,
+            self._make_admission(),
+            clock=clock,
+            chance=chance,
+            features=options.features,
+            tuning=options.tuning,
         )
         self.local: Backend = self.backend
         """What the components of this process call."""
@@ -224,7 +242,7 @@ class Instance:
         for row in METRICS:
             self.registry.install(Resources(resource=row, rest=metrics_rest))
         self.registry.install(Resources(resource=RESOURCE_LIST, rest=DiscoveryRest(self.table)))
-        self._follower = PolicyFollower(self.access.policy, self.transport(loopback()), self.table, clock)
+        self._follower = PolicyFollower(self.access.policy, self.transport(loopback()), stored, clock)
         self._requests = RequestMetrics(metrics)
         self._causes = causes
         self._http: server.Server | None = None
@@ -274,7 +292,9 @@ class Instance:
             metrics=self.metrics,
             dynamic=dynamic_plugins(dynamic),
             optional=optional,
-            disabled=self.options.disabled_plugins,
+            disabled=self.options.disabled_plugins.union(
+                *(each.plugins for each in self.options.features.lacking())
+            ),
         )
 
     def _serving(self) -> "serving.Serving":
@@ -288,6 +308,8 @@ class Instance:
         )
 
     def _make_aggregator(self, client: TypedClient, add: Add) -> Aggregator:
+        issued = RenewedPair(partial(self.front_proxy.client, "front-proxy-client", ()), self._host_now)
+        given = self.options.authentication.proxy_client
         return Aggregator(
             self.stores["apiregistration.k8s.io", "apiservices"].storage,
             self.stores["apiextensions.k8s.io", "customresourcedefinitions"].storage,
@@ -295,7 +317,7 @@ class Instance:
             client=client,
             add=add,
             outgoing=lambda: self.outgoing.servers,
-            identity=RenewedPair(partial(self.front_proxy.client, "front-proxy-client", ()), self._host_now),
+            identity=issued if given is None else partial(KeyPair, *given),
             lookups=(
                 Lookup(self.stores["", "services"]),
                 Lookup(self.stores["discovery.k8s.io", "endpointslices"]),
@@ -444,7 +466,7 @@ class Instance:
             extension_server=self._aggregator.server,
             resources=ResourceHandler(
                 backend,
-                BodyReader(self.table),
+                BodyReader(self.table, options.features),
                 self._clock,
                 ConnectionHandler(
                     backend, self._find_kubelet, self.outgoing.pods, lambda: self.outgoing.kubelets
@@ -452,6 +474,7 @@ class Instance:
                 self.metrics,
                 tracer=self._causes.tracer,
                 watches_first=options.watches_first,
+                features=options.features,
             ),
             paths=PathHandler(
                 DiscoveryHandler(Discovery(self.table), self._address),
@@ -460,7 +483,8 @@ class Instance:
                 DocumentsOnDemand("/openapi", self._openapi),
                 OpenIDMetadataHandler(self.access.issuer, self._address),
                 FixedDocuments(options.documents),
-                zpages=ZPages(self._clock, partial(as_flags, options)),
+                zpages=ZPages(self._clock, partial(as_flags, options), options.features),
+                features=options.features,
             ),
             metrics=self._requests,
             access=AccessMetrics(self.metrics, self._clock),
@@ -471,7 +495,9 @@ class Instance:
                 tasks=self._tasks,
                 clock=self._clock,
                 metrics=self.metrics,
+                seats=options.tuning.seats,
             ),
+            tuning=options.tuning,
             clock=self._clock,
             chance=self._chance,
             causes=self._causes,
@@ -482,8 +508,9 @@ class Instance:
         names, given = (options.host, advertised(options.host)), options.serving_certificate
         current = RenewedPair(lambda now: self.authority.server(now, names, self._service_ip), self._host_now)
         pair = current() if given is None else KeyPair(*given)
-        context = tls.server_context(pair, self._client_authorities)
-        if not options.authentication.client_ca:  # the user's authorities may have intermediate ones
+        proxies = options.authentication.request_header
+        context = tls.server_context(pair, self._client_authorities + (proxies.client_ca if proxies else b""))
+        if not options.authentication.client_ca and not proxies:  # the user's CAs may have intermediate ones
             tls.accept_expired(context)
         if given is None:
             self._tasks.start(
@@ -492,7 +519,7 @@ class Instance:
         return server.Server(chain.handle, host=options.host, port=options.port, tls=context)
 
     def _openapi(self) -> "openapi.OpenAPIHandler":
-        documents = openapi_documents.OpenAPI(self.table, KUBERNETES_GIT_VERSION)
+        documents = openapi_documents.OpenAPI(self.table, self.options.features.git_version)
         return openapi.OpenAPIHandler(documents, self._aggregator.documents)
 
     # -- objects of the start
@@ -504,13 +531,16 @@ class Instance:
             address = Address(port=options.entrance.port, ip=options.entrance.ip)
         if self._session is not None:
             self._leases = MasterLeases(self._store, self._session, address)
+        proxies = options.authentication.request_header or RequestHeader(
+            client_ca=self.front_proxy.certificate
+        )
         return SystemObjects(
             self._bootstrap,
             self._clock,
             service_ip=self._service_ip,
             address=address or NO_SERVER,
             leases=self._leases,
-            authorities=(self._client_authorities.decode(), self.front_proxy.certificate.decode()),
+            authorities=(self._client_authorities.decode(), proxies),
         )
 
     async def wait_written(self) -> None:
@@ -519,7 +549,8 @@ class Instance:
 
     async def _write_policies(self) -> None:
         # Until the roles are written, the policy has their future content. Then it follows the store.
-        await self.hooks.run(Hook.ROLES, self._bootstrap.roles, self._follower.start)
+        roles = partial(self._bootstrap.roles, aggregated=self.options.aggregates_roles)
+        await self.hooks.run(Hook.ROLES, roles, self._follower.start)
         if self.options.listen:
             await self.hooks.run(Hook.FLOW_CONTROL, self._bootstrap.flow_control)
             await self.hooks.run(Hook.API_SERVICES, self._aggregator.start)

@@ -6,12 +6,14 @@ from typing import TYPE_CHECKING
 from msgspec import Struct, field
 
 from kube.api.helpers.services import DEFAULT_CIDR
+from kube.api.releases.features import LATEST, Features
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.time import format_duration
 from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authorization.options import AuthorizationOptions
 from kube.apiserver.http.address import Entrance
 from kube.apiserver.storage.lease_manager import MAX_EXPIRING
+from kube.apiserver.tuning import Tuning
 
 if TYPE_CHECKING:
     from kube.apiserver.admission.plugins.simulated_tests import Unscripted
@@ -36,11 +38,17 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     """The controllers that run for this cluster (`kube.controllers.initializers`); None: unknown."""
     components: frozenset[str] = frozenset()
     """Which of `scheduler` and `controller-manager` run in this process, for `kubectl get componentstatuses`."""
+    features: Features = LATEST
+    """The Kubernetes version and the feature gates."""
     runtime_config: Mapping[str, bool] = field(default_factory=dict)
-    """The API versions to serve besides the default ones, as in ``{"scheduling.k8s.io/v1beta1": True}``."""
+    """The API versions and resources to switch on or off, as in ``{"batch/v1": False}``."""
     serving_certificate: tuple[bytes, bytes] | None = None
     """A certificate and its key, PEM. None: the cluster's authority issues and renews one."""
     service_range: str = DEFAULT_CIDR
+    """One network, or one of each IP family with a comma between them."""
+    tuning: Tuning = Tuning()
+    aggregates_roles: bool = True
+    """Whether the controller clusterrole-aggregation runs, so that the default roles may start with its result."""
     enabled_plugins: frozenset[str] = frozenset()
     disabled_plugins: frozenset[str] = frozenset()
     unscripted: "Unscripted | None" = None

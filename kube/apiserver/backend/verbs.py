@@ -6,9 +6,11 @@ in ``writes``. Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers.
 
 from typing import Any, Final
 
+from kube.api.releases import wording
+from kube.api.releases.features import LATEST, Features
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apimachinery.errors import bad_request, method_not_allowed
+from kube.apimachinery.errors import ApiError, bad_request, method_not_allowed
 from kube.apiserver.admission.chain import Chain
 from kube.apiserver.admission.context import for_admission
 from kube.apiserver.authorization.interface import Authorizer
@@ -22,6 +24,7 @@ from kube.apiserver.registry.context import Context, Observation
 from kube.apiserver.registry.metadata import with_namespace, without_duplicate_owners
 from kube.apiserver.registry.rest import Registry, Result
 from kube.apiserver.storage.interface import EventSink, WatchOptions
+from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.chance import Chance
 from kube.base.clock import Clock, without_jumps
 from kube.base.tasks import TaskOwner
@@ -38,14 +41,24 @@ class Verbs:
     """Implements ``backend.interface.DirectBackend``. ``chance`` is for uids and generated names."""
 
     def __init__(
-        self, registry: Registry, authorizer: Authorizer, admission: Chain, *, clock: Clock, chance: Chance
+        self,
+        registry: Registry,
+        authorizer: Authorizer,
+        admission: Chain,
+        *,
+        clock: Clock,
+        chance: Chance,
+        features: Features = LATEST,
+        tuning: Tuning = DEFAULT_TUNING,
     ) -> None:
+        self._features = features
         self._registry = registry
         self._authorizer = authorizer
         self._admission = admission
         self._writes = Writes(authorizer, admission)
         self._clock = clock
         self._chance = chance
+        self._min_watch_seconds = tuning.min_request_timeout or MIN_WATCH_SECONDS
         self._tasks = TaskOwner("watch timers")
         self._timers = Timers(without_jumps(clock), self._tasks)
         self._targets: dict[tuple[str, str, str, str], Target] = {}
@@ -96,6 +109,13 @@ class Verbs:
             return result if target.is_stored_version else await target.served(result)
         except UNUSABLE as error:
             raise interpret(error, request) from error
+        except ApiError as error:
+            if self._features is LATEST:
+                raise
+            raise wording.reworded(error, self._features, is_custom=request.resource.is_custom) from None
+        finally:
+            if warnings and self._features is not LATEST:
+                warnings[:] = wording.known_warnings(warnings, self._features)
 
     async def add(self, obj: Any, user: UserInfo, field_manager: str) -> None:
         """Store a default object of the server itself without admission and validation, which tests do for all of them.
@@ -141,7 +161,7 @@ class Verbs:
         if self._tasks.closed:
             handle.finish()
         else:
-            seconds = asked.timeout_seconds or MIN_WATCH_SECONDS * (1 + self._chance.random())
+            seconds = asked.timeout_seconds or self._min_watch_seconds * (1 + self._chance.random())
             watch.begin(handle, self._timers.after(float(seconds), handle.finish).cancel)
         return watch
 
@@ -198,6 +218,7 @@ class Verbs:
             field_manager=options.field_manager or manager,
             warnings=warnings,
             observation=observation,
+            features=self._features,
         )
 
 

@@ -7,6 +7,7 @@ rules of the kind. Resources with other rules override its methods. Only the cor
 objects are immutable, so methods that change one return the new one.
 """
 
+import re
 from collections.abc import Iterable, Sequence
 from typing import Any, ClassVar, Final
 
@@ -46,6 +47,9 @@ _NOT_COMPARED: Final = frozenset(
     )
 )
 """Kinds whose own rules check the metadata upstream, but don't compare it with that of the old object."""
+_ONCE_ACCEPTED: Final = re.compile(
+    r"\.image\.reference: |tolerations\[\d+\]\.operator: |leading 0s|IPv4-mapped|beyond the prefix length"
+)
 
 
 def _taken(faults: list[FieldError], fault: FieldError) -> bool:
@@ -102,7 +106,7 @@ class Strategy:
         """The errors of the kind's rules. A kind without rules has only its metadata checked."""
         rules = validation.rules(obj.__class__)
         if rules is not None:
-            return validation.errors_of(rules.create, obj)
+            return validation.errors_of(rules.create, obj, features=ctx.features)
         return validation.errors_of(
             validate_object_meta, obj.metadata, self.resource.namespaced, path_segment_name
         )
@@ -130,13 +134,13 @@ class Strategy:
         """As ``validate``, of replacing ``old`` by ``new``."""
         rules = validation.rules(new.__class__)
         if rules is not None and rules.update is not None:
-            faults = validation.errors_of(rules.update, new, old)
+            faults = validation.errors_of(rules.update, new, old, features=ctx.features)
             return self._without_inherited(ctx, faults, old) if faults else faults
         return self.metadata_errors(new, old)
 
     def _without_inherited(self, ctx: Context, faults: list[FieldError], old: Any) -> list[FieldError]:
-        """Earlier versions stored templates with image volumes that have no reference. They can still be updated."""
-        if not any(fault.field.endswith(".image.reference") for fault in faults):
+        """An object that an earlier release, an older version or other gates have accepted can still be updated."""
+        if not any(_ONCE_ACCEPTED.search(f"{fault.field}: {fault.detail}") for fault in faults):
             return faults
         inherited = self.validate(ctx, old)
         return [fault for fault in faults if fault not in inherited]
@@ -239,7 +243,7 @@ class StatusStrategy(Strategy):
     def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
         rules = validation.rules(new.__class__)
         if rules is not None and self.subresource in rules.subresources:
-            return validation.errors_of(rules.subresources[self.subresource], new, old)
+            return validation.errors_of(rules.subresources[self.subresource], new, old, features=ctx.features)
         return self.metadata_errors(new, old)
 
     def warnings_on_update(self, ctx: Context, new: Any, old: Any) -> Sequence[str]:
