@@ -137,8 +137,9 @@ class IPAllocator:
 def _spans_of(cidrs: Iterable[str]) -> _Spans:
     """Leaves out invalid ranges."""
     spans: _Spans = {"IPv4": [], "IPv6": []}
-    for network in filter(None, map(parse_cidr, cidrs)):
-        spans[f"IPv{network.version}"].append(addresses_in(str(network)))
+    for network in map(parse_cidr, cidrs):
+        if network is not None:
+            spans[f"IPv{network.version}"].append(addresses_in(str(network)))
     return spans
 
 
