@@ -137,8 +137,8 @@ class IPAllocator:
 def _spans_of(cidrs: Iterable[str]) -> _Spans:
     """Leaves out invalid ranges."""
     spans: _Spans = {"IPv4": [], "IPv6": []}
-    for cidr in cidrs:
-        if (network := parse_cidr(cidr)) is not None:
+    for network in map(parse_cidr, cidrs):
+        if network is not None:
             spans[f"IPv{network.version}"].append(addresses_in(str(network)))
     return spans
 
