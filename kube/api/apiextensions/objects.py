@@ -17,6 +17,7 @@ from kube.apimachinery.json.text import JsonTree, kind_of, parse
 from kube.apimachinery.managedfields import structural
 from kube.apimachinery.managedfields.fieldsets import FieldSet
 from kube.apimachinery.managedfields.schema import Node
+from kube.apimachinery.managedfields.updater import RemovedVersionError
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import (
@@ -76,6 +77,13 @@ class CustomObjects(Objects):
     @property
     def is_only_version(self) -> bool:
         return len(self._api_versions) == 1
+
+    def in_unserved_version(self, api_version: str) -> Objects:
+        if api_version not in self._sources:
+            raise RemovedVersionError(f"request to convert CR to an invalid group/version: {api_version}")
+        if self.is_converted_by_webhook:  # the webhook is reached only through served versions
+            return super().in_unserved_version(api_version)
+        return CustomObjects(api_version, self.kind, self._sources[api_version])
 
     @cached_property
     def embeds(self) -> bool:

@@ -17,6 +17,7 @@ from kube.apimachinery.json.body_limits import MAX_OBJECTS, MAX_OBJECTS_OF_PODS
 from kube.apimachinery.json.text import JsonTree, parse
 from kube.apimachinery.managedfields.fieldsets import FieldSet
 from kube.apimachinery.managedfields.schema import Node
+from kube.apimachinery.managedfields.updater import MissingVersionError
 from kube.apimachinery.patch.strategic import PatchSchema
 from kube.apimachinery.serializer import IGNORE, Decoded, DecodeError, decode, decode_strict, encode
 from kube.base.cost import in_order
@@ -132,6 +133,10 @@ class Objects:
 
     def tree(self, obj: Any) -> JsonTree:
         return parse(encode(obj))
+
+    def in_unserved_version(self, api_version: str) -> "Objects":
+        """The objects of a version that only managed fields name. Raises MissingVersionError or RemovedVersionError."""
+        raise MissingVersionError(api_version)
 
     def converted(self, tree: JsonTree, source: "Objects") -> JsonTree:
         """The tree of an object of another version in this one, without defaults that it lacks."""

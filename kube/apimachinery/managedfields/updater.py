@@ -42,6 +42,14 @@ class MissingVersionError(Exception):
     """An API version in which the kind is not served any more. Its owners are forgotten."""
 
 
+class RemovedVersionError(Exception):
+    """An owner has used a version that its CRD no longer has.
+
+    As in Kubernetes, an apply then fails, and an update clears the managed fields. Operators that migrate their CRDs
+    test that they prevent this.
+    """
+
+
 class Versions(Protocol):
     """The API versions of one kind. Both methods raise MissingVersionError."""
 

@@ -21,7 +21,7 @@ from kube.apimachinery.managedfields.manager import (
 )
 from kube.apimachinery.managedfields.schema import Node
 from kube.apimachinery.managedfields.transitions import Transitions
-from kube.apimachinery.managedfields.updater import MissingVersionError, Updater
+from kube.apimachinery.managedfields.updater import RemovedVersionError, Updater
 from kube.apimachinery.meta.accessor import with_metadata
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import DecodeError, encode
@@ -50,16 +50,19 @@ class _Versions:
         self._conversions = conversions
         self._kind = body.kind
         self._group, _ = split_api_version(body.api_version)
+        self._own = body.objects
         self._objects: dict[str, Objects] = {body.api_version: body.objects}
 
     def of(self, api_version: str) -> Objects:
-        """The objects of a version. Raises MissingVersionError."""
+        """The objects of a version. Raises MissingVersionError or RemovedVersionError."""
         found = self._objects.get(api_version)
         if found is None:
             row = self._table.by_api_version(api_version, self._kind)
             if row is None or row.group != self._group:
-                raise MissingVersionError(api_version)
-            found = self._objects[api_version] = row.objects
+                found = self._own.in_unserved_version(api_version)
+            else:
+                found = row.objects
+            self._objects[api_version] = found
         return found
 
     def node(self, api_version: str) -> Node:
@@ -198,6 +201,8 @@ class ManagedFields:
 
         try:
             return self._manager.update(state, trees, manager, time).entries()
+        except RemovedVersionError:
+            return ()
         except (ElementError, RecursionError):  # validation will refuse such a list, or a body of such depth
             return ()
 
@@ -232,6 +237,8 @@ class ManagedFields:
             merged, after = self._manager.apply(
                 state, live, config, manager, zero=zero, now=from_seconds(now), force=force
             )
+        except RemovedVersionError as error:
+            raise ApiError(500, "", str(error)) from None
         except (ElementError, RecursionError) as error:
             raise ApiError(500, "", f"failed to merge config: {error}") from None
         if merged is live and old is not None:

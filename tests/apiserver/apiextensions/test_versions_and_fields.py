@@ -1,12 +1,14 @@
 """Schemas, selectable fields, scale and several versions, as clients see them."""
 
 import asyncio
+import json
 
 import pytest
 from msgspec.structs import replace
 
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError
+from kube.client.interface import Patch
 from tests.apiserver.apiextensions.conftest import definition
 
 TEXT, NUMBER = {"type": "string"}, {"type": "integer"}
@@ -166,3 +168,41 @@ async def test_defaults_are_those_of_the_version_that_is_written_or_stored(custo
     await custom.create("w", {"spec": {"size": 3}}, version="v2")
     assert (await custom.call("get", "w"))["spec"] == {"first": 1, "size": 3}
     assert (await custom.call("get", "w", version="v2"))["spec"] == {"size": 3}
+
+
+async def apply_size(custom, size, version, manager):
+    head = {"apiVersion": f"example.com/{version}", "kind": "Widget", "metadata": {"name": "w"}}
+    body = json.dumps({**head, "spec": {"size": size}})
+    patch = Patch("application/apply-patch+yaml", body.encode())
+    return await custom.call("patch", "w", patch, version=version, field_manager=manager)
+
+
+async def apply_in_v2_and_retire_it(custom, *, is_removed):
+    tree = definition()
+    tree["spec"]["versions"].append({**tree["spec"]["versions"][0], "name": "v2", "storage": False})
+    made = await custom.create_definition(tree)
+    await apply_size(custom, 1, "v2", "old")
+    first, second = made.spec.versions
+    versions = (first,) if is_removed else (first, replace(second, served=False))
+    found = await custom.typed.get(CustomResourceDefinition, made.metadata.name)
+    await custom.typed.update(replace(found, spec=replace(found.spec, versions=versions)))
+    await custom.until(made.metadata.name, lambda _: not custom.api.table.get("example.com", "v2", "widgets"))
+
+
+async def test_a_manager_keeps_its_fields_in_a_version_that_is_not_served(custom):
+    await apply_in_v2_and_retire_it(custom, is_removed=False)
+    await custom.merge("w", {"spec": {"color": "red"}})
+    error = await refusal(apply_size(custom, 2, "v1", "new"))
+    assert (error.code, error.message) == (
+        409,
+        'Apply failed with 1 conflict: conflict with "old": .spec.size',
+    )
+
+
+async def test_a_manager_of_a_removed_version_fails_applies_until_an_update_clears_all_managers(custom):
+    await apply_in_v2_and_retire_it(custom, is_removed=True)
+    error = await refusal(apply_size(custom, 1, "v1", "new"))
+    assert error.code == 500
+    assert error.message == "request to convert CR to an invalid group/version: example.com/v2"
+    assert "managedFields" not in (await custom.merge("w", {"spec": {"color": "red"}}))["metadata"]
+    await apply_size(custom, 1, "v1", "new")
