@@ -316,9 +316,10 @@ def _address(name: str) -> IPv4Address | IPv6Address | None:
 
 
 def _pair(certificate: x509.Certificate, key: _PrivateKey) -> KeyPair:
+    # fabric8 takes a key for RSA unless its label is EC PRIVATE KEY, which client-go writes too.
+    is_ec = isinstance(key, ec.EllipticCurvePrivateKey)
+    form = serialization.PrivateFormat.TraditionalOpenSSL if is_ec else serialization.PrivateFormat.PKCS8
     return KeyPair(
         certificate.public_bytes(serialization.Encoding.PEM),
-        key.private_bytes(
-            serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
-        ),
+        key.private_bytes(serialization.Encoding.PEM, form, serialization.NoEncryption()),
     )

@@ -25,7 +25,7 @@ def signing_request(node: str, addresses: tuple[str, ...] = ()) -> tuple[bytes, 
     if addresses:
         names = x509.SubjectAlternativeName([_general_name(address) for address in addresses])
         builder = builder.add_extension(names, critical=False)
-    private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    private = key.private_bytes(Encoding.PEM, PrivateFormat.TraditionalOpenSSL, NoEncryption())
     return builder.sign(key, SHA256()).public_bytes(Encoding.PEM), private.decode()
 
 

@@ -95,7 +95,7 @@ def test_key_files_are_private_and_replaced_whole(tmp_path, authority):
     path.chmod(0o644)
     authority.admin(NOW).write(tmp_path, "admin")
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
-    assert path.read_bytes().startswith(b"-----BEGIN PRIVATE KEY-----")
+    assert path.read_bytes().startswith(b"-----BEGIN EC PRIVATE KEY-----")  # fabric8 needs this label
     assert sorted(p.name for p in tmp_path.iterdir()) == ["admin.crt", "admin.key"]
     write_private(path, b"new")
     assert path.read_bytes() == b"new"

@@ -48,12 +48,12 @@ def test_a_chain_is_loaded_from_memory():
     ("certificate", "key", "message"),
     [
         (b"hello", PAIR.key, "no certificate in PEM form: it has no line -----BEGIN"),
-        (PAIR.key, CERTIFICATE, "no certificate in PEM form: it has PRIVATE KEY"),
+        (PAIR.key, CERTIFICATE, "no certificate in PEM form: it has EC PRIVATE KEY"),
         (CERTIFICATE, CERTIFICATE, "no private key in PEM form: it has CERTIFICATE"),
         (CERTIFICATE, OTHER.key, "the key does not belong to the certificate"),
         (CERTIFICATE.replace(b"MII", b"MIJ"), PAIR.key, "the certificate or the key is damaged"),
         (b"\x30\x82\x04\x00\x02\x01\x03", PAIR.key, "PKCS #12 file: convert it"),
-        (CERTIFICATE, PAIR.key.replace(b"PRIVATE", b"ENCRYPTED PRIVATE"), "the private key is encrypted"),
+        (CERTIFICATE, PAIR.key.replace(b"EC PRIVATE", b"ENCRYPTED PRIVATE"), "the private key is encrypted"),
     ],
     ids=["text", "exchanged", "no key", "another's key", "damaged", "pkcs 12", "encrypted"],
 )
