@@ -14,6 +14,8 @@ ROOT = Path(__file__).parents[1]
 HERE = "tests/test_tidy.py"  # which names what it forbids
 FOLDERS = ("kube", "tests", "benchmarks", "scripts", "docs", "examples", ".ci")
 TEXT = {"", ".py", ".md", ".toml", ".txt", ".yaml", ".yml"}
+TEXT |= {".go", ".mod", ".java", ".xml", ".rs", ".lock", ".ts"}  # the examples in other languages
+OUTPUT = {"__pycache__", "results", "target", "node_modules", "dist"}
 GENERATED = ("kube/api/types/", "kube/apimachinery/meta/v1.py")
 LONGEST = 600
 
@@ -46,9 +48,7 @@ def texts() -> dict[str, str]:
     return {
         name: path.read_text(encoding="utf-8")
         for name, path in names.items()
-        if path.suffix in TEXT
-        and not {"__pycache__", "results"}.intersection(path.parts)
-        and not name.startswith(GENERATED)
+        if path.suffix in TEXT and OUTPUT.isdisjoint(name.split("/")) and not name.startswith(GENERATED)
     }
 
 
@@ -96,6 +96,13 @@ def test_nothing_is_left_in_the_tree_that_is(pattern: str) -> None:
 )
 def test_the_patterns_find_what_they_are_for(pattern: str, line: str) -> None:
     assert re.search(FORBIDDEN[pattern], line)
+
+
+def test_lock_files_name_no_mirror() -> None:
+    locks = [ROOT / "examples/typescript/package-lock.json"]
+    pattern = r'(?:source = |"resolved": )"(?:\w+\+)?(\w+:/*[^/"]*)'
+    sources = {source for lock in locks for source in re.findall(pattern, lock.read_text(encoding="utf-8"))}
+    assert sources - {"https://registry.npmjs.org"} == set()
 
 
 def test_every_package_says_what_lives_there_and_holds_nothing_else() -> None:
