@@ -1,4 +1,4 @@
-"""Gives freed memory back to the system, in a process that belongs to the cluster.
+"""Tunes the garbage collector and gives freed memory back to the system, in a process that belongs to the cluster.
 
 The C library keeps free memory that lies between objects in use. After a compaction of the store's history,
 that is a good part of it. An embedded cluster does not touch its program's heap.
@@ -9,6 +9,10 @@ import ctypes
 from collections.abc import Callable
 from typing import Final
 
+GC_THRESHOLDS: Final = (20_000, 125, 100)
+"""A server with many long-lived objects pays for each collection, and all requests wait for it: 5 ms for 20,000 young
+objects.
+"""
 TRIM_SECONDS: Final = 30.0
 """A trim takes up to 10 ms if it frees tens of megabytes, and next to nothing if there is nothing to free."""
 

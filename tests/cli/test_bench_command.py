@@ -20,7 +20,7 @@ from benchmarks.apiserver.load import Sample
 from benchmarks.apiserver.servers import COMPONENTS, Kubernetes
 from benchmarks.harness import BenchmarkError, Report
 from benchmarks.results import Result, Row
-from kube.cli.up.process import GC_THRESHOLDS
+from kube.cli.heap import GC_THRESHOLDS
 from kube.testing import KubeServer
 from tests.e2e.harness import kube
 

@@ -5,22 +5,20 @@ import gc
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from kube.actors.cluster.cluster import Cluster
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.server import ListenError
 from kube.cli.envtest.shared_store import SharedStore, take_over
 from kube.cli.errors import CommandError
+from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import at_signals, until
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.store.kv import Store
 
 if TYPE_CHECKING:
     from kube.store.local import LocalStore
-
-GC_THRESHOLDS: Final = (20_000, 125, 100)
-"""Those of ``kube up``, which imports this package."""
 
 
 class _ClusterWithEtcd(Cluster):

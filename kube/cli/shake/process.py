@@ -17,9 +17,9 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TimeElapsedCo
 
 from kube.actors.cluster.cluster import Cluster
 from kube.base.processes import descendants, kill_all
+from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import at_signals, run, until
 from kube.cli.shake.reports import Reports
-from kube.cli.up.process import GC_THRESHOLDS
 from kube.client.kubeconfig import kubeconfig
 from kube.shake.core.report import ShakeResult, counted, exit_status
 from kube.shake.settings import Settings, ShakeSetupError

@@ -18,8 +18,8 @@ from kube.actors.cluster.cluster import Cluster
 from kube.apimachinery.config_files import ConfigFileError
 from kube.base.table import table
 from kube.cli.errors import CommandError, warn
+from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import run
-from kube.cli.up.process import GC_THRESHOLDS
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig as files
 from kube.simulation.scenario.expectations import EXIT_STATUS, overall

@@ -15,6 +15,7 @@ from kube.apiserver.server import ListenError
 from kube.base.logging import get_logger
 from kube.cli.clusters import OWN_KUBECONFIG, Facts, NamedCluster
 from kube.cli.errors import CommandError, warn
+from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import at_signals, until
 from kube.cli.up.announcement import announce
 from kube.client.errors import KubeconfigError
@@ -28,10 +29,6 @@ if TYPE_CHECKING:
     from kube.dashboard.server import Dashboard
 
 USUAL_PORT: Final = 6443
-GC_THRESHOLDS: Final = (20_000, 125, 100)
-"""A server with many long-lived objects pays for each collection, and all requests wait for it: 5 ms for 20,000 young
-objects.
-"""
 
 
 async def serve(

@@ -197,13 +197,6 @@ def test_a_cluster_refuses_wrong_settings(settings: dict[str, Any], message: str
         Cluster(**settings)
 
 
-def test_the_collector_is_set_as_in_kube_up() -> None:
-    from kube.cli.envtest import process
-    from kube.cli.up.process import GC_THRESHOLDS
-
-    assert process.GC_THRESHOLDS == GC_THRESHOLDS
-
-
 def test_kube_up_refuses_a_plugin_that_it_lacks() -> None:
     done = CliRunner().invoke(kube, ["up", "--enable-admission-plugins", "AlwaysDeny"])
     assert "'--enable-admission-plugins': the admission plugin 'AlwaysDeny' is not one of" in done.output
