@@ -44,7 +44,8 @@ def test_every_resource_has_a_row():
 def rest(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rest]:
     """An API server alone, so nothing else writes."""
     path: Path = tmp_path_factory.mktemp("kube") / "kubeconfig"
-    with cluster_in_thread(path, nodes=0, controllers=(), scheduler=False):
+    gates = {"CSIVolumeHealth": True}  # a CSINode's status has no other field
+    with cluster_in_thread(path, nodes=0, controllers=(), scheduler=False, feature_gates=gates):
         rest = Rest(path)
         yield rest
         rest.close()

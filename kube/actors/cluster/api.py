@@ -10,7 +10,6 @@ from kube.api.releases.features import LATEST, Features, features_of
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.authentication.jwt import SigningKey
-from kube.apiserver.coordination import stored_version
 from kube.apiserver.coordination.session import Session
 from kube.apiserver.coordination.stored_authority import (
     KEYS,
@@ -27,6 +26,7 @@ from kube.apiserver.options import ServerOptions
 from kube.apiserver.pki import CLUSTER, FRONT_PROXY, CertificateAuthority, RenewedPair, token_key
 from kube.base.chance import Chance
 from kube.base.clock import Clock
+from kube.base.on_demand import OnDemand
 from kube.client.interface import Transport
 from kube.client.isolation import IsolatedTransport
 from kube.client.typed import TypedClient
@@ -34,9 +34,12 @@ from kube.cri.programs.rules import ImageRule, has_rule
 from kube.store.kv import Store
 
 if TYPE_CHECKING:
+    from kube.apiserver.coordination import stored_version
     from kube.apiserver.endpoints.pods.in_process import LocalPodStreams
     from kube.client.kubeconfig.kubeconfig import Kubeconfig
     from kube.sdk.client import Client
+else:
+    stored_version = OnDemand("kube.apiserver.coordination.stored_version")
 
 
 class ClusterApi:

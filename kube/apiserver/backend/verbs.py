@@ -4,9 +4,8 @@ HTTP requests and the components of the process all come through here, in the ca
 in ``writes``. Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers.
 """
 
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
-from kube.api.releases import wording
 from kube.api.releases.features import LATEST, Features
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
@@ -27,9 +26,15 @@ from kube.apiserver.storage.interface import EventSink, WatchOptions
 from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.chance import Chance
 from kube.base.clock import Clock, without_jumps
+from kube.base.on_demand import OnDemand
 from kube.base.tasks import TaskOwner
 from kube.base.timers import Timers
 from kube.client.interface import Request, WatchHandle
+
+if TYPE_CHECKING:
+    from kube.api.releases import wording
+else:
+    wording = OnDemand("kube.api.releases.wording")
 
 MIN_WATCH_SECONDS: Final = 1800.0
 """A watch without timeoutSeconds lasts this long to twice as long (upstream's --min-request-timeout)."""

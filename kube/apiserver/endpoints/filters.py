@@ -41,7 +41,6 @@ from kube.apiserver.endpoints.resources import ResourceHandler
 from kube.apiserver.endpoints.warnings import warning_headers
 from kube.apiserver.flowcontrol.controller import FlowController, RejectedError
 from kube.apiserver.flowcontrol.matching import Digest
-from kube.apiserver.flowcontrol.max_in_flight import MaxInFlight
 from kube.apiserver.http.deadlines import Deadline
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, first, text
 from kube.apiserver.registry.context import Observation
@@ -52,9 +51,13 @@ from kube.base.clock import Clock
 from kube.base.cost import IS_LENGTHY
 from kube.base.logging import get_logger
 from kube.base.offload import offload
+from kube.base.on_demand import OnDemand
 
 if TYPE_CHECKING:
     from kube.apiserver.audit.events import Auditor
+    from kube.apiserver.flowcontrol import max_in_flight
+else:
+    max_in_flight = OnDemand("kube.apiserver.flowcontrol.max_in_flight")
 
 REQUEST_TIMEOUT: Final = 60.0
 """The time limit of a request in seconds, except for watches (upstream's --request-timeout)."""
@@ -146,7 +149,12 @@ class FilterChain:
         self._causes = causes
         self._timeout = tuning.request_timeout or REQUEST_TIMEOUT
         self._deadline = Deadline(self._timeout)
-        self._in_flight = MaxInFlight(tuning.max_requests_inflight, tuning.max_mutating_requests_inflight)
+        limit: Filter = self._wait_for_seat
+        if not tuning.enable_priority_and_fairness:
+            slots = max_in_flight.MaxInFlight(
+                tuning.max_requests_inflight, tuning.max_mutating_requests_inflight
+            )
+            limit = partial(self._limit_in_flight, slots)
         self._log = get_logger(__name__)
         filters: list[Filter | None] = [
             self._measure,
@@ -157,7 +165,7 @@ class FilterChain:
             None if auditor is None else partial(_audit_request, auditor),
             self._impersonate,
             *test_bench,
-            self._wait_for_seat if tuning.enable_priority_and_fairness else self._limit_in_flight,
+            limit,
             trace,
             self._authorize,
         ]
@@ -296,12 +304,14 @@ class FilterChain:
             answer.body = self._flows.counted(flow, answer.body)
         return answer
 
-    async def _limit_in_flight(self, inner: Inner, exchange: Exchange) -> Answer:
+    async def _limit_in_flight(
+        self, slots: "max_in_flight.MaxInFlight", inner: Inner, exchange: Exchange
+    ) -> Answer:
         """Takes the place of priority and fairness if that is turned off."""
         info = exchange.info
         if info.subresource in _LONG_RUNNING or info.verb == "watch":
             return await inner(exchange)
-        with self._in_flight.slot(is_write=info.verb not in _BOUNDED) as is_free:
+        with slots.slot(is_write=info.verb not in _BOUNDED) as is_free:
             if is_free or MASTERS in exchange.user.groups:
                 return await inner(exchange)
         return self._too_many(exchange)
