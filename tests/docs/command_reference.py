@@ -45,7 +45,7 @@ def sections(command: click.Command, path: str) -> Iterator[str]:
             yield f"Arguments: {', '.join(f'`{each}`' for each in arguments)}"
         for paragraph in inspect.cleandoc(command.help or "").split("\n\n"):
             is_verbatim = paragraph.startswith("\b")
-            yield f"```sh{paragraph[1:]}\n```" if is_verbatim else text(paragraph)
+            yield f"```{paragraph[1:]}\n```" if is_verbatim else text(paragraph)
         options = [each for each in command.params if isinstance(each, click.Option) and not each.hidden]
         if options:
             yield "\n".join(("| Option | Meaning |", "|---|---|", *map(row, options)))
