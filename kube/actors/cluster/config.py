@@ -27,7 +27,6 @@ from kube.base.clock import Clock, LoopClock
 from kube.base.logging import get_logger
 from kube.base.version import minor_version
 from kube.client.leaderelection.candidate import ElectionConfig
-from kube.controllers.nodeipam import default_range
 from kube.cri.programs.rules import ImageRule
 from kube.etcd.client.config import Etcd3Config
 from kube.kubelet.config import EVICTION_ON_SHARED_DISKS, NODE_PREFIX, KubeletConfig
@@ -330,6 +329,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                     "Services can have IPv6 addresses only on simulated nodes: give one IPv4 range"
                 )
             if not self.cluster_cidr:  # or else such Services would have no endpoints
+                from kube.controllers.nodeipam import default_range  # noqa: PLC0415  # the settings need no other controller
+
                 pods = default_range(len(self.node_configs()), self.node_mask)
                 force_setattr(self, "cluster_cidr", f"{pods},{_IPV6_PODS}")
 
