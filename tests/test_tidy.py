@@ -99,10 +99,10 @@ def test_the_patterns_find_what_they_are_for(pattern: str, line: str) -> None:
 
 
 def test_lock_files_name_no_mirror() -> None:
-    locks = [ROOT / "examples/typescript/package-lock.json"]
+    locks = [ROOT / "examples/rust/Cargo.lock", ROOT / "examples/typescript/package-lock.json"]
     pattern = r'(?:source = |"resolved": )"(?:\w+\+)?(\w+:/*[^/"]*)'
     sources = {source for lock in locks for source in re.findall(pattern, lock.read_text(encoding="utf-8"))}
-    assert sources - {"https://registry.npmjs.org"} == set()
+    assert sources - {"https://registry.npmjs.org"} == {"https://github.com"}  # the index of crates.io
 
 
 def test_every_package_says_what_lives_there_and_holds_nothing_else() -> None:

@@ -1,4 +1,4 @@
-"""The tests in examples/ that use the clients of Go, Java and TypeScript pass."""
+"""The tests in examples/ that use the clients of Go, Java, Rust and TypeScript pass."""
 
 import os
 import shlex
@@ -14,6 +14,7 @@ from tests.e2e.harness import REPOSITORY, missing
 COMMANDS = {
     "go": ["go test -count=1 ."],
     "java": ["mvn --batch-mode --no-transfer-progress test"],
+    "rust": ["cargo test --locked"],
     "typescript": ["npm ci --ignore-scripts --no-audit --no-fund", "npm test"],
 }
 BUILD_OUTPUT = shutil.ignore_patterns("target", "node_modules", "dist")
@@ -42,6 +43,7 @@ def test_the_example_passes(language: str, tmp_path: Path) -> None:
     project = shutil.copytree(REPOSITORY / "examples" / language, tmp_path / language, ignore=BUILD_OUTPUT)
     (tmp_path / "kubeconfig").touch()
     environment = {
+        "CARGO_TARGET_DIR": str(REPOSITORY / ".cache" / "cargo"),
         **os.environ,
         "PATH": f"{install_kube(tmp_path / 'home')}{os.pathsep}{os.environ['PATH']}",
         "KUBECONFIG": str(tmp_path / "kubeconfig"),
