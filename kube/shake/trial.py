@@ -180,7 +180,7 @@ class Trial:
         patience = settings.learning_quiet if fault is None else settings.patience
         limits = Limits(
             quiet=settings.quiet,
-            # Wait a little longer than --patience, to catch an operator that polls at exactly that interval.
+            # The margin detects an operator whose polling period equals the value of --patience.
             patience=max(settings.patience + settings.quiet, patience, 3 * pace.period)
             if is_patient
             else patience,

@@ -10,7 +10,7 @@ from pathlib import Path
 
 
 def _other_kube() -> Path | None:
-    """The file of another module with this name. A folder without ``__init__.py``, such as one of manifests, is none."""
+    """Return the path of an unrelated module named ``kube``, if there is one. Folders without ``__init__.py`` are ignored."""
     spec = PathFinder.find_spec("kube", [str(Path.cwd()), *sys.path])
     if spec is None or spec.origin is None:
         return None

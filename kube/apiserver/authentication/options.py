@@ -19,7 +19,7 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
     """Which credentials the API server accepts, as kube-apiserver's flags set it."""
 
     client_ca: bytes = b""
-    """Authorities besides the cluster's own whose client certificates are accepted, PEM."""
+    """Additional CAs, as PEM. The API server accepts client certificates that they have signed."""
     service_account_issuer: str = DEFAULT_ISSUER
     signing_key: SigningKey | None = None
     """Signs the tokens of service accounts. By default the cluster makes a key and keeps it in its store."""

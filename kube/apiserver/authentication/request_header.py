@@ -63,7 +63,10 @@ class ProxyAuthenticator:
         return owner
 
     def _take_user(self, headers: "CIMultiDict[str]") -> UserInfo | None:
-        """Removes the headers whoever has sent them, because extension servers trust them in forwarded requests."""
+        """Return the user that the headers name, and remove them from the request.
+
+        They are removed even if the client is not a trusted proxy, because extension servers would trust them.
+        """
         options = self._options
         name, uid = _first(headers, options.username_headers), _first(headers, options.uid_headers)
         groups = tuple(value for each in options.group_headers for value in headers.getall(each, ()) if value)

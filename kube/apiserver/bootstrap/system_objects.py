@@ -34,7 +34,10 @@ class SystemObjects:
         leases: MasterLeases | None,
         authorities: tuple[str, RequestHeader],
     ) -> None:
-        """``leases``: None if there is only one API server. ``authorities``: the CAs of users (PEM), and the trusted proxies."""
+        """Only a cluster with several API servers passes ``leases``.
+
+        ``authorities`` has the client CA bundle as PEM, and the settings for authenticating proxies.
+        """
         self._bootstrap = bootstrap
         self._clock = clock
         self._service_ip = service_ip

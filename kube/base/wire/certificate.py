@@ -35,13 +35,13 @@ def read(der: bytes) -> Certificate:
         raise ValueError(f"malformed certificate: {error}") from None
 
 
-def is_issued_by(der: bytes, authorities: bytes) -> bool:
+def is_issued_by(der: bytes, ca_bundle: bytes) -> bool:
     """Whether the certificate is one of the CAs (PEM), or was signed by one of them. Raises ValueError."""
     found = x509.load_der_x509_certificate(der)
-    for authority in x509.load_pem_x509_certificates(authorities):
+    for ca in x509.load_pem_x509_certificates(ca_bundle):
         with suppress(ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
-            if found != authority:
-                found.verify_directly_issued_by(authority)
+            if found != ca:
+                found.verify_directly_issued_by(ca)
             return True
     return False
 

@@ -39,7 +39,7 @@ class State(msgspec.Struct, array_like=True):
 
 class Journal:
     def __init__(self, path: Path) -> None:
-        """Locks the file and reads ``state``, which is None for a new store. Raises CommandError, OSError."""
+        """Lock the journal, and load it into ``state`` if it exists. Raises CommandError, OSError."""
         self._path = path
         self._lock = _locked(path.with_suffix(".lock"))
         self._file = -1

@@ -135,7 +135,7 @@ class _Builder:
         place.chmod(stat.S_IMODE(found.st_mode) | (0o055 if path in self._open else 0))
 
     def _create(self, path: Path, mode: int | None) -> None:
-        """Create the path unless it exists: a directory with this mode, or an empty file if ``mode`` is None."""
+        """Create a missing path as a directory with this ``mode``. Without a mode, create an empty file."""
         place = self._place(path)
         if place == place.resolve() and not place.exists():  # a symlink would lead to the host's own files
             place.parent.mkdir(parents=True, exist_ok=True)

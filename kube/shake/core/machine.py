@@ -78,7 +78,7 @@ class Command(Enum):
 
 
 class Limits(Struct, frozen=True, kw_only=True):
-    """Timeouts in seconds. An unexpected state counts as final once nothing has changed for ``patience``."""
+    """Timeouts in seconds. ``patience`` is how long an idle operator gets to recover from an unexpected state."""
 
     quiet: float
     patience: float
