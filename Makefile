@@ -2,6 +2,7 @@
 # make test       run the quick tests
 # make test-long  run the others: seeds, planted bugs, real nodes
 # make check      check format, lint, import contracts and types
+# make docs       build the manual as a site in site/
 # make bench      run the benchmarks
 # make sim        run the whole cluster under faults, each seed under two PYTHONHASHSEEDs. SEEDS is the number of
 #                 seeds, and FIRST the first one. SIMULATION=store runs the store alone.
@@ -12,6 +13,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 RUNTIME := $(VENV)/.runtime-installed
 DEV := $(VENV)/.dev-installed
+DOCS := $(VENV)/.docs-installed
 # One more than CI has cores, because the tests wait a third of their time for disks, timers and other processes.
 PYTEST_WORKERS ?= 3
 PYTEST := $(BIN)/python -m pytest -n $(PYTEST_WORKERS) --dist worksteal
@@ -23,7 +25,7 @@ FIRST ?= 1
 # Without stored bytecode, every process that the tests start would compile the modules again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: up test test-long check format install bench sim mutants clean
+.PHONY: up test test-long check docs format install bench sim mutants clean
 
 up: $(RUNTIME)
 	@exec $(BIN)/kube up $(ARGS)
@@ -46,6 +48,9 @@ check: $(DEV)
 types-%: $(DEV)
 	$(BIN)/mypy --platform $* --cache-dir .mypy_cache/$*
 
+docs: $(DOCS)
+	$(BIN)/mkdocs build --strict
+
 format: $(DEV)
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
@@ -62,7 +67,7 @@ mutants: $(DEV)
 	@$(BIN)/python -m tests.simulation.mutants $(ARGS)
 
 clean:
-	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .import_linter_cache
+	rm -rf $(VENV) site .mypy_cache .ruff_cache .pytest_cache .import_linter_cache
 
 # The stamps are written last, so a venv whose installation failed never counts as complete.
 $(RUNTIME): pyproject.toml constraints.txt
@@ -71,4 +76,8 @@ $(RUNTIME): pyproject.toml constraints.txt
 
 $(DEV): pyproject.toml constraints.txt
 	@sh scripts/venv $(VENV) '.[dev]'
+	@touch $(RUNTIME) $@
+
+$(DOCS): pyproject.toml constraints.txt
+	@sh scripts/venv $(VENV) '.[docs]'
 	@touch $(RUNTIME) $@

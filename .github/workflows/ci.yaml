@@ -17,7 +17,7 @@ jobs:
     - uses: actions/setup-python@v5
       with:
         python-version: "3.11"
-    - run: make check
+    - run: make check docs
 
   test:
     strategy:

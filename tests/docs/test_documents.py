@@ -20,7 +20,7 @@ from tests.e2e.harness import READY, REPOSITORY, first_kubectl, interrupt, kube,
 from tests.store.servers import DISTRO, Server, etcd_binary, free_port
 
 DOCUMENTS = sorted([REPOSITORY / "README.md", *(REPOSITORY / "docs").rglob("*.md")])
-MAKE_ONLY = re.compile(r"make (test|check|format|install|bench|sim|mutants|clean)\b")
+MAKE_ONLY = re.compile(r"make (test|check|docs|format|install|bench|sim|mutants|clean)\b")
 """These commands run this test or take too long. The test only checks that the targets exist."""
 
 

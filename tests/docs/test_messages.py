@@ -32,7 +32,7 @@ def test_all_output_outside_of_console_blocks_has_a_test() -> None:
         *["scheduler.md"] * 3,
         "shake.md",
         "tracing.md",
-        "pod-network.md",
+        "networking.md",
         "testing-operators.md",
     ]
 

@@ -1,0 +1,85 @@
+site_name: kube-actors
+site_description: A whole Kubernetes in one asyncio process
+hooks: [scripts/site_files.py]
+use_directory_urls: false
+
+theme:
+  name: material
+  font: false
+  features: [content.code.copy, navigation.footer, navigation.sections, search.highlight]
+
+plugins: [search]
+
+markdown_extensions:
+- pymdownx.highlight
+- pymdownx.superfences
+- tables
+- toc:
+    permalink: true
+
+validation:
+  omitted_files: warn
+  unrecognized_links: warn
+  anchors: warn
+
+nav:
+- Embed it in programs and tests:
+  - Embedding: docs/start/embedding.md
+  - The client: docs/start/client.md
+  - Testing operators: docs/start/testing-operators.md
+  - Writing controllers: docs/guides/writing-controllers.md
+  - Faults and time: docs/guides/test-bench.md
+  - Snapshots: docs/guides/snapshots.md
+  - Webhooks: docs/guides/testing-webhooks.md
+  - Scripted pods: docs/guides/scripted-pods.md
+  - kube shake: docs/guides/shake.md
+  - kube shake without a test script: docs/guides/shake-projects.md
+  - Continuous integration: docs/start/ci.md
+- Use its API from any client:
+  - Tutorial: docs/start/tutorial.md
+  - The watch API: docs/start/watching.md
+  - Replacing envtest: docs/start/envtest.md
+  - Replacing kind: docs/start/kind.md
+  - Go, Java, Rust and TypeScript: docs/start/other-languages.md
+  - Authentication, authorization and audit: docs/guides/access.md
+  - kube why: docs/guides/why.md
+  - Dashboard: docs/guides/dashboard.md
+  - Tracing: docs/guides/tracing.md
+- Benchmark and simulate:
+  - Scenarios: docs/guides/scenarios.md
+  - Simulated nodes: docs/guides/simulated-nodes.md
+  - Node autoscaler: docs/guides/node-autoscaler.md
+  - Scheduler: docs/guides/scheduler.md
+  - Benchmarks: benchmarks/README.md
+- Run real workloads:
+  - Real nodes: docs/guides/real-nodes.md
+  - Runtimes: docs/guides/runtimes.md
+  - Images and registries: docs/guides/images.md
+  - Reaching an app: docs/guides/reach.md
+  - Devices: docs/guides/devices.md
+  - Joining machines: docs/guides/joining.md
+  - The store: docs/guides/store.md
+  - High availability: docs/guides/high-availability.md
+- Reference:
+  - Commands: docs/reference/commands.md
+  - Python API: docs/reference/python-api.md
+  - Status: docs/reference/status.md
+  - Compatibility: docs/reference/compatibility.md
+  - Kubernetes versions: docs/reference/versions.md
+  - Controllers: docs/reference/controllers.md
+  - Networking: docs/reference/networking.md
+  - Configuration files: docs/guides/files.md
+- The project:
+  - Overview: README.md
+  - All pages: docs/README.md
+  - Security: SECURITY.md
+  - Changelog: CHANGELOG.md
+  - Contributing: CONTRIBUTING.md
+  - Architecture: ARCHITECTURE.md
+  - Actors: docs/design/actors.md
+  - Event loop: docs/design/event-loop.md
+  - Store design: docs/design/store-design.md
+  - Scheduler design: docs/design/scheduler-design.md
+  - Controller design: docs/design/controllers-design.md
+  - Node design: docs/design/node-design.md
+  - Simulation testing: docs/design/simulation-testing.md
