@@ -1,4 +1,4 @@
-"""``python -m kube`` is the command ``kube``."""
+"""Makes ``python -m kube`` run the ``kube`` command."""
 
 from kube.cli.main import main
 

@@ -1,7 +1,7 @@
 """The actor runtime, and informers and controllers that run on it.
 
-The package also has the running parts of a cluster. An actor takes a message, calls the core in another
-package and carries out the result. Decisions belong there, not here.
+This package also contains the actors that make up a cluster. An actor receives a message, calls the core
+logic in another package and acts on the result. Decisions belong in the core logic, not here.
 """
 
 from typing import TYPE_CHECKING

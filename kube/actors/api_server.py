@@ -1,6 +1,6 @@
 """The API server as an actor. It owns an instance, and fails if a background task of the instance fails.
 
-Requests do not pass its mailbox: each runs in the task of its HTTP connection or of its caller.
+Requests bypass the actor's mailbox: each runs in the task of its HTTP connection or of its caller.
 """
 
 from typing import ClassVar
@@ -19,7 +19,9 @@ from kube.store.kv import Store
 
 
 class ApiServer(Actor[None]):
-    """`loopback` leads to the instance while this actor runs. After a restart the server listens on the same port."""
+    """Runs an API server instance and connects `loopback` to it. After a restart it listens on the same
+    port.
+    """
 
     stop_timeout: ClassVar[float] = 2.0
 
@@ -74,7 +76,7 @@ class ApiServer(Actor[None]):
 
     @property
     def obstacle(self) -> str:
-        """The last error that has delayed the start, or ""."""
+        """The last error that delayed startup, or an empty string."""
         return "" if self._instance is None else self._instance.hooks.obstacle
 
     async def on_stop(self) -> None:

@@ -1,7 +1,7 @@
-"""The HTTPS server of a component that runs alone: its health and its metrics.
+"""The HTTPS server for the health and metrics endpoints of a standalone component.
 
-Source of the semantics: the secure serving of kube-controller-manager and kube-scheduler. The API server knows the users,
-and decides who may read which page. Everyone may ask for the health.
+It follows the secure serving of kube-controller-manager and kube-scheduler: authentication and authorization
+are delegated to the API server, and the health endpoints are open to everyone.
 """
 
 from collections.abc import Callable
@@ -34,8 +34,8 @@ class ComponentApi:
     def __init__(
         self, client: TypedClient, metrics: Metrics, clock: Clock, authority: bytes, pair: KeyPair | None
     ) -> None:
-        """``authority`` signs the certificates of clients (PEM). Without ``pair``, the server signs its certificate
-        itself.
+        """``authority`` is the client CA certificate (PEM). Without ``pair``, the server uses a self-signed
+        certificate.
         """
         self._current: Callable[[], KeyPair] = (
             RenewedPair(CertificateAuthority.create(clock.now(), Chance.system()).server, clock.now)

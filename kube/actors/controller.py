@@ -1,5 +1,5 @@
-"""The actor around every reconciler: keys arrive as messages, wait in a work queue, and are reconciled. Only
-one worker at a time has a key.
+"""The actor that runs a reconciler. Keys arrive as messages and wait in a work queue; each key is processed
+by one worker at a time.
 """
 
 import asyncio
@@ -22,7 +22,7 @@ from kube.client.workqueue import InvalidObjectError, NotYetError, RateLimiter, 
 
 
 class Synced(Struct, frozen=True):
-    """The cache of `source` has its first list, and the keys of its objects have been sent."""
+    """Reports that the informer for `source` has synced and has sent the keys of its initial objects."""
 
     source: str
 
@@ -42,23 +42,25 @@ QUIET: Final = 1.0
 """The minimum number of seconds between two log lines about one key."""
 
 STALE_RETRIES: Final = 5
-"""If a program's controller has failed so often in a row, a conflict or a missing object is no longer put down to a cache."""
+"""After this many consecutive failures of a user-defined controller, Conflict and NotFound errors are not
+attributed to a stale cache.
+"""
 
 LONGEST_WAIT: Final = 600.0
-"""Seconds after which a waiting key is reconciled in any case, because the wall clock may have been set meanwhile."""
+"""The maximum delay, in seconds, before a waiting key is reconciled, in case the wall clock was changed."""
 
 Message = str | Synced | AddAfter | _Due
 """A plain string is a key to reconcile now."""
 
 Subscribe = Callable[[Ref[Message]], Iterable[str]]
-"""Registers handlers with the informers. Each start of the actor calls it again, so that the keys of all
-objects arrive after a restart. Returns the sources whose `Synced` the workers wait for.
+"""Registers event handlers with the informers, and returns the sources whose `Synced` message the workers
+wait for. It is called on every start of the actor, so that all keys are queued again after a restart.
 """
 
 
 def _is_from_stale_cache(key: str, error: BaseException) -> bool:
-    """Whether an error only shows that the cache was behind: a conflict, or the key's object no longer
-    exists, or its namespace is being deleted.
+    """Returns whether the error just indicates a stale cache: a conflict, a deleted object or a terminating
+    namespace.
     """
     if isinstance(error, ApiError) and error.has_cause(CAUSE_NAMESPACE_TERMINATING):
         return True
@@ -111,7 +113,7 @@ class Controller(Actor[Message]):
         self._running = 0
         self._timer: Timer | None = None
         self._causes: dict[str, Cause] = {}
-        """The last cause of each waiting key."""
+        """The most recent cause of each queued key."""
         self._unsynced: dict[str, None] = {}
         self._quiet: dict[str, float] = {}
         """For each failing key, the time until which its failures are not logged."""
@@ -151,7 +153,9 @@ class Controller(Actor[Message]):
         self._start_workers()
 
     def _start_workers(self) -> None:
-        """Start as many workers as there are keys, and a timer for the next delayed key."""
+        """Starts a worker for each ready key, up to the worker limit, and sets a timer for the next delayed
+        key.
+        """
         if self._unsynced:
             return
         queue = self._queue
@@ -173,7 +177,7 @@ class Controller(Actor[Message]):
         self._timer = self.context.after(ready, _Due())
 
     async def _work(self) -> None:
-        """Reconcile until no key is due."""
+        """Reconciles keys until the queue has no ready key."""
         queue, reconcile = self._queue, self._reconcile
         while len(queue):
             await checkpoint(queue="controllers")
@@ -211,7 +215,7 @@ class Controller(Actor[Message]):
         self._set_timer()
 
     def _report(self, key: str, error: BaseException, seconds: float) -> None:
-        """Log a failure, but at most once for each back-off of the key."""
+        """Logs a reconcile failure, at most once per backoff period of the key."""
         now = self.context.clock.monotonic()
         may_be_stale = self._is_built_in or self._queue.num_requeues(key) <= STALE_RETRIES
         if (may_be_stale and _is_from_stale_cache(key, error)) or now < self._quiet.get(key, now):

@@ -44,17 +44,19 @@ R = TypeVar("R")
 
 
 class WaitSynced(Request[None]):
-    """Answered when every cache has its first list."""
+    """A request that is answered once all informer caches have synced."""
 
 
 class Activate(Struct, frozen=True):
-    """There is now an object for the controller with this name."""
+    """Tells the manager to start the named controller, because an object that it handles now exists."""
 
     name: str
 
 
 class Compare(Request[dict[str, list[str]]]):
-    """For tests of an idle cluster: answered with the state that each controller would not have after a restart."""
+    """A request, for tests on an idle cluster, that returns how each controller's in-memory state differs
+    from what a restart would rebuild.
+    """
 
 
 RATE_LIMITERS: Final[Mapping[str, Callable[[], RateLimiter]]] = {
@@ -66,14 +68,14 @@ RATE_LIMITERS: Final[Mapping[str, Callable[[], RateLimiter]]] = {
 
 
 CONCURRENT_CALLS: Final = 128
-"""The most calls of one ``gather`` that run at a time, so that other keys never queue behind thousands."""
+"""The concurrency limit of one ``gather``, so that other keys never queue behind thousands of calls."""
 
 
 async def gather(calls: Sequence[Callable[[], Awaitable[R]]]) -> list[R | Exception]:
     """``Environment.gather`` on the event loop. The calls begin in their order. Cancelling it cancels all calls.
 
-    Returns API errors and connection errors. Any other exception is a bug in the caller, and is raised after
-    all calls have ended.
+    API errors and connection errors are returned as results. Any other exception is a bug in the caller, and
+    is raised after all calls have finished.
     """
     if len(calls) == 1:
         try:
@@ -100,11 +102,11 @@ async def gather(calls: Sequence[Callable[[], Awaitable[R]]]) -> list[R | Except
 
 
 class ControllerManager(Actor[WaitSynced | Activate]):
-    """Starts the given controllers in their order, over one transport. Those of ``ACTIVATION`` follow when they are
-    needed.
+    """Starts the given controllers in order, sharing one transport. Controllers listed in ``ACTIVATION``
+    start on demand.
     """
 
-    stop_timeout: Final = 1.0  # type: ignore[misc]  # a constant here, a class variable above
+    stop_timeout: Final = 1.0  # type: ignore[misc]  # overrides a ClassVar with a constant
 
     def __init__(
         self,
@@ -117,10 +119,10 @@ class ControllerManager(Actor[WaitSynced | Activate]):
         activated: set[str] | None = None,
         watch_crds: bool = True,
     ) -> None:
-        """``resources`` are those that the API serves, by default the built-in ones. ``activated`` collects the
-        controllers that have been needed. A later manager with the same set starts them at once, because they may have
-        to clean up after objects that were deleted meanwhile. Without ``watch_crds``, ``resources`` must have the custom
-        resources too.
+        """``resources`` are the resources that the API serves, by default the built-in ones. ``activated``
+        collects the controllers that were started on demand. A later manager given the same set starts them
+        immediately, because they may have to clean up after objects deleted in between. Without
+        ``watch_crds``, ``resources`` must include the custom resources.
         """
         self._watch_crds = watch_crds
         self._activated = set() if activated is None else activated
@@ -134,9 +136,9 @@ class ControllerManager(Actor[WaitSynced | Activate]):
         self._broadcaster: EventBroadcaster | None = None
         self._running: dict[str, tuple[Controller, ConsistencyStore]] = {}
         self._followers: dict[str, Callable[[Resource], None]] = {}
-        """The controllers that watch all kinds, which are called for each new one."""
+        """For each controller that watches all kinds, the callback to run when a new kind is served."""
         self._forgetters: dict[str, Callable[[Resource], None]] = {}
-        """The same controllers, called for each kind that is no longer served."""
+        """For each controller that watches all kinds, the callback to run when a kind is removed."""
 
     def on_start(self) -> Awaitable[None] | None:
         context = self.context
@@ -165,11 +167,13 @@ class ControllerManager(Actor[WaitSynced | Activate]):
         return self._start_with_custom_kinds()
 
     async def _start_with_custom_kinds(self) -> None:
-        """A program's own controllers ask for their listers at once."""
+        """Loads the CRDs before starting the controllers, because user-defined controllers request their
+        listers immediately.
+        """
         try:
             for crd in await TypedClient(self._transport).list(CustomResourceDefinition):
                 self._kinds.change(None, crd)
-        except ApiError as error:  # controllers of built-in kinds work without them
+        except ApiError as error:  # controllers of built-in kinds don't need the CRDs
             get_logger(USER).warning("custom resources can't be watched without their CRDs", error=str(error))
         self._start_all()
 
@@ -217,12 +221,12 @@ class ControllerManager(Actor[WaitSynced | Activate]):
         return [*compare(), *(f"{key} waits for a cache" for key in store.waiting())]
 
     def _await_work(self, names: Iterable[str]) -> None:
-        """Start each of these controllers when there is an object for it."""
+        """Arranges for each named controller to start when the first object that it handles appears."""
         me = self.context.self_ref
         waiting: dict[Informer[Any], dict[str, Callable[[Any], bool]]] = {}
         for name in names:
             for resource, is_work in ACTIVATION[name].items():
-                if resource in self._client.resources:  # else it is an API version that is off by default
+                if resource in self._client.resources:  # some API versions are disabled by default
                     waiting.setdefault(self.informers.informer(resource), {})[name] = is_work
 
         def handler(tests: Mapping[str, Callable[[Any], bool]], _old: Any, new: Any) -> Sequence[Any]:
@@ -283,7 +287,7 @@ class ControllerManager(Actor[WaitSynced | Activate]):
             controller = initializer(environment)
             self._running[name] = controller, store
             changes = MissedChanges(controller, self.informers, enqueue_after)
-            # Keys may be left by a failed controller, and informers do not report deleted objects again.
+            # Requeue keys left over from a failed controller, because informers do not replay deletions.
             first = (*store.waiting(), *getattr(controller, "first_keys", tuple)())
             return ControllerActor(
                 controller.name,
@@ -339,6 +343,6 @@ class ControllerManager(Actor[WaitSynced | Activate]):
             self._forgetters[name] = forget
             known = {watch.kind for watch in changes.watches.values()}
             for row in self._kinds.rows():
-                if row.gvr not in known:  # defined since the controller was made
+                if row.gvr not in known:  # the CRD was created after the controller
                     follow(row)
         return sources

@@ -1,4 +1,4 @@
-"""A component that runs in only one of several processes: it starts when its process holds the Lease."""
+"""Runs a component under leader election, so that it is active only in the process that holds the Lease."""
 
 import asyncio
 import socket
@@ -31,8 +31,8 @@ LONGEST_PART: Final = 40
 
 
 class Candidacy(Struct, frozen=True, kw_only=True):
-    """``lease``: the Lease's name, by default ``kube-COMPONENT``. ``predecessors``: identities of processes
-    that have ended.
+    """The leader election settings of one process. ``lease`` is the Lease's name, by default
+    ``kube-COMPONENT``. ``predecessors`` are the identities of processes that have exited.
     """
 
     identity: str
@@ -41,13 +41,16 @@ class Candidacy(Struct, frozen=True, kw_only=True):
     namespace: str = "kube-system"
     predecessors: tuple[str, ...] = ()
     part: str = ""
-    """The name of a part of the component, if this process has only some of the controllers. A part has its
-    own Lease. It runs only while no process has the whole component, and stops before the whole one starts.
+    """The name of the subset of controllers that this process runs, or empty if it runs all of them. A subset
+    has its own Lease. It runs only while no process runs the full component, and stops before the full
+    component starts.
     """
 
 
 def part(chosen: Collection[str], known: Collection[str]) -> str:
-    """The value for ``Candidacy.part``."""
+    """Returns the ``Candidacy.part`` name for a subset of controllers, or an empty string if all are
+    chosen.
+    """
     if len(chosen) == len(known):
         return ""
     names = "-".join(sorted(chosen))
@@ -55,13 +58,13 @@ def part(chosen: Collection[str], known: Collection[str]) -> str:
 
 
 def new_identity(chance: Chance) -> str:
-    """``HOST_UUID``, as upstream has it."""
+    """Returns a leader election identity in upstream's ``HOST_UUID`` format."""
     return f"{socket.gethostname()}_{chance.uid()}"
 
 
 class Elected(Actor[None]):
-    """Runs ``component`` as a sibling actor while this process leads. The start ends when the component runs
-    or another process leads.
+    """Runs ``component`` as a sibling actor while this process is the leader. Startup completes when the
+    component is running or another process is the leader.
 
     If the Lease is lost, the component stops before another process can start one, and this process becomes a
     candidate again.
@@ -76,7 +79,9 @@ class Elected(Actor[None]):
         transport: Transport,
         candidacy: Candidacy,
     ) -> None:
-        """``make`` gets a transport that refuses writes as soon as another process may lead."""
+        """``make`` creates the component. It receives a transport that rejects writes as soon as leadership
+        may have been lost.
+        """
         self._component = component
         self._make = make
         self._transport = transport
@@ -86,9 +91,10 @@ class Elected(Actor[None]):
 
     async def on_start(self) -> None:
         context, candidacy = self.context, self._candidacy
-        clock = without_jumps(unguarded(context.clock))  # the other candidates have the host's time
+        clock = without_jumps(unguarded(context.clock))  # the other candidates use the host's clock
         client = TypedClient(self._transport)
-        # The loop's time does not advance within a turn, even if the process was suspended for a minute.
+        # The event loop's cached time does not advance within an iteration, even if the process was
+        # suspended.
         elapsed = context.system.stopwatch if isinstance(clock, SystemClock) else clock.monotonic
         whole = f"kube-{self._component}"
         lease = candidacy.lease or "-".join(filter(None, (whole, candidacy.part)))
@@ -165,7 +171,9 @@ class Elected(Actor[None]):
             await system.stop_actor(ref)
 
     async def _parts_there(self) -> list[str]:
-        """The Leases of parts. Asks until there is an answer or this process no longer leads."""
+        """Returns the names of the Leases for controller subsets. Retries until the list succeeds or
+        leadership is lost.
+        """
         while True:
             try:
                 return await self._observer.names(self._parts)
@@ -178,7 +186,7 @@ class Elected(Actor[None]):
             await self.context.clock.sleep(self._candidacy.config.retry_period)
 
     async def _make_room(self, ref: Ref[Any]) -> None:
-        """Stop this part when another process has the whole component."""
+        """Stops this subset of controllers when another process acquires the Lease for the full component."""
         self._made_room = False
         await self._observer.until(self._whole, held=True)
         self._made_room = True

@@ -1,4 +1,4 @@
-"""The short form of a controller: an async function, which runs in a ``ControllerManager`` of its own."""
+"""Turns an async reconcile function into a controller that runs in its own ``ControllerManager``."""
 
 import asyncio
 import inspect
@@ -30,12 +30,14 @@ from kube.sdk.reconciler import Concerns, FunctionReconciler, Reconcile
 
 @checked()
 class Controller:
-    """Calls ``await reconcile(obj, client)`` for each object of a kind: at the start, after each change of the object or of
-    one that it owns, and with a back-off after an exception. The function may return the time until its next call.
+    """Calls ``await reconcile(obj, client)`` for each object of a kind: at startup, whenever the object or an
+    object that it owns changes, and with backoff after an exception. The function may return the delay until
+    its next call.
 
-    ``watches`` has a function for each other kind, which takes an object and a changed one of that kind, and says whether to
-    reconcile the first. ``finalizers`` are added to each object before it is reconciled. When the object is deleted, their
-    functions are called in place of ``reconcile``, each until it returns None. ``name`` is for the log and for ``apply``.
+    ``watches`` maps other kinds to predicates. Each predicate takes a reconciled object and a changed object
+    of that kind, and returns whether to reconcile the former. ``finalizers`` are added to each object before
+    it is reconciled. When the object is deleted, the finalizer functions are called instead of ``reconcile``,
+    each until it returns None. ``name`` is used in logs and by ``apply``.
     """
 
     def __init__(
@@ -70,22 +72,26 @@ class Controller:
 
     @asynccontextmanager
     async def running(self, client: Client, *, lease: str = "") -> AsyncIterator[None]:
-        """Run during an ``async with`` block. Raises LookupError if the server lacks one of the kinds.
+        """Run the controller for the duration of an ``async with`` block. Raises LookupError if the server
+        does not serve one of the kinds.
 
-        With the name of a ``lease`` in the client's namespace, the controller works only while this process holds it.
+        If ``lease`` names a Lease in the client's namespace, the controller runs only while this process
+        holds that Lease.
         """
         async with _new_system(client) as system:
             await self._start(system, client, lease)
             yield
 
     async def run(self, client: Client, *, lease: str = "") -> None:
-        """Like ``running``, but until the task is cancelled."""
+        """Run the controller until the task is cancelled. See ``running`` for the arguments."""
         async with _new_system(client) as system:
             await self._start(system, client, lease)
             await system.wait()
 
     def main(self, *, lease: str = "") -> None:
-        """Be the whole program: run with the kubeconfig or the pod's service account, until SIGTERM or Ctrl-C."""
+        """Run the controller as the main program until SIGTERM or Ctrl-C, using the kubeconfig or the pod's
+        service account.
+        """
 
         async def serve() -> None:
             task = asyncio.current_task()
@@ -117,13 +123,14 @@ class Controller:
         reported = ReportingTransport(client.transport, get_logger(USER).bind(controller=name))
 
         def manager(transport: Transport) -> ControllerManager:
-            # Failures of the function's own requests are for the function to handle, so they are not reported.
+            # The reconcile function handles its own request errors, so its client bypasses the reporting
+            # transport.
             inner = (
                 transport.over(client.transport)
                 if isinstance(transport, LeaderTransport)
                 else client.transport
             )
-            own = client._for_controller(name, inner)  # noqa: SLF001  # not for programs
+            own = client._for_controller(name, inner)  # noqa: SLF001  # internal API
             initializers = {"function": partial(new_reconciler, client=own)}
             return ControllerManager(transport, initializers, resources=client.resources, watch_crds=False)
 
@@ -137,7 +144,9 @@ class Controller:
 
 
 def _new_system(client: Client) -> ActorSystem:
-    """A fixed seed and the loop's own stopwatch keep a run on virtual time repeatable."""
+    """Creates an actor system with a fixed seed and the loop's stopwatch, so that runs on virtual time are
+    deterministic.
+    """
     return ActorSystem(clock=client.clock, chance=Chance(0), stopwatch=loop_scheduler().stopwatch)
 
 

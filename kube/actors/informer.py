@@ -1,6 +1,6 @@
-"""Informers that send messages to actors, one for each resource, and the watch stream of a single actor.
+"""Shared informers that send changes to actors as messages, and a watch stream for a single actor.
 
-``kube.client`` has the parts that programs without actors use too.
+The parts that don't depend on actors are in ``kube.client``.
 """
 
 import asyncio
@@ -29,7 +29,9 @@ __all__ = ["Handler", "Informer", "InformerFactory", "Selection", "StreamMessage
 _LOG: Final = get_logger(__name__)
 
 Tell = tuple[Ref[Any], Any]
-"""A message and its receiver. Keys need a mailbox that coalesces, other messages one that makes senders wait."""
+"""A (receiver, message) pair. Receivers of keys need a coalescing mailbox; other receivers need a mailbox
+that blocks senders when full.
+"""
 
 Handler = Callable[[T | None, T | None], Sequence[Tell]]
 """Maps a change (old, new) to the messages to send. It has to be pure and fast; see
@@ -40,7 +42,7 @@ Keys = Callable[[T | None, T | None], Iterable[str]]
 """Maps a change to keys for one actor. An empty result should be falsy, which is faster than an empty iterator."""
 
 Missed = Callable[[T | None, T | None], str]
-"""The key to send if ``Keys`` has raised an exception."""
+"""Returns the key to send for a change on which the ``Keys`` function raised an exception."""
 
 
 class WatchStream(ListWatch[T]):
@@ -65,8 +67,8 @@ class WatchStream(ListWatch[T]):
 
 
 def _sender(name: str, handler: Handler[T], on_synced: tuple[Tell, ...]) -> Listener[T]:
-    """Sends the messages that a handler returns, and ``on_synced`` once after the first list. If the handler
-    raises, nothing is sent.
+    """Returns a listener that sends the messages from ``handler``, and ``on_synced`` once after the initial
+    list. If the handler raises, nothing is sent.
     """
 
     def send(old: T | None, new: T | None) -> Awaitable[None] | None:
@@ -84,17 +86,19 @@ def _sender(name: str, handler: Handler[T], on_synced: tuple[Tell, ...]) -> List
 
 
 def _key_sender(ref: Ref[Any], keys: Keys[T], missed: Missed[T], synced: Any) -> Listener[T]:
-    """Sends one actor the keys that a function returns, and ``synced`` once after the first list."""
+    """Returns a listener that sends the result of ``keys`` to ``ref``, and ``synced`` once after the initial
+    list.
+    """
 
     def send(old: T | None, new: T | None) -> Awaitable[None] | None:
         if old is new is None:
             return _tell(((ref, synced),))
         try:
             found = keys(old, new)
-            if not found:  # as for most changes
+            if not found:  # the common case
                 return None
             tells = [(ref, key) for key in found]
-        except Exception:  # noqa: BLE001  # the receiver logs it and tries it again
+        except Exception:  # noqa: BLE001  # the receiver logs the error and retries
             tells = [(ref, missed(old, new))]
         return _tell(tells)
 
@@ -102,7 +106,7 @@ def _key_sender(ref: Ref[Any], keys: Keys[T], missed: Missed[T], synced: Any) ->
 
 
 def _tell(tells: Iterable[Tell]) -> Awaitable[None] | None:
-    """Send messages in order. If a receiver has no room, the result waits for it."""
+    """Sends messages in order. If a mailbox is full, returns an awaitable that sends the rest."""
     rest = iter(tells)
     for ref, message in rest:
         try:
@@ -113,7 +117,7 @@ def _tell(tells: Iterable[Tell]) -> Awaitable[None] | None:
 
 
 async def _tell_all(tells: Iterable[Tell]) -> None:
-    """Send messages in order, and wait for room."""
+    """Sends messages in order, waiting whenever a mailbox is full."""
     for ref, message in tells:
         with contextlib.suppress(ActorStoppedError):  # an actor that has stopped needs no message
             await ref.tell_wait(message)
@@ -152,7 +156,7 @@ class Informer(SharedInformer[T]):
         self.listen(listener)
 
     def _until_synced(self, on_synced: tuple[Tell, ...]) -> Listener[T]:
-        """A listener that sends these messages after the first list, and then ends."""
+        """Returns a listener that sends ``on_synced`` after the initial list and then unregisters itself."""
 
         def listener(old: T | None, new: T | None) -> Awaitable[None] | None:
             if old is not None or new is not None:
@@ -163,7 +167,7 @@ class Informer(SharedInformer[T]):
         return listener
 
     def remove_handler(self, name: str) -> None:
-        """Unknown names are ignored."""
+        """Remove the handler with this name. Unknown names are ignored."""
         listener = self._handlers.pop(name, None)
         if listener is not None:
             self.ignore(listener)
@@ -181,7 +185,7 @@ class Informer(SharedInformer[T]):
 class InformerFactory:
     """The informers of one process and transport: one for each resource, shared by all users.
 
-    They run as long as the actor whose context this is.
+    The informers run until the actor that owns ``context`` stops.
     """
 
     def __init__(
@@ -209,7 +213,9 @@ class InformerFactory:
         )
 
     def informer(self, kind: Kind[T]) -> Informer[T]:
-        """The shared informer, which starts with the first call. Raises LookupError for an unknown kind."""
+        """Return the shared informer for a kind, starting it on the first call. Raises LookupError for an
+        unknown kind.
+        """
         resource = resource_of(self._resources, kind)
         informer = self._informers.get(resource.gvr)
         if informer is None:
@@ -224,7 +230,8 @@ class InformerFactory:
         detector = self._detector
         if detector is not None:
             informer.listen(lambda _, new: None if new is None else detector.observe(new))
-        # An empty context, because the informer does not belong to the message that the actor handles now.
+        # Use an empty contextvars context, so that the informer isn't attributed to the message being
+        # handled.
         start = self._context.tasks.start
         task = self._tasks[resource.gvr] = contextvars.Context().run(
             start, informer.run(), name=f"informer {resource.group_resource}"
@@ -233,10 +240,10 @@ class InformerFactory:
         return informer
 
     def stop(self, resource: Resource, *, is_deleted: bool = False) -> None:
-        """End the informer of a resource that is no longer served.
+        """Stop the informer of a resource that is no longer served.
 
-        ``is_deleted`` says that its objects are gone too. Their watch may not have reported that yet, so handlers get
-        the deletions of those that are left in the cache.
+        Pass ``is_deleted`` if the resource's objects were deleted too. The watch may not have reported that
+        yet, so handlers receive a deletion for each object left in the cache.
         """
         informer = self._informers.pop(resource.gvr, None)
         if informer is not None:
@@ -246,7 +253,9 @@ class InformerFactory:
                 self._context.tasks.start(informer.empty(), name=f"empty {resource.group_resource}")
 
     def _ended(self, resource: Resource, informer: Informer[Any]) -> None:
-        """Remove the metrics when the actor stops, for example after losing leadership, or its caches would look stuck."""
+        """Removes an informer's metrics when the actor stops, for example after losing leadership, so that
+        its cache doesn't look stuck.
+        """
         if self._informers.get(resource.gvr) is informer:
             self._remove_metrics(resource)
 
@@ -255,7 +264,7 @@ class InformerFactory:
             gauge.remove(*self._labels(resource))
 
     def _labels(self, resource: Resource) -> tuple[str, ...]:
-        """The labels of an informer's metrics. The first one is the component."""
+        """Returns the metric labels for an informer: component, group, version and resource."""
         return f"kube-{self._context.self_ref.path.rpartition('/')[2]}", *resource.gvr
 
     def remove_handlers(self, prefix: str) -> None:
@@ -273,6 +282,6 @@ class InformerFactory:
         return all(informer.has_synced for informer in self._informers.values())
 
     async def wait_synced(self) -> None:
-        """Wait until every informer has its first list."""
+        """Wait until every informer has received its initial list."""
         for informer in tuple(self._informers.values()):
             await informer.wait_synced()

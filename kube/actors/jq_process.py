@@ -1,7 +1,7 @@
-"""Evaluates the jq expressions of KWOK's Stages in a process of its own.
+"""Evaluates the jq expressions of KWOK Stages in a subprocess.
 
-The library can't be interrupted, and nothing else runs in its process meanwhile. So an endless expression would stop the
-whole cluster.
+The jq library blocks its process and can't be interrupted, so an infinite loop in an expression would
+otherwise freeze the whole cluster.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ import msgspec
 from kube.base.offload import in_thread
 
 TIMEOUT: Final = 5.0
-"""Seconds for all expressions about one object."""
+"""The timeout in seconds for evaluating all expressions on one object."""
 _PROGRAM: Final = """
 import functools, json, signal, sys
 import jq
@@ -30,20 +30,22 @@ for line in sys.stdin:
     print(json.dumps(compiled(program).input_text(given).first()), flush=True)
     end_after(0)
 """
-"""The alarm ends it during an endless expression if the cluster's process was killed."""
+"""The subprocess's source code. The alarm terminates it if it is stuck in an expression after its parent was
+killed.
+"""
 _OPTIONS: Final = ("-P", "-X", "utf8")
-"""The modules of the user's folder have no place in it, and expressions may have any character."""
+"""Interpreter options: don't import modules from the working directory, and use UTF-8 for I/O."""
 
 
 class JqProcess:
-    """Starts the process when it is first needed, and again after an expression that took too long."""
+    """A jq subprocess that is started on first use and restarted after a timeout."""
 
     def __init__(self) -> None:
         self._process: Popen[bytes] | None = None
         self._turn = asyncio.Lock()
 
     async def evaluate(self, program: str, obj: bytes) -> Any:
-        """The first result for an object in JSON. Raises TimeoutError."""
+        """Runs a jq program on a JSON object and returns the first result. Raises TimeoutError."""
         question = msgspec.json.encode((program, obj.decode())) + b"\n"
         async with self._turn:
             is_new = self._process is None
@@ -62,7 +64,7 @@ class JqProcess:
     async def aclose(self) -> None:
         process, self._process = self._process, None
         if process is not None:
-            with suppress(BrokenPipeError), process:  # the question may not have been read
+            with suppress(BrokenPipeError), process:  # the request may not have been read
                 process.kill()
 
 
@@ -71,16 +73,18 @@ def _started() -> Popen[bytes]:
         (sys.executable, *_OPTIONS, "-c", _PROGRAM),
         stdin=PIPE,
         stdout=PIPE,
-        start_new_session=True,  # Ctrl-C is for the cluster
+        start_new_session=True,  # shield the subprocess from Ctrl-C
     )
 
 
 def _ask(process: Popen[bytes], question: bytes, *, is_new: bool) -> bytes:
-    """The answer, or nothing if the process has ended: because the time is over, or there is no memory left."""
+    """Sends a request and returns the response, or empty bytes if the subprocess died from a timeout or lack
+    of memory.
+    """
     assert process.stdin is not None
     assert process.stdout is not None
     if is_new:
-        process.stdout.readline()  # it is ready
+        process.stdout.readline()  # wait until the subprocess is ready
     limit = Timer(TIMEOUT, process.kill)
     limit.start()
     try:

@@ -1,4 +1,4 @@
-"""Changes of objects as messages to an actor that follows several kinds."""
+"""Delivers object changes as messages to an actor that watches several kinds."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -11,9 +11,11 @@ from kube.client.typed import TypedClient
 
 
 class Changed(msgspec.Struct, frozen=True):
-    """Without old and new, the whole first list has arrived.
+    """A change to an object. If both ``old`` and ``new`` are None, it signals that the initial list is
+    complete.
 
-    ``to`` is the actor object that follows. After a restart, messages for the former one may still arrive.
+    ``to`` is the actor instance that subscribed. After a restart, messages for the previous instance may
+    still arrive.
     """
 
     to: Actor[Any]
@@ -23,7 +25,9 @@ class Changed(msgspec.Struct, frozen=True):
 
 
 def follow(actor: Actor[Any], client: TypedClient, kind: type[Any], **selectors: str) -> None:
-    """Send the actor a ``Changed`` for each change from now on. ``selectors`` are those of ``Selection``."""
+    """Starts an informer that sends the actor a ``Changed`` message for each change. ``selectors`` are passed
+    to ``Selection``.
+    """
     context = actor.context
     informer: Informer[Any] = Informer(
         context, client.transport, Selection(client.resource(kind), **selectors)

@@ -1,4 +1,4 @@
-"""One member of the store as an actor: its mailbox is where proposals, raft messages and ticks become one batch."""
+"""Runs a store member as an actor. Its mailbox batches proposals, Raft messages and ticks."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -21,14 +21,14 @@ _TICK = Tick()
 _UNCOUNTED = Tick(counts=False)
 _PRUNE = Prune()
 _PRUNE_PAUSE = 0.01
-"""The seconds between two portions of pruning, during which other tasks run."""
+"""The pause in seconds between pruning batches, which lets other tasks run."""
 
 
 class StoreMember(Actor[Input]):
     """The member is rebuilt from its storage at each start, so a crash or a stop loses nothing that was acknowledged.
 
-    The senders limit the bytes in its mailbox: ``front.MAX_BYTES_IN_FLIGHT`` those of proposals, and Raft's
-    ``max_inflight_bytes`` those of a leader's entries.
+    The senders bound the mailbox's size in bytes: ``front.MAX_BYTES_IN_FLIGHT`` limits proposals, and Raft's
+    ``max_inflight_bytes`` limits the leader's entries.
     """
 
     mailbox: ClassVar[MailboxSpec] = MailboxSpec(capacity=16_384)
@@ -91,7 +91,7 @@ class StoreMember(Actor[Input]):
         try:
             settling = member.handle(messages)
         except Exception:
-            self._store.front.member_stopped(member)  # before a client reads the state that it left half done
+            self._store.front.member_stopped(member)  # before a client can read partially applied state
             raise
         return self._finish(member) if settling else None
 
@@ -99,11 +99,13 @@ class StoreMember(Actor[Input]):
         try:
             await self._with_files(partial(settle, member, self._syncer))
         except Exception:
-            self._store.front.member_stopped(member)  # as above
+            self._store.front.member_stopped(member)  # before a client can read partially applied state
             raise
 
     async def _with_files(self, work: Callable[[], Awaitable[None]]) -> None:
-        """Raises HopelessError if files are missing, because a restart can't restore them from memory."""
+        """Runs ``work``. Raises HopelessError if data files are missing, because a restart can't restore
+        them.
+        """
         try:
             await work()
         except FileNotFoundError as error:
@@ -115,8 +117,8 @@ class StoreMember(Actor[Input]):
             ) from error
 
     async def _tick(self, submit: Callable[[Input], bool]) -> None:
-        """Ticks that are missed while the loop is stalled or the member waits for its disk are dropped. The leader was
-        stalled too, so they would cause a needless election.
+        """Sends periodic Raft ticks. Ticks missed during a loop stall or disk wait are dropped: the leader
+        was stalled too, so they would cause a needless election.
         """
         front = self._store.front
         clock, seconds = self.context.clock, front.config.tick
@@ -143,7 +145,7 @@ class Starter(Protocol):
 
 
 async def start_members(starter: Starter, store: LocalStore) -> tuple[Ref[Input], ...]:
-    """Start every member of ``store``, as ``store-1`` and so on, and wait until one serves.
+    """Starts every member of ``store``, named ``store-1`` and so on, and waits until the store is ready.
 
     Raises NoLeaderError.
     """

@@ -1,7 +1,7 @@
-"""Follows PersistentVolumes, and removes the data of deleted ones from this host.
+"""Watches PersistentVolumes and removes the data of deleted volumes from this host.
 
-Only a deletion that was seen removes data. A folder without a volume may have been retained, or be newer than the backup
-from which the cluster was restored, so the log only names it.
+Data is removed only for an observed deletion. A directory without a volume is only logged, because it may
+have been retained or be newer than the backup that the cluster was restored from.
 """
 
 from typing import Any, Final
@@ -19,13 +19,15 @@ NAME: Final = "volume-reclaimer"
 
 
 class VolumeReclaimer(Actor[Any]):
-    mailbox = MailboxSpec(capacity=64)  # small, because changes wait here while a folder is removed
+    mailbox = MailboxSpec(capacity=64)  # small, because changes queue up while a directory is removed
 
     def __init__(self, transport: Transport, volumes: ProvisionedVolumes) -> None:
         self._client = TypedClient(transport)
         self._volumes = volumes
         self._listed: set[str] | None = set()
-        """The folders of the volumes in the first list, until that is complete."""
+        """The directory names of the volumes seen during the initial list, or None once that list is
+        complete.
+        """
 
     def on_start(self) -> None:
         follow(self, self._client, PersistentVolume)

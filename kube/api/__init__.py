@@ -1,4 +1,4 @@
 """The objects of the API: types, the resource table, defaults, validation, printers and OpenAPI.
 
-Everything here is pure. Storing, serving and watching objects happens elsewhere.
+This package does no I/O. Objects are stored, served and watched elsewhere.
 """

@@ -1,7 +1,7 @@
-"""The fields in which two structs differ, for the most frequent writes.
+"""A fast path for finding the changed fields between two structs.
 
-Heartbeats and progress only replace values by other values. For all other writes, JSON trees are compared, which takes
-longer.
+The most frequent writes, such as heartbeats and progress updates, only replace values. Other writes fall back
+to a slower comparison of JSON trees.
 """
 
 from functools import cache
@@ -17,7 +17,7 @@ from kube.base.cost import spend
 
 _SCALARS = frozenset((str, int, float, bool))
 _STRUCTS = type(Struct)
-"""The class of struct types. Asking for it is faster than `isinstance`."""
+"""The metaclass of Structs. Comparing against it is faster than `isinstance`."""
 _FEW = 64
 
 
@@ -26,7 +26,9 @@ def _has_texts(node: Node) -> bool:
 
 
 def replaced_values(node: Node, old: Struct, new: Struct) -> FieldSet | None:
-    """Returns the fields whose values were replaced by others, or None if fields or items have come or gone."""
+    """Returns the paths of the fields whose values changed, or None if any field or item was added or
+    removed.
+    """
     found: list[Path] = []
     if node.map is None or not _compare(node.map, old, new, (), found):
         return None
@@ -34,7 +36,9 @@ def replaced_values(node: Node, old: Struct, new: Struct) -> FieldSet | None:
 
 
 def _compare(kind: Map, old: Struct, new: Struct, path: Path, found: list[Path]) -> bool:
-    """Collects the fields. Returns False for changes that are not only other values."""
+    """Appends the paths of changed fields to ``found``. Returns False if a field or item was added or
+    removed.
+    """
     cls = old.__class__
     if new.__class__ is not cls:
         return False
@@ -44,7 +48,7 @@ def _compare(kind: Map, old: Struct, new: Struct, path: Path, found: list[Path])
             continue
         form = before.__class__
         if not before or not after or after.__class__ is not form or node is None:
-            return False  # a field has come or gone, because a zero may be absent
+            return False  # a zero value may mean that the field was added or removed
         if is_whole or form in _SCALARS:
             found.append((*path, element))
         elif form.__class__ is _STRUCTS:
@@ -57,15 +61,17 @@ def _compare(kind: Map, old: Struct, new: Struct, path: Path, found: list[Path])
 
 @cache
 def _members_of(kind: Map, cls: type[Struct]) -> tuple[tuple[str, Node | None, bool], ...]:
-    """The path element of each field of a struct, its type, and whether it has one owner for all its parts. The schema may
-    lack a field.
+    """Returns each struct field's path element, its schema node (None if unknown) and whether it is
+    atomic.
     """
     nodes = [(name, kind.fields.get(name)) for name in cls.__struct_encode_fields__]
     return tuple((f"f:{name}", node, node is not None and node.is_atomic) for name, node in nodes)
 
 
 def _compare_parts(node: Node, old: Any, new: Any, path: Path, found: list[Path]) -> bool:
-    """The same for maps and lists whose parts have owners of their own."""
+    """Compares two non-atomic maps or lists, appending changed paths to ``found``. Returns False if their
+    keys differ.
+    """
     if isinstance(old, dict):
         return _compare_texts(old, new, path, found)
     return (
@@ -74,7 +80,9 @@ def _compare_parts(node: Node, old: Any, new: Any, path: Path, found: list[Path]
 
 
 def _compare_texts(old: dict[str, Any], new: dict[str, Any], path: Path, found: list[Path]) -> bool:
-    """The same for maps of texts, such as labels."""
+    """Compares two string maps, such as labels, appending changed paths to ``found``. Returns False if their
+    keys differ.
+    """
     if old.keys() != new.keys():
         return False
     spend(PART * len(new))
@@ -87,7 +95,9 @@ def _compare_texts(old: dict[str, Any], new: dict[str, Any], path: Path, found: 
 
 
 def _compare_items(kind: List, old: Any, new: Any, path: Path, found: list[Path]) -> bool:
-    """The same for lists with the same keys in the same order."""
+    """Compares two keyed lists, appending changed paths to ``found``. Returns False unless they have the same
+    keys in the same order.
+    """
     if kind.relation != "map" or kind.element.map is None or len(old) != len(new):
         return False
     for before, after in zip(old, new, strict=True):
@@ -107,6 +117,6 @@ def _compare_items(kind: List, old: Any, new: Any, path: Path, found: list[Path]
 
 @cache
 def _keys_of(kind: List, cls: type[Struct]) -> tuple[tuple[str, str], ...]:
-    """The names in JSON and in Python of the fields that make the key of an item."""
+    """Returns the JSON name and Python name of each key field of a list's items."""
     fields = dict(zip(cls.__struct_encode_fields__, cls.__struct_fields__, strict=True))
     return tuple((name, fields.get(name, "")) for name, _ in kind.keys)

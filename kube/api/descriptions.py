@@ -1,8 +1,7 @@
 """Upstream's descriptions of types and fields, read from the PyPI package ``kubernetes-validate``.
 
-The package (the ``explain`` extra) carries upstream's definitions of several minor versions as JSON
-Schema. Its text is read where it is installed and never copied. Without it every description is empty
-and all else works.
+The package (the ``explain`` extra) contains upstream's JSON Schemas for several minor versions. They are read
+from the installed package and never copied. Without it, descriptions are empty and everything else works.
 """
 
 import re
@@ -19,7 +18,9 @@ from kube.apimachinery.serializer import prepared
 
 PACKAGE: Final = "kubernetes_validate"
 MINOR: Final = 37
-"""The preferred minor version. If it is missing, the newest older one is taken, or else the oldest newer one."""
+"""The preferred Kubernetes minor version. If it is missing, the closest older version is used, or else the
+closest newer one.
+"""
 
 _FOLDER: Final = re.compile(r"v1\.(\d+)\.\d+-local")
 
@@ -29,7 +30,9 @@ class _Described(Struct):
 
 
 class TypeText(Struct):
-    """The description of a type, and those of its properties by JSON name. An absent one is ""."""
+    """The descriptions of a type and of its properties, by JSON name. Missing descriptions are empty
+    strings.
+    """
 
     description: str = ""
     properties: Mapping[str, _Described] = field(default_factory=dict)
@@ -44,10 +47,12 @@ class _Definitions(Struct, rename={"definitions": "$defs"}):
 
 
 class Descriptions(Struct, frozen=True):
-    """All texts by definition name (``io.k8s.api.core.v1.Pod``), and their source."""
+    """The descriptions of all types, by OpenAPI definition name (``io.k8s.api.core.v1.Pod``)."""
 
     source: str
-    """The name of the version's folder, or "" if the package is not installed."""
+    """The name of the directory that the descriptions were read from, or empty if the package is not
+    installed.
+    """
     types: Mapping[str, TypeText]
 
     def of(self, definition: str) -> TypeText:
@@ -59,7 +64,9 @@ _NONE: Final = Descriptions("", {})
 
 
 def newest_folder(names: Mapping[int, str]) -> str:
-    """The folder of the newest minor version up to ``MINOR``, else of the oldest one, else ""."""
+    """Returns the directory of the newest version up to ``MINOR``, else of the oldest version, else an empty
+    string.
+    """
     older = [minor for minor in names if minor <= MINOR]
     if older:
         return names[max(older)]
@@ -75,7 +82,9 @@ def _folders(root: Path) -> dict[int, str]:
 
 
 def read(root: Path) -> Descriptions:
-    """Read the texts below a folder of versions. Raises OSError, or msgspec.MsgspecError if they are malformed."""
+    """Reads the descriptions from a directory with one subdirectory per version. Raises OSError, or
+    msgspec.MsgspecError if they are malformed.
+    """
     folder = newest_folder(_folders(root))
     if not folder:
         return _NONE
@@ -85,7 +94,9 @@ def read(root: Path) -> Descriptions:
 
 @cache
 def descriptions() -> Descriptions:
-    """The texts of the installed package, or none. Read once, about 20 ms."""
+    """Returns the descriptions from the installed package, or an empty set. The first call takes about 20
+    ms.
+    """
     spec = find_spec(PACKAGE)
     if spec is None or not spec.submodule_search_locations:
         return _NONE

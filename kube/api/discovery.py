@@ -1,8 +1,8 @@
 """The discovery documents, derived from the resource table.
 
-Legacy: ``/api``, ``/apis``, ``/apis/GROUP`` and a resource list for each group version. Aggregated
-(KEP-3352): everything under ``/api`` or ``/apis`` in one document with an ETag. Documents are made on
-first use and again after the table has changed.
+Legacy discovery has ``/api``, ``/apis``, ``/apis/GROUP`` and a resource list for each group version.
+Aggregated discovery (KEP-3352) returns everything under ``/api`` or ``/apis`` as one document with an ETag.
+Documents are built lazily and rebuilt when the table changes.
 """
 
 from hashlib import sha512
@@ -18,7 +18,7 @@ from kube.apimachinery.meta import v1 as meta_v1
 
 AGGREGATED_GROUP: Final = "apidiscovery.k8s.io"
 AGGREGATED_VERSIONS: Final = ("v2", "v2beta1")
-"""Versions of the aggregated document that clients may ask for; their shape is the same."""
+"""The supported versions of aggregated discovery. They have the same structure."""
 
 ANY_ADDRESS: Final = "0.0.0.0/0"
 
@@ -32,7 +32,7 @@ class AggregatedDocument(Struct, frozen=True):
 
 
 class _Documents:
-    """The documents of one revision of the table."""
+    """The cached discovery documents for one revision of the resource table."""
 
     def __init__(self, revision: int) -> None:
         self.revision = revision
@@ -42,7 +42,7 @@ class _Documents:
 
 
 class Discovery:
-    """The documents of one resource table."""
+    """Builds and caches the discovery documents for a resource table."""
 
     def __init__(self, table: ResourceTable) -> None:
         self._table = table
@@ -55,13 +55,15 @@ class Discovery:
         return self._cached
 
     def api_versions(self, server_address: str) -> meta_v1.APIVersions:
-        """``/api``; ``server_address`` is ``host:port`` as clients reach the server."""
+        """Returns the document for ``/api``. ``server_address`` is the ``host:port`` at which clients reach
+        the server.
+        """
         core = next((group.versions for group in self._table.groups() if not group.name), ())
         address = meta_v1.ServerAddressByClientCIDR(client_cidr=ANY_ADDRESS, server_address=server_address)
         return meta_v1.APIVersions(versions=core, server_address_by_client_cidrs=(address,))
 
     def group_list(self) -> meta_v1.APIGroupList:
-        """``/apis``."""
+        """Returns the document for ``/apis``."""
         documents = self._documents()
         if documents.groups is None:
             named = (group for group in self._table.groups() if group.name)
@@ -69,14 +71,16 @@ class Discovery:
         return documents.groups
 
     def group(self, name: str) -> meta_v1.APIGroup | None:
-        """``/apis/GROUP``, or None if the group is not served."""
+        """Returns the document for ``/apis/GROUP``, or None if the group is not served."""
         for group in self.group_list().groups:
             if group.name == name:
                 return msgspec.structs.replace(group, kind="APIGroup", api_version="v1")
         return None
 
     def resource_list(self, group: str, version: str) -> meta_v1.APIResourceList | None:
-        """``/apis/GROUP/VERSION`` or ``/api/v1``, or None if the version is not served."""
+        """Returns the document for ``/apis/GROUP/VERSION`` or ``/api/v1``, or None if the version is not
+        served.
+        """
         cached = self._documents().resources
         if (group, version) not in cached:
             rows = self._rows(group, version)
@@ -92,7 +96,9 @@ class Discovery:
         return tuple(row for row in self._table.in_group_version(group, version) if row.announced_verbs)
 
     def aggregated(self, *, core: bool, version: str = "v2") -> AggregatedDocument:
-        """``/api`` (``core``) or ``/apis``, as ``apidiscovery.k8s.io/VERSION``."""
+        """Returns the aggregated document for ``/api`` (if ``core``) or ``/apis``, as
+        ``apidiscovery.k8s.io/VERSION``.
+        """
         cached = self._documents().aggregated
         if (core, version) not in cached:
             api_version = f"{AGGREGATED_GROUP}/{version}"
@@ -102,7 +108,7 @@ class Discovery:
                 if core == (group.name == "")
             )
             document = apidiscovery_v2.APIGroupDiscoveryList(api_version=api_version, items=items)
-            # The items of a list don't name their type.
+            # List items are encoded without kind and apiVersion.
             bare = tuple(replace(item, kind=msgspec.UNSET, api_version=msgspec.UNSET) for item in items)
             body = msgspec.json.encode(replace(document, items=bare))
             etag = f'"{sha512(body).hexdigest().upper()}"'
@@ -117,7 +123,9 @@ class Discovery:
         )
 
     def _version_discovery(self, group: str, version: str) -> apidiscovery_v2.APIVersionDiscovery:
-        """``Stale`` means that the resources of an extension server are not known."""
+        """Returns the entry for a group version. It is ``Stale`` if the resources of its extension server are
+        unknown.
+        """
         resources = tuple(map(_resource, self._rows(group, version)))
         freshness = "Current" if resources else "Stale"
         return apidiscovery_v2.APIVersionDiscovery(version=version, resources=resources, freshness=freshness)
@@ -160,7 +168,9 @@ def _api_resources(row: Resource) -> list[meta_v1.APIResource]:
 
 
 def _foreign(row: Resource, subresource: Subresource) -> tuple[str, str]:
-    """The group and version of a subresource's kind, or "" where they are those of the resource."""
+    """Returns the group and version of a subresource's kind, or empty strings if they match the parent
+    resource.
+    """
     home = (subresource.group, subresource.version)
     return ("", "") if home == row.group_version else home
 
@@ -179,7 +189,9 @@ def _resource(row: Resource) -> apidiscovery_v2.APIResourceDiscovery:
 
 
 def _response_kind(row: Resource) -> meta_v1.GroupVersionKind:
-    """Upstream names the group and version only for custom resources."""
+    """Returns the resource's response kind. As upstream, only custom resources include the group and
+    version.
+    """
     if row.is_custom and row.stored:
         return meta_v1.GroupVersionKind(group=row.group, version=row.version, kind=row.kind)
     return meta_v1.GroupVersionKind(kind=row.kind)

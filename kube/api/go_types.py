@@ -1,4 +1,4 @@
-"""Messages about values of a wrong type, with the names of Go's types and of the structs that Go embeds.
+"""Formats type mismatch errors as Go does, with Go's type names and embedded struct names.
 
 The Structs of this package have a plain string where Go has a type such as ``v1.RestartPolicy``, and they have the
 fields of embedded structs as their own. The field table knows the names of Go's types and of embedded structs.
@@ -13,7 +13,7 @@ from kube.apimachinery.json.walk import Mismatch
 
 _NAME: Final = re.compile(r"(?:(\w+)\.)?([A-Za-z]\w*)")
 _ALIAS: Final = re.compile(r"[a-z]+(?=v\d)")
-"""What an import alias such as ``metav1`` has before the name of the package."""
+"""Matches the prefix of a Go import alias, such as ``meta`` in ``metav1``."""
 _ELEMENT: Final = re.compile(r"(?:.*=)?(?:\[\]|map\[[^\]]*\])(.*)")
 
 
@@ -24,7 +24,7 @@ def message(mismatch: Mismatch) -> str:
 
 
 def _embedded(package: str, name: str, field: str) -> str:
-    """A field as ``field`` or, if it belongs to an embedded struct, as ``Embedded.field``."""
+    """Returns ``field``, or ``Embedded.field`` if it belongs to an embedded struct."""
     for part in message_of(package, name):
         home = (part.type.package, part.type.name)
         if not part.json and any(each.json == field for each in fields_of(*home)):
@@ -33,12 +33,14 @@ def _embedded(package: str, name: str, field: str) -> str:
 
 
 def _declared(package: str, name: str, field: str) -> Field | None:
-    """None for ``apiVersion`` and ``kind`` of an object, which the table leaves out."""
+    """Returns the field's table entry, or None for ``apiVersion`` and ``kind``, which the table omits."""
     return next((each for each in fields_of(package, name) if each.json == field), None)
 
 
 def declared_type(mismatch: Mismatch) -> str:
-    """The wanted type as Go prints it: ``v1.RestartPolicy``, ``[]v1.Capability``, ``v1.ResourceList``."""
+    """Returns the expected type as Go prints it: ``v1.RestartPolicy``, ``[]v1.Capability``,
+    ``v1.ResourceList``.
+    """
     struct, name = mismatch.path[-1]
     package, _ = type_key(struct)
     field = _declared(*type_key(struct), name)
@@ -53,7 +55,7 @@ def declared_type(mismatch: Mismatch) -> str:
     declared = field.go_type.removeprefix("*")
     for _ in outer[len(inner) :]:
         found = _ELEMENT.fullmatch(declared)
-        if found is None:  # the element of a named list, which has no name of its own
+        if found is None:  # a named list type does not reveal its element type
             return mismatch.wanted
         declared = found[1]
     version = package.rpartition("/")[2]

@@ -41,16 +41,18 @@ _SCALARS: Final[Mapping[str, Node]] = {
     "Raw": UNTYPED,
 }
 _FREE_FORM: Final = ("FieldsV1", "JSON")
-"""Raw values whose objects are merged by their keys."""
+"""The raw JSON types whose objects are merged key by key."""
 
 _SCHEMA_OR: Final = "JSONSchemaPropsOr"
-"""The beginning of the names of types that are a schema or something else. Their OpenAPI definition allows anything."""
+"""The name prefix of union types such as JSONSchemaPropsOrBool. Their OpenAPI definitions allow any value."""
 
 _ZEROS: Final[Mapping[str, Any]] = {"string": "", "bool": False, "int32": 0, "int64": 0}
 
 
 def merge_schema(package: str, name: str) -> Node:
-    """The schema of a type of the field table, such as ``apps/v1`` and ``Deployment``."""
+    """Returns the merge schema of a built-in type, given its package and name, such as ``apps/v1`` and
+    ``Deployment``.
+    """
     return _struct(package, name, f"{package}.{name}" in ATOMIC)
 
 
@@ -68,7 +70,9 @@ def _field(field: Field) -> Node:
 
 
 def _typed(field: Field, kind: GoType, wrappers: tuple[str, ...], *, is_outermost: bool = False) -> Node:
-    """The schema of a Go type expression, from its outermost wrapper inwards."""
+    """Returns the merge schema of a Go type, processing its pointer, slice and map wrappers from the outside
+    in.
+    """
     if not wrappers:
         return _named(field, kind, is_outermost=is_outermost)
     outer, rest = wrappers[0], wrappers[1:]
@@ -97,7 +101,9 @@ def _named(field: Field, kind: GoType, *, is_outermost: bool) -> Node:
 
 
 def _keys(field: Field, kind: GoType) -> tuple[tuple[str, Any], ...]:
-    """The key fields of a list with their defaults. A field that is always written has its zero as default."""
+    """Returns a list's key fields with their defaults. A field that is always encoded defaults to its zero
+    value.
+    """
     declared = {each.json: each for each in fields_of(kind.package, kind.name)}
     return tuple((name, _default(declared[name])) for name in field.list_keys)
 

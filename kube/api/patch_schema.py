@@ -15,7 +15,7 @@ _TYPE_META = ("kind", "apiVersion")
 
 
 class StructSchema:
-    """A Go struct of the field table. Implements ``strategic.PatchSchema``."""
+    """The patch schema of a Go struct in the field table. Implements ``strategic.PatchSchema``."""
 
     def __init__(self, package: str, name: str) -> None:
         self._package = package
@@ -23,11 +23,11 @@ class StructSchema:
 
     @cached_property
     def fields(self) -> dict[str, Field]:
-        """By wire name. They are looked up on first use, because types refer to each other."""
+        """The struct's fields by JSON name. They are loaded lazily, because types can be recursive."""
         return {field.json: field for field in fields_of(self._package, self._name)}
 
     def _field(self, json_name: str) -> Field | None:
-        """None for kind and apiVersion. Raises UnknownFieldError."""
+        """Returns the field, or None for kind and apiVersion. Raises UnknownFieldError."""
         field = self.fields.get(json_name)
         if field is None and not (json_name in _TYPE_META and is_kind(self._package, self._name)):
             raise UnknownFieldError(f"{self._package.rpartition('/')[2]}.{self._name}", json_name)
@@ -47,18 +47,20 @@ class StructSchema:
 
 
 class MapSchema:
-    """A map of structs, in which every key leads to the same schema. Implements ``strategic.PatchSchema``."""
+    """The patch schema of a map of structs, where every key has the same schema. Implements
+    ``strategic.PatchSchema``.
+    """
 
     def __init__(self, item: PatchSchema) -> None:
         self._item = item
 
-    def child(self, json_name: str) -> PatchSchema:  # noqa: ARG002  # the protocol
+    def child(self, json_name: str) -> PatchSchema:  # noqa: ARG002  # required by the protocol
         return self._item
 
-    def strategies(self, json_name: str) -> tuple[str, ...]:  # noqa: ARG002  # the protocol
+    def strategies(self, json_name: str) -> tuple[str, ...]:  # noqa: ARG002  # required by the protocol
         return ()
 
-    def merge_key(self, json_name: str) -> str:  # noqa: ARG002  # the protocol
+    def merge_key(self, json_name: str) -> str:  # noqa: ARG002  # required by the protocol
         return ""
 
 
@@ -68,7 +70,7 @@ def _struct(package: str, name: str) -> StructSchema:
 
 
 def _schema(go_type: GoType) -> PatchSchema:
-    """The schema for a value of the type, or for an element of its list."""
+    """Returns the patch schema for a Go type, or for its elements if it is a list."""
     if not go_type.is_struct:
         return UNTYPED
     struct = _struct(go_type.package, go_type.name)
@@ -76,7 +78,7 @@ def _schema(go_type: GoType) -> PatchSchema:
 
 
 def type_key(cls: type) -> tuple[str, str]:
-    """The package and name of a generated Struct in the field table: ``apps/v1`` and ``Deployment``."""
+    """Returns the field table key of a generated Struct, such as ``("apps/v1", "Deployment")``."""
     module = cls.__module__.rpartition(".")[2]
     if module == "v1":
         return "meta/v1", cls.__name__

@@ -1,4 +1,4 @@
-"""The rows of the resource table for an extension server's resources, from its discovery document."""
+"""Builds resource table entries for an extension server from its discovery document."""
 
 from collections.abc import Iterator
 
@@ -11,7 +11,7 @@ from kube.base.cache import memoize
 
 
 class RemoteResource(Resource, frozen=True, kw_only=True):
-    """A resource whose requests are forwarded."""
+    """A resource whose requests are proxied to an extension server."""
 
     entry: APIResource
 

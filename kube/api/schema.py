@@ -1,7 +1,7 @@
 """The field table of the API types: wire names, Go types, presence, protobuf numbers and merge rules.
 
 The type generator reads the table. Strategic merge patch, OpenAPI and protobuf also read it at run time,
-because it says more than the Structs. The rows of a type are parsed on first use.
+because it has information that the Structs lack. A type's rows are parsed on first use.
 """
 
 import re
@@ -13,7 +13,9 @@ from msgspec import Struct
 from kube.base.cache import memoize
 
 _TYPES = 4096
-"""More than the table has. Clients can ask for any other names, so the caches need a limit."""
+"""The cache size, larger than the number of types. The caches are bounded because clients can request
+arbitrary type names.
+"""
 
 GROUPS = {
     "admission": "admission.k8s.io",
@@ -47,7 +49,7 @@ GROUPS = {
     "storage": "storage.k8s.io",
     "storagemigration": "storagemigration.k8s.io",
 }
-"""Folder of the Go package to API group."""
+"""Maps each Go package directory to its API group."""
 
 SCALARS = {"string", "bool", "int", "int32", "int64", "float64", "byte", "interface"}
 
@@ -63,7 +65,7 @@ SPECIAL = {
     "runtime.RawExtension": "Raw",
     "apiextensions/v1.JSON": "Raw",
 }
-"""Go types that are not encoded in JSON as they are declared."""
+"""Maps Go types with a custom JSON encoding to the names used for them here."""
 
 ALIASES = {
     "authentication/v1.ExtraValue": "[]string",
@@ -90,7 +92,7 @@ _V1 = {
     "coordination/v1alpha2": "coordination/v1",
     "coordination/v1beta1": "coordination/v1",
 }
-"""The packages that the import alias ``v1`` stands for. In all other packages it is core/v1."""
+"""Maps a package to what its Go import alias ``v1`` refers to. In all other packages, ``v1`` is core/v1."""
 _NAMED_STRINGS = {"UID", "NodeName", "ResourceName", "ConditionStatus", "Protocol", "StatusReason",
                   "ReinvocationPolicyType", "CoordinatedLeaseStrategy", "PreemptionPolicy",
                   "PersistentVolumeReclaimPolicy", "PersistentVolumeMode", "PersistentVolumeAccessMode",
@@ -98,7 +100,7 @@ _NAMED_STRINGS = {"UID", "NodeName", "ResourceName", "ConditionStatus", "Protoco
 
 
 class GoType(Struct, frozen=True):
-    """A Go type expression, taken apart.
+    """A parsed Go type expression.
 
     ``wrappers`` are read from the outside in: ``*``, ``[]``, ``map``. ``name`` is a scalar of Go, one
     of the special names (``Quantity``, ``Time``, ``MicroTime``, ``Duration``, ``IntOrString``,
@@ -115,7 +117,9 @@ class GoType(Struct, frozen=True):
 
 
 class Field(Struct, frozen=True, kw_only=True):
-    """One row of the table. Fields of inlined structs, except ``TypeMeta``, are rows of the outer type."""
+    """One field of an API type. The fields of inlined structs, except ``TypeMeta``, count as fields of the
+    outer type.
+    """
 
     json: str
     go_type: str
@@ -133,12 +137,14 @@ class Field(Struct, frozen=True, kw_only=True):
 
     @property
     def is_message(self) -> bool:
-        """Whether a list is a protobuf message of its own, whose field 1 is repeated."""
+        """Whether this list is encoded in protobuf as a wrapper message with a repeated field 1."""
         return "=[]" in self.go_type and self.proto_kind == "bytes"
 
 
 def parse_go_type(package: str, text: str) -> GoType:
-    """Resolve ``text`` as written in ``package``: ``*metav1.Time``, ``[]Container``, ``T=string``."""
+    """Parses a Go type as written in ``package``, such as ``*metav1.Time``, ``[]Container`` or
+    ``T=string``.
+    """
     wrappers: list[str] = []
     name = text
     while True:
@@ -169,13 +175,13 @@ def parse_go_type(package: str, text: str) -> GoType:
 
 @cache
 def _text() -> str:
-    """One line for each field. The lines of a type are consecutive."""
+    """Reads ``fields.tsv``, which has one line per field, grouped by type."""
     return Path(__file__).with_name("types").joinpath("fields.tsv").read_text(encoding="utf-8")
 
 
 @cache
 def _types() -> tuple[tuple[str, str], ...]:
-    """Every (package, name), in the table's order."""
+    """Returns the (package, name) of every type, in table order."""
     found: dict[tuple[str, str], None] = {}
     for line in _text().splitlines()[1:]:
         package, name, _ = line.split("\t", 2)
@@ -185,7 +191,7 @@ def _types() -> tuple[tuple[str, str], ...]:
 
 @memoize(_TYPES)
 def _lines(package: str) -> str:
-    """The lines of one package, which are consecutive. Each begins with a line feed."""
+    """Returns the block of table lines for one package, each preceded by a newline."""
     text, start = _text(), f"\n{package}\t"
     first, last = text.find(start), text.rfind(start)
     return text[first : text.find("\n", last + 1)] if first >= 0 else ""
@@ -193,7 +199,9 @@ def _lines(package: str) -> str:
 
 @memoize(_TYPES)
 def _rows(package: str, name: str) -> tuple[list[str], ...]:
-    """The rows of one type, without its package and name. Empty for a type that the table does not declare."""
+    """Returns a type's table rows without the package and name columns, or an empty tuple for an unknown
+    type.
+    """
     lines, start = _lines(package), f"\n{package}\t{name}\t"
     rows = []
     at = lines.find(start)
@@ -232,7 +240,9 @@ def fields_of(package: str, name: str) -> tuple[Field, ...]:
 
 @memoize(_TYPES)
 def message_of(package: str, name: str) -> tuple[Field, ...]:
-    """The fields of a type as its protobuf message has them. An inlined struct is one field, with the name ``""``."""
+    """Returns the fields of a type's protobuf message. An inlined struct is a single field with an empty
+    name.
+    """
     return tuple(
         _field(package, ["" if row[0] == "(inline)" else row[0], *row[1:]])
         for row in _rows(package, name)

@@ -1,4 +1,4 @@
-"""``Cluster``, which starts and stops all other actors, with its settings and its parts."""
+"""``Cluster``, which starts and stops all other actors, and its configuration and helpers."""
 
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,8 @@
-"""Lets a cluster's clock jump from one timer to the next, each time the cluster has nothing left to do.
+"""Advances a cluster's clock from one timer to the next, waiting for the cluster to become idle before each
+jump.
 
-Between the jumps the clock runs at its normal speed. So work that waits for a timer while it holds up the next jump is
-slow, but never stuck.
+Between jumps the clock runs at normal speed, so work that delays the next jump while it waits for a timer is
+slow but cannot deadlock.
 """
 
 import asyncio
@@ -19,18 +20,22 @@ from kube.base.clock import Clock, JumpingClock, LoopClock, StallGuard
 from kube.base.offload import is_in_thread
 
 QUIET_TURNS: Final = 12
-"""After so many turns of the loop without a request of a component, the cluster counts as idle. If it is not, its work
-ends a little later on its clock, as on a slow machine.
+"""The cluster counts as idle after this many event loop iterations without a request from a component. If it
+is still busy, its work just finishes later in cluster time, as on a slow machine.
 """
 LAST_QUIET_TURNS: Final = 200
-"""The same before the first jump and after the last, where the test must see the results."""
+"""The idle threshold, in loop iterations, before the first clock jump and after the last one, when the test
+must see all results.
+"""
 _POLL_SECONDS: Final = 0.001
 _ROUNDING: Final = 1e-6
-"""A jump goes this far beyond a timer, so that it is due on every clock that is computed from this one."""
+"""Seconds by which a jump overshoots a timer, so that the timer is due on all derived clocks despite
+rounding.
+"""
 
 
 def check(config: ClusterConfig, nodes: Mapping[str, KubeletNode], loopback: Loopback) -> None:
-    """Raises RuntimeError if a part of the cluster could not follow a jump."""
+    """Raises RuntimeError if the cluster has a component that does not support clock jumps."""
     runtimes = config.runtimes() | {node.config.runtime or config.runtime for node in nodes.values()}
     watchers = (watch.call for watch in loopback.interceptor.watches if watch.call.agent is not None)
     joined = sorted({call.user for call in watchers if call.user.startswith(NODE_PREFIX)})
@@ -48,19 +53,19 @@ def check(config: ClusterConfig, nodes: Mapping[str, KubeletNode], loopback: Loo
 async def advance(
     clock: Clock, guard: Callable[[], StallGuard], loopback: Loopback, duration: Span
 ) -> datetime:
-    """See ``Cluster.advance``. ``guard`` raises RuntimeError unless the cluster runs."""
+    """Implements ``Cluster.advance``. ``guard`` raises RuntimeError if the cluster is not running."""
     seconds = seconds_of(duration, "the duration", is_jump=True)
     if not isinstance(clock, JumpingClock | LoopClock):
-        raise RuntimeError("this cluster was given its own clock: advance that one, or leave out clock=")  # noqa: TRY004  # no wrong type
+        raise RuntimeError("this cluster was given its own clock: advance that one, or leave out clock=")  # noqa: TRY004  # not a type error
     guard()
     if isinstance(clock, LoopClock):  # on virtual time, the whole loop jumps
         await clock.sleep(seconds)
     else:
         async with clock.jumping():
             with _Activity(clock, loopback) as activity:
-                # The duration counts from when the test's last writes have set their timers.
+                # Start measuring the duration only after the test's last writes have set their timers.
                 await activity.ended(LAST_QUIET_TURNS)
-                end = guard().monotonic() + seconds  # most timers don't count a stall of the host
+                end = guard().monotonic() + seconds  # like most timers, this excludes host stalls
                 while (left := end - guard().monotonic()) > 0:
                     step = min(max(clock.next_in(), 0.0), left) + _ROUNDING
                     guard().skip(step)
@@ -71,14 +76,18 @@ async def advance(
 
 
 class _Activity:
-    """Finds out when a cluster is idle. Other work on its loop, which may never end, holds that up only for some turns."""
+    """Detects when a cluster is idle. Unrelated work on the event loop delays detection by a bounded number
+    of iterations.
+    """
 
     def __init__(self, clock: JumpingClock, loopback: Loopback) -> None:
         self._clock = clock
         self._loopback = loopback
         self._loop = asyncio.get_running_loop()
         self._ready = getattr(self._loop, "_ready", True)
-        """Empty if the loop has no callback to run, which saves the wait. Only asyncio's own loops show this."""
+        """The event loop's queue of ready callbacks; if it is empty, there is no need to wait. Only asyncio's
+        own loops expose it.
+        """
         self._quiet = 0
 
     def __enter__(self) -> Self:
@@ -89,7 +98,7 @@ class _Activity:
         self._loopback.interceptor.listeners.remove(self._note)
 
     def _note(self, request: LoggedRequest) -> None:
-        if not request.agent:  # a component has sent it
+        if not request.agent:  # the request came from a cluster component
             self._quiet = 0
 
     async def ended(self, turns: int) -> None:
@@ -105,6 +114,8 @@ class _Activity:
             await asyncio.sleep(_POLL_SECONDS)
 
     def _waits_for_outside(self) -> bool:
-        """Threads and webhooks take real time, which a jump would turn into minutes."""
+        """Returns whether a thread or webhook call is pending. These take real time, which a clock jump would
+        turn into minutes.
+        """
         instance = self._loopback.instance
         return is_in_thread(self._loop) or (instance is not None and instance.outgoing.is_waiting)

@@ -43,19 +43,23 @@ else:
 
 
 class ClusterApi:
-    """``authority``, ``signing_key`` and ``stored_keys`` are set by ``start``."""
+    """The cluster's API server and its keys. ``start`` sets ``authority``, ``signing_key`` and
+    ``stored_keys``.
+    """
 
     authority: CertificateAuthority
     signing_key: SigningKey
-    """Signs the tokens of service accounts."""
+    """The key that signs service account tokens."""
     stored_keys: Callable[[], Mapping[bytes, bytes]]
-    """Returns the authorities and the key of tokens as a store keeps them. With them, credentials are valid in a copy."""
+    """Returns the CAs and the token signing key as store entries, so that credentials remain valid in a copy
+    of the cluster.
+    """
     _administrator: RenewedPair
 
     def __init__(self, config: ClusterConfig, controllers: Collection[str]) -> None:
         self.loopback = Loopback(intercepts_http=config.test_bench is not False)
         self.features = LATEST
-        """Known after ``start``, because the store may decide the version."""
+        """Only valid after ``start``, because the Kubernetes version may be read from the store."""
         self._config = config
         self._controllers = controllers
         self._client: Client | None = None
@@ -74,7 +78,9 @@ class ClusterApi:
         documents: Mapping[str, bytes],
         routes: Routes | None,
     ) -> None:
-        """``clock`` is the real one, for certificates. ``documents``: see ``ServerOptions``."""
+        """Starts the API server. ``clock`` must be the real clock, for certificates. See ``ServerOptions``
+        for ``documents``.
+        """
         self.features = await self._choose_features(store)
         config, options = self._config, self._options(documents)
 
@@ -145,7 +151,7 @@ class ClusterApi:
         )
 
     def _streams(self, find_kubelet: FindKubelet) -> "LocalPodStreams":
-        from kube.apiserver.endpoints.pods.in_process import LocalPodStreams  # noqa: PLC0415  # a start needs no streams
+        from kube.apiserver.endpoints.pods.in_process import LocalPodStreams  # noqa: PLC0415  # not needed at startup
 
         instance = self.loopback.instance
         if instance is None:
@@ -192,7 +198,7 @@ class ClusterApi:
         return sorted(each for each in images if not has_rule(programs, each))
 
     def obstacle(self) -> str:
-        """The last error that has delayed the server's start, or ""."""
+        """Returns the last error that delayed the server's startup, or an empty string."""
         return "" if self._server is None else self._server.obstacle
 
     async def aclose(self) -> None:
@@ -216,16 +222,18 @@ class ClusterApi:
 
     @property
     def url(self) -> str:
-        """Empty unless the server listens."""
+        """The server's URL, or an empty string if it is not listening."""
         instance = self.loopback.instance
         return "" if instance is None else instance.url
 
     def access(self) -> tuple[str, bytes] | None:
-        """The URL and the CA certificate, for programs that run for pods."""
+        """Returns the server URL and CA certificate for host programs that run as pods, or None if the server
+        is not listening.
+        """
         return (self.url, self.authority.certificate) if self.url else None
 
     def kubeconfig(self, name: str) -> "Kubeconfig":
-        """Raises RuntimeError unless the server listens."""
+        """Returns the admin kubeconfig. Raises RuntimeError if the server is not listening."""
         from kube.client.kubeconfig.kubeconfig import for_cluster  # noqa: PLC0415  # files and YAML, which most programs do not need
 
         if not self.url:

@@ -1,4 +1,4 @@
-"""The whole cluster on one page: a store, an API server, controllers, a scheduler and simulated nodes.
+"""The ``Cluster`` class, which combines a store, an API server, controllers, a scheduler and simulated nodes.
 
 Programs use ``Cluster`` with ``async with``, and ``kube up`` runs one. It runs on the current loop, and leaves no
 task, thread, socket or file behind.
@@ -80,14 +80,15 @@ _DEFAULT_NAMESPACE: Final = b"/registry/namespaces/default"
 def _with_arguments_of(
     _: Callable[P, object],
 ) -> Callable[[Callable[..., None]], Callable[Concatenate[Any, P], None]]:
-    """Tells type checkers and editors which arguments a method passes on."""
+    """Gives the decorated method the signature of another callable, for type checkers and editors."""
     return lambda method: method
 
 
 @checked()
 class Cluster:
-    """``async with Cluster(nodes=3) as cluster`` returns when all components run and every node is Ready. If objects
-    of an earlier run prevent that, such as an admission policy, it returns too, and the log has a warning.
+    """``async with Cluster(nodes=3) as cluster`` returns when all components are running and every node is
+    Ready. If objects from an earlier run, such as an admission policy, prevent that, it logs a warning and
+    returns anyway.
 
     Takes the fields of :class:`ClusterConfig` as arguments. Raises ``kube.apiserver.server.ListenError`` if
     it can't listen on the address, ``kube.store.wal.disk.DataDirectoryError`` if it can't use the data
@@ -101,7 +102,9 @@ class Cluster:
         config = self.config = ClusterConfig(**inherit(settings))
         self.nodes: dict[str, KubeletNode] = {}
         self.published: dict[str, int] = {}
-        """The port of 127.0.0.1 for each port in ``publish``, while the cluster runs: ``{"30080/tcp": 8080}``."""
+        """Maps each port in ``publish`` to its port on 127.0.0.1 while the cluster runs: ``{"30080/tcp":
+        8080}``.
+        """
         self._controllers = enabled(initializers(Settings(root_ca="")), config.controllers)
         self._api = ClusterApi(config, self._controllers)
         self.loopback = self._api.loopback
@@ -121,10 +124,10 @@ class Cluster:
         self._steps = Steps()
         self._tracing: Tracing | None = None
 
-    # -- start and end
+    # -- startup and shutdown
 
     async def start(self) -> None:
-        """Like ``async with``. If it fails, nothing is left behind."""
+        """Start the cluster, as ``async with`` does. If startup fails, everything is cleaned up."""
         if self._system is not None:
             raise RuntimeError("the cluster has been started already")
         self._steps = Steps()
@@ -161,12 +164,13 @@ class Cluster:
         store = self._store = await self._cluster_store.open(system, chance)
         await self._store_opened(store)
         if config.is_kept and config.seed is not None:
-            # With the seed alone this run would repeat names and uids that are in the store.
+            # Mix in the revision, or this run would generate names and UIDs that are already in the store.
             chance = system.chance = chance.fork(f"revision {await store.current_revision()}")
         if config.is_shared:
             self._session = Session(store, guard)
             await self._session.start()
-        # Another process may lead while this one is suspended, unless only this one has the store.
+        # With an external store, another process may become leader while this one is suspended, so writes are
+        # fenced.
         served = store if config.store is None else cast("Store", FencedStore(store))
         if config.is_kept and (await store.range(_DEFAULT_NAMESPACE)).kvs:
             self._steps = Steps(has_data=True)
@@ -191,7 +195,7 @@ class Cluster:
         _running(self._machines).plan_failures(tuple(self.nodes))
 
     async def _store_opened(self, store: Store) -> None:
-        """For subclasses: called before the API server starts."""
+        """A hook for subclasses, called after the store is opened and before the API server starts."""
 
     def _routes(self) -> Routes:
         from kube.apiserver.testbench import routes  # noqa: PLC0415  # most clusters don't serve them
@@ -242,8 +246,8 @@ class Cluster:
     async def stop(self) -> None:
         """Stop everything, within two seconds. Idempotent.
 
-        If the caller is cancelled meanwhile, CancelledError is raised after the end. Raises StopTimeoutError
-        if an actor ignored its cancellation.
+        If the caller is cancelled, shutdown completes before CancelledError is raised. Raises
+        StopTimeoutError if an actor ignored its cancellation.
         """
         if self._ending is None:
             self._ending = TaskOwner("cluster", on_error=lambda *_: None).start(self._stop(), name="stop")
@@ -253,7 +257,7 @@ class Cluster:
                 await asyncio.shield(ending)
             except asyncio.CancelledError:
                 cancelled = True
-            except Exception:  # noqa: BLE001  # raised below
+            except Exception:  # noqa: BLE001  # re-raised by result() below
                 break
         self._ending = None
         if cancelled:
@@ -290,7 +294,8 @@ class Cluster:
                 parts.push_async_callback(self.loopback.instance.retire)
             parts.push_async_callback(self._api.aclose)
             if system is not None:
-                # The kubelets stop first, or all else would wait for the work of thousands of nodes.
+                # Stop the kubelets first, so that the rest of the shutdown doesn't wait behind thousands of
+                # busy nodes.
                 parts.push_async_callback(system.stop_all, KubeletActor)
             if machines is not None:
                 parts.push_async_callback(machines.end_failures)
@@ -312,21 +317,24 @@ class Cluster:
         """Wait until the cluster has stopped. Raises the error that stopped it, if there was one."""
         await self.system.wait()
 
-    # -- parts
+    # -- components and nodes
 
     async def start_component(self, name: str) -> None:
         """Start ``scheduler`` or ``controller-manager`` with empty caches, and with leader election if
-        several processes share the store. Raises KeyError, and NameTakenError if it runs already.
+        several processes share the store. Raises KeyError for an unknown name, and NameTakenError if the
+        component is already running.
         """
         await _running(self._components).start(self.system, name)
 
     async def stop_component(self, name: str) -> None:
-        """Stop one of them; the rest of the cluster keeps running. Raises KeyError if it was not started."""
+        """Stop ``scheduler`` or ``controller-manager``; the rest of the cluster keeps running. Raises
+        KeyError if the component is not running.
+        """
         await _running(self._components).stop(self.system, name)
 
     def component_transport(self, component: str, user: UserInfo) -> Transport:  # noqa: ARG002  # for subclasses
-        """The transport of a component, asked for at each start: ``scheduler``, ``controller-manager``, or
-        ``kubelet`` for each node, whose name is in the user's. Subclasses may wrap it.
+        """Return the transport for ``scheduler``, ``controller-manager`` or ``kubelet``. Called each time the
+        component starts; for a kubelet, ``user`` identifies the node. Subclasses may wrap the transport.
         """
         return self.loopback.transport(user)
 
@@ -345,7 +353,7 @@ class Cluster:
             access.start_load_balancers(self.loopback.admin("service-controller"), candidacy)
 
     def node_parts(self, config: KubeletConfig) -> SimulatedNodes:  # noqa: ARG002  # for subclasses
-        """The parts that this node shares with others, by default with all nodes of the cluster."""
+        """Return the shared services for this node. By default all nodes of the cluster use the same ones."""
         return _running(self._machines).shared
 
     async def _add(self, config: KubeletConfig) -> KubeletNode:
@@ -355,8 +363,8 @@ class Cluster:
 
     @property
     def runtime(self) -> tuple[str, str]:
-        """The runtime of the nodes, and with ``auto`` the reason for it. If there are several, each has its number of nodes:
-        ``2 simulated, 1 oci``.
+        """The nodes' container runtime and, for ``auto``, the reason it was chosen. Several runtimes are
+        listed with their node counts: ``2 simulated, 1 oci``.
         """
         if self._machines is None:
             return describe_runtime(self.config, self.config.node_configs(), {})
@@ -365,11 +373,11 @@ class Cluster:
     def _find_kubelet(self, node: str) -> Kubelet | None:
         return None if self._machines is None else self._machines.find_kubelet(node)
 
-    # -- use
+    # -- access to the running cluster
 
     @property
     def system(self) -> ActorSystem:
-        """The actors of this cluster. Raises RuntimeError unless it runs."""
+        """The cluster's actor system. Raises RuntimeError if the cluster is not running."""
         return _running(self._system)
 
     @property
@@ -384,7 +392,7 @@ class Cluster:
 
     @property
     def client(self) -> "Client":
-        """A client in this process with the administrator's rights. It copies objects."""
+        """An in-process client with administrator rights. It returns copies of objects."""
         return self._api.client
 
     @property
@@ -396,19 +404,22 @@ class Cluster:
 
     @cached_property
     def faults(self) -> "Faults":
-        """Rules that let requests and watches fail: ``with cluster.faults.fail(verb="update", status=409) as rule``."""
+        """Injects faults into requests and watches: ``with cluster.faults.fail(verb="update", status=409) as
+        rule``.
+        """
         from kube.apiserver.testbench.faults import Faults  # noqa: PLC0415  # only tests need it
 
         return Faults(self._interceptor(), self.loopback.resources, self._clock)
 
     @property
     def requests(self) -> RequestLog:
-        """The latest requests over HTTPS and of ``client``."""
+        """A log of the most recent requests made over HTTPS or through ``client``."""
         return self._interceptor().requests
 
     async def settled(self, quiet: "Span" = 1.0, *, timeout: "Span" = 30.0) -> None:  # noqa: ASYNC109  # as wait_for
-        """Wait until no client or component has sent a write for ``quiet`` seconds. Leases and the status that kubelets
-        report for their nodes don't count. Raises TimeoutError, which says who keeps writing what.
+        """Wait until no client or component has sent a write for ``quiet`` seconds. Leases and node status
+        updates from kubelets are ignored. Raises TimeoutError, whose message lists the remaining writers and
+        what they write.
         """
         from kube.apiserver.testbench.settling import settled  # noqa: PLC0415  # only tests need it
 
@@ -416,8 +427,9 @@ class Cluster:
         await settled(self._interceptor(), quiet, timeout)
 
     async def advance(self, duration: "Span") -> datetime:
-        """Let the cluster's clock jump by some seconds or a duration such as ``"2h"``, and return its new time. All that
-        falls due happens in order. Raises ValueError, and RuntimeError if a part of the cluster could not follow.
+        """Advance the cluster's clock by a number of seconds or a duration such as ``"2h"``, and return the
+        new time. Timers fire in order. Raises ValueError for an invalid duration, and RuntimeError if the
+        cluster does not support clock jumps.
         """
         from kube.actors.cluster.advance import advance, check  # noqa: PLC0415  # only tests need it
 
@@ -426,7 +438,9 @@ class Cluster:
         return await advance(self._clock, lambda: _running(self._guard), self.loopback, duration)
 
     async def snapshot(self) -> "Snapshot":
-        """Return the objects and nodes as they are now. ``Cluster(snapshot=snapshot)`` starts a copy, as often as wanted."""
+        """Return a snapshot of the current objects and nodes. ``Cluster(snapshot=snapshot)`` starts a copy; a
+        snapshot can be reused.
+        """
         return await copies.take(
             self.config, self.store, self._api, _running(self._machines), self.system.clock.now()
         )
@@ -438,7 +452,7 @@ class Cluster:
 
     @property
     def kubernetes_version(self) -> str:
-        """The version of the API while the cluster runs, such as ``"1.34"``."""
+        """The Kubernetes version that the running cluster serves, such as ``"1.34"``."""
         _running(self._system)
         return self._api.features.version
 
@@ -449,7 +463,7 @@ class Cluster:
 
     @property
     def scheduler_configuration(self) -> "SchedulerConfiguration | None":
-        """None if the scheduler has the default profile."""
+        """The scheduler's configuration, or None if it uses the default profile."""
         return self._scheduler_configuration
 
     @property
@@ -458,13 +472,15 @@ class Cluster:
         return self._cluster_store.etcd_address
 
     def kubeconfig(self, name: str = "kube-actors") -> "Kubeconfig":
-        """The administrator's kubeconfig. Its certificate is replaced before it expires, so a program that runs for months
-        asks again. Raises RuntimeError without ``listen``.
+        """Return the administrator's kubeconfig. Its certificate is rotated before it expires, so a program
+        that runs for months must call this again. Raises RuntimeError without ``listen``.
         """
         return self._api.kubeconfig(name)
 
     async def add_node(self, config: KubeletConfig | str) -> None:
-        """Start another node, and wait until it is Ready. A name stands for a node with the default configuration."""
+        """Start another node, and wait until it is Ready. If only a name is given, the node gets the default
+        configuration.
+        """
         if isinstance(config, str):
             config = _running(self._machines).default_config(config)
         await (await self._add(config)).start(self.system)
@@ -472,25 +488,27 @@ class Cluster:
         _running(self._machines).plan_failures((config.node_name,))
 
     async def drain(self, name: str, *, timeout: "Span" = 30.0) -> None:  # noqa: ASYNC109  # as wait_for
-        """Cordon a node, evict its pods as their PodDisruptionBudgets allow, and wait until they are gone. DaemonSet pods and
-        static pods stay. Raises TimeoutError, which names the pods that are left.
+        """Cordon a node, evict its pods as their PodDisruptionBudgets allow, and wait until they are deleted.
+        DaemonSet pods and static pods stay. Raises TimeoutError, which lists the remaining pods.
         """
         from kube.actors.cluster.drain import drain  # noqa: PLC0415  # only tests need it
 
         await drain(self.client, name, timeout)
 
     async def kill_node(self, name: str, *, evict: bool = False) -> None:
-        """Cut a node's power until ``mend_node``: its heartbeats end and its containers vanish. The API server is not told,
-        so the pods move after about six minutes. With ``evict`` they move at once: the node gets the taint
-        ``node.kubernetes.io/out-of-service``, and its pods are deleted. Raises KeyError.
+        """Simulate a power failure until ``mend_node``: the node's heartbeats stop and its containers are
+        lost. The API server is not notified, so the pods move after about six minutes. With ``evict`` they
+        move immediately: the node gets the taint ``node.kubernetes.io/out-of-service``, and its pods are
+        deleted. Raises KeyError for an unknown node.
         """
         await _running(self._machines).kill(name)
         if evict:
             await take_out_of_service(self.reader, name)
 
     async def fail_node(self, name: str, kind: "FailureKind" = "power", *, delay: float = 1.0) -> None:
-        """Let a simulated node fail until ``mend_node``. ``NodeFailure`` describes the kinds; ``delay`` is for ``slow``.
-        Raises KeyError, and TypeError for a node with real containers.
+        """Inject a failure into a simulated node until ``mend_node``. ``NodeFailure`` describes the kinds;
+        ``delay`` applies to ``slow``. Raises KeyError for an unknown node, and TypeError for a node with real
+        containers.
         """
         await _running(self._machines).failures().begin(name, kind, delay)
 

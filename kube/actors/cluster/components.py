@@ -36,8 +36,9 @@ CONTROLLER_MANAGER_NAME: Final = "controller-manager"
 
 
 class ClusterComponents:
-    """``machines`` simulate the Nodes that users create. With a ``candidacy``, each component runs only while it is the leader.
-    ``scheduler`` is None for the default profile.
+    """Starts and stops the scheduler and the controller manager. ``machines`` simulates the Nodes that users
+    create. With a ``candidacy``, each component runs only while it is the leader. ``scheduler`` is None for
+    the default profile.
     """
 
     def __init__(
@@ -93,7 +94,7 @@ class ClusterComponents:
         )
 
     async def stop(self, system: ActorSystem, name: str) -> None:
-        """Raises KeyError if it was not started."""
+        """Raises KeyError if the component is not running."""
         if name not in self._running:
             raise KeyError(
                 f"{name!r} is not among the running components: {', '.join(self._running) or 'none'}"
@@ -110,7 +111,7 @@ class ClusterComponents:
 
     def _controller_manager(self, clock: Clock, transport: Transport) -> ControllerManager:
         config, authority = self._config, self._api.authority
-        now = without_jumps(clock).now  # TLS checks certificates with the host's time
+        now = without_jumps(clock).now  # TLS validates certificates against the host's clock
         nodes = config.nodes if isinstance(config.nodes, Sequence) else ()
         table = initializers(
             Settings(

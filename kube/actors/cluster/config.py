@@ -44,14 +44,16 @@ else:
         Struct,
         Struct,
         Any,
-    )  # most clusters have none, so they don't import them
+    )  # placeholders that avoid importing these rarely used types
 
 RUNTIMES: Final = ("simulated", "process", "oci", "containerd", "auto")
 _IPV6_PODS: Final = "fd00:10:244::/48"
 
 File = str | os.PathLike[str]
 Configuration = File | Mapping[str, Any]
-"""The file that a flag of ``kube up`` takes, or its content as Python values."""
+"""The path of a configuration file, as passed to a ``kube up`` flag, or the file's content as Python
+values.
+"""
 _FILES: Final = (
     "audit",
     "authentication",
@@ -65,7 +67,7 @@ _FILES: Final = (
 )
 
 _TOLERATED: Final[Conversions] = {"max_events": int, "seed": as_given}
-"""Programs may rely on passing other types for these."""
+"""Conversions for arguments that also accept other types, because existing programs may rely on that."""
 
 
 def _default_image_dir() -> str:
@@ -75,27 +77,31 @@ def _default_image_dir() -> str:
 class ClusterConfig(Struct, frozen=True, kw_only=True):
     """The arguments of ``Cluster``.
 
-    Files and dicts are read at once, and the attribute then has their content in the first of its types.
+    Arguments given as files or dicts are parsed immediately. The attribute then holds the first type in its
+    annotation.
     """
 
     nodes: int | Mapping[str, int] | Sequence[KubeletConfig] = 1
-    """The number of nodes, their numbers by runtime (``{"simulated": 2, "oci": 1}``), or the configuration of each."""
+    """The number of nodes, the number per runtime (``{"simulated": 2, "oci": 1}``), or one configuration per
+    node.
+    """
     replicas: int = 1
     """The number of members of the store: 1, 3 or 5."""
     store: str | Etcd3Config | Store | None = None
-    """Another store than one in this process: the URL of an etcd (``etcd://host:port[,…][/prefix]``), its
-    whole configuration with certificates, or a store object that the caller runs and closes.
+    """An external store to use instead of the built-in one: an etcd URL (``etcd://host:port[,…][/prefix]``),
+    a full etcd configuration with certificates, or a store object that the caller runs and closes.
     """
     data_dir: Path | str | None = None
-    """A directory that keeps all data for the next start. It is created if it does not exist. None: the data
-    is lost when the process ends.
+    """A directory in which data persists across restarts. It is created if it does not exist. If None, the
+    data is lost when the process exits.
     """
     snapshot: Snapshot | File | None = None
-    """Start as a copy of this: the result of ``Cluster.snapshot``, its file, or a dump of a real cluster. The copy is in
-    memory. It has the snapshot's nodes, and those of ``nodes`` that the snapshot lacks.
+    """A snapshot to start from: the result of ``Cluster.snapshot``, a snapshot file, or a dump of a real
+    cluster. The copy is in memory. It has the snapshot's nodes, plus any in ``nodes`` that the snapshot
+    lacks.
     """
     manifests: Any = None
-    """What to apply before the start returns: anything that ``Client.apply`` takes."""
+    """Manifests to apply during startup, in any form that ``Client.apply`` accepts."""
     listen: tuple[str, int] | None = None
     """Host and port for HTTPS, with port 0 for a free one. By default no socket is opened."""
     etcd_listen: tuple[str, int] | None = None
@@ -106,121 +112,142 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     controllers: Sequence[str] = ("*",)
     """The controllers to run, as in kube-controller-manager's flag: ``("*", "-daemonset")``."""
     scheduler: bool = True
-    """False leaves scheduling to another process."""
+    """Whether to run the scheduler. False leaves scheduling to another process."""
     scheduler_config: Path | str | Mapping[str, Any] | None = None
     """A KubeSchedulerConfiguration: profiles, extenders, back-off. A file, or the same fields as Python values."""
     scheduler_plugins: Mapping[str, Callable[..., Any]] = field(default_factory=dict)
-    """The program's own plugins for the scheduler, by name: classes, or functions that make one from its arguments and a
-    handle. ``scheduler_config`` enables them; without it, they are all enabled.
+    """Custom scheduler plugins by name: classes, or factories that take the plugin's arguments and a handle.
+    ``scheduler_config`` enables them; without it, they are all enabled.
     """
     tokens: Mapping[str, UserInfo] | File = field(default_factory=dict)
     """The accepted bearer tokens with their users, or a token file."""
     authentication: AuthenticationOptions | Configuration = AuthenticationOptions()
-    """A dict may also have the files of keys and of a webhook: ``client_ca``, ``signing_key``, ``other_keys``, ``webhook``."""
+    """The authentication settings. A dict may also name key files and a webhook kubeconfig: ``client_ca``,
+    ``signing_key``, ``other_keys``, ``webhook``.
+    """
     authorization: AuthorizationOptions | Configuration = AuthorizationOptions()
     """The authorizers, by default Node and RBAC."""
     audit: AuditOptions | Mapping[str, Any] | None = None
-    """The policy and the file of the audit log, which has the requests of the cluster's own components, too:
-    ``{"policy": "policy.yaml", "log": "audit.log"}``.
+    """The audit policy and log file: ``{"policy": "policy.yaml", "log": "audit.log"}``. Requests from the
+    cluster's own components are logged too.
     """
     cluster_cidr: str = ""
-    """The range of the pods' addresses. The default is 10.244.0.0/16, or a larger range if there are too many
-    nodes for that. With a comma and a second range, for IPv6, pods have addresses of both.
+    """The pod CIDR. The default is 10.244.0.0/16, or a larger range if there are too many nodes for that. For
+    dual-stack pods, add a comma and an IPv6 range.
     """
     node_mask: int = 24
-    """The length of a node's prefix in the first range. In the second one it is 64."""
+    """The prefix length of each node's pod CIDR in the first range of ``cluster_cidr``. For the second range
+    it is 64.
+    """
     node_monitor_period: float = 5.0
     """The seconds between two checks of the nodes' heartbeats."""
     node_monitor_grace_period: float = 50.0
     """The seconds without a heartbeat after which a node is no longer ready."""
     namespace_deletion_delay: float | None = None
-    """Seconds from the deletion of a namespace until its content is deleted. ``kubectl delete -f`` of a file
-    with both needs this time to find the content. None means 5, or 0 for a cluster that does not listen.
+    """Seconds between the deletion of a namespace and the deletion of its content. ``kubectl delete -f``
+    needs this delay to find the objects when a file contains both. The default is 5, or 0 without ``listen``.
     """
     kubernetes_version: str | None = None
-    """The version of the API, such as ``"1.34"``. None means that of the data directory or snapshot, or else 1.37."""
+    """The Kubernetes version, such as ``"1.34"``. Defaults to the version of the data directory or snapshot,
+    or else 1.37.
+    """
     feature_gates: Mapping[str, bool] = field(default_factory=dict)
-    """The API server's gates that differ from their defaults: ``{"WatchList": False}``."""
+    """The API server's feature gates that differ from their defaults: ``{"WatchList": False}``."""
     runtime_config: Mapping[str, bool] = field(default_factory=dict)
     """The API versions and resources to switch on or off, as kube-apiserver's flag of that name:
     ``{"scheduling.k8s.io/v1beta1": True}`` for PodGroups, whose pods are scheduled together.
     """
     enable_admission_plugins: Collection[str] = ()
-    """The admission plugins to add to the default ones. There is one: ``OwnerReferencesPermissionEnforcement``."""
+    """Admission plugins to enable in addition to the defaults. The only one available is
+    ``OwnerReferencesPermissionEnforcement``.
+    """
     disable_admission_plugins: Collection[str] = ()
-    """The admission plugins to leave out, by kube-apiserver's names."""
+    """The admission plugins to disable, named as in kube-apiserver."""
     service_cluster_ip_range: str = DEFAULT_CIDR
-    """The addresses of Services. Only a cluster in memory can have another range. With simulated nodes it may be IPv6, or
-    one range of each family for dual-stack: ``"10.96.0.0/16,fd00:10:96::/112"``. Pods then have IPv6 addresses too.
+    """The Service CIDR. It can only be changed for an in-memory cluster. With simulated nodes it may be IPv6,
+    or one range of each family for dual-stack: ``"10.96.0.0/16,fd00:10:96::/112"``. Pods then have IPv6
+    addresses too.
     """
     tuning: Tuning = DEFAULT_TUNING
     """The API server's limits and timeouts, which ``kube envtest`` takes from kube-apiserver's flags."""
     serving_certificate: tuple[bytes, bytes] | tuple[File, File] | None = None
-    """The server's certificate and key, as PEM or files. Clients then need its authority instead of the one in
+    """The server's certificate and key, as PEM or files. Clients must then trust its CA instead of the CA in
     ``kubeconfig()``.
     """
     watches_first: bool = False
-    """Whether a write over HTTP is answered only after its events were sent to the watches, so that the caches of
-    clients are fresher. It costs one write to each watch's socket for every event.
+    """Whether the response to an HTTP write is sent only after its watch events, so that client caches are
+    fresher. This costs one socket write per watch for every event.
     """
     max_events: int = 50_000
-    """The oldest Events above this number are deleted before their hour is over. Each takes about 1.3 KB."""
+    """The maximum number of Events. Beyond it, the oldest are deleted before their one-hour TTL. Each takes
+    about 1.3 KB.
+    """
     encryption: bytes | Configuration = b""
     """An EncryptionConfiguration, YAML or JSON: which resources are encrypted in the store, and with which keys."""
     leader_election: ElectionConfig | bool | None = None
-    """Whether the scheduler and the controllers run only while this process holds their Leases, or the times
-    of these Leases. None means yes if other processes can join, because the store is shared or the API
-    listens.
+    """Whether the scheduler and the controllers use leader election, or an ``ElectionConfig`` with its
+    timings. By default it is enabled if other processes can join, that is, if the store is shared or the API
+    server listens.
     """
     runtime: str = "simulated"
-    """What runs the containers of nodes: ``simulated``, or on Linux ``oci``, ``containerd`` or ``process``. ``auto``
-    takes the best that works on this host, and `Cluster.runtime` then says which one and why.
+    """The nodes' container runtime: ``simulated``, or on Linux ``oci``, ``containerd`` or ``process``.
+    ``auto`` picks the best one that works on this host, and `Cluster.runtime` reports the choice and the
+    reason.
     """
     image_dir: Path | str = field(default_factory=_default_image_dir)
-    """The images of real nodes, which all clusters of this machine can share. The default is the variable
-    ``KUBE_IMAGE_DIR``, or else ``~/.local/share/kube-actors/images``.
+    """The directory in which real nodes store images; all clusters on this machine can share it. The default
+    is the environment variable ``KUBE_IMAGE_DIR``, or else ``~/.local/share/kube-actors/images``.
     """
     plain_http: Sequence[str] = ()
-    """The registries that have no TLS, as ``HOST`` or ``HOST:PORT``. Those on the loopback interface need no entry."""
+    """The registries to access without TLS, as ``HOST`` or ``HOST:PORT``. Loopback registries need not be
+    listed.
+    """
     registry_mirrors: Mapping[str, str | Sequence[str]] = field(default_factory=dict)
-    """The mirrors that real nodes ask before a registry: ``{"docker.io": "https://mirror.example.com"}``."""
+    """The mirrors that real nodes try before a registry: ``{"docker.io": "https://mirror.example.com"}``."""
     dns_upstreams: Sequence[str] | None = None
-    """The addresses of DNS servers that tell pods with real containers about names outside of the cluster. None means
-    those in this host's /etc/resolv.conf.
+    """The DNS servers that resolve external names for pods with real containers. Defaults to the servers in
+    this host's /etc/resolv.conf.
     """
     publish: Sequence[str] = ()
-    """Ports of real nodes to open on 127.0.0.1: ``["8080:30080", "5353:30053/udp"]``. The host's port comes first. 0 picks
-    a free one, which ``Cluster.published`` then has. ``8080:node-1:80`` leads to one node only.
+    """Ports of real nodes to publish on 127.0.0.1: ``["8080:30080", "5353:30053/udp"]``. The host port comes
+    first; 0 picks a free port, which ``Cluster.published`` reports. ``8080:node-1:80`` forwards to one node
+    only.
     """
     load_balancers: bool = False
-    """Whether Services of type LoadBalancer get an address. With real nodes it works from this host."""
+    """Whether Services of type LoadBalancer get an address. With real nodes, the address is reachable from
+    this host.
+    """
     programs: Sequence[ImageRule] | Sequence[Mapping[str, Any]] | File = ()
-    """The programs of this host, or coroutines, that run for simulated pods with certain images. Give ``listen``
-    too, so that they can reach the API.
+    """Host programs or coroutines to run for simulated pods with matching images. Also set ``listen``, so
+    that they can reach the API.
     """
     host_images: Sequence[str] = ()
-    """The images for which this machine's files and the current virtual environment stand in, with the runtimes
-    ``process`` and ``oci``: ``["python:*", "shop=python -m shop"]``. A command after ``=`` is the image's entry point.
+    """Images that are replaced by this machine's file system and the current virtual environment, with the
+    runtimes ``process`` and ``oci``: ``["python:*", "shop=python -m shop"]``. A command after ``=`` is the
+    image's entry point.
     """
     simulation: ClusterScript | Configuration | None = None
-    """What simulated nodes and pods do."""
+    """A script that defines the behavior of simulated nodes and pods."""
     node_groups: Sequence[NodeGroup] = ()
-    """Groups of nodes besides those of ``nodes``. The autoscaler resizes the groups that have ``max``. A node of
-    ``nodes`` or of the snapshot takes the place of a group's node with the same name.
+    """Node groups to create in addition to ``nodes``. The autoscaler resizes the groups that set ``max``. A
+    node from ``nodes`` or the snapshot replaces a group's node with the same name.
     """
     tracing: TracingOptions | Configuration | None = None
-    """Where OpenTelemetry's traces go, and which requests begin one. A string such as
-    ``http://localhost:4318`` is an OTLP receiver that gets a trace of every request, so a file is given as a ``Path``.
+    """Where OpenTelemetry traces are exported, and which requests start a trace. A string such as
+    ``http://localhost:4318`` is an OTLP endpoint that receives a trace of every request, so a configuration
+    file must be a ``Path``.
     """
     seed: int | None = None
     """Makes generated names, uids and random choices repeatable."""
     clock: Clock | None = None
-    """The source of time. By default it is the system's, and ``Cluster.advance`` can move it ahead."""
+    """The cluster's clock. The default follows the system clock, and ``Cluster.advance`` can move it
+    forward.
+    """
     detect_mutations: bool = False
     """Whether to check that no component changes a cached object, which all of them share."""
     test_bench: bool | None = None
-    """By default the test bench is there for Python. True also serves it to administrators over HTTPS, below
-    /testbench/. False turns it off, so that requests are not logged.
+    """By default the test bench is only available from Python. True also serves it to administrators over
+    HTTPS, under /testbench/. False disables it, so that requests are not logged.
     """
 
     def __post_init__(self) -> None:
@@ -263,7 +290,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
             raise ValueError(
                 f"namespace_deletion_delay is 0 or more seconds, not {self.namespace_deletion_delay}"
             )
-        self.registries()  # raises for a mistake
+        self.registries()  # raises ValueError if the settings are invalid
         if self._has_groups and self.nodes != (1 if self.snapshot is None else 0):
             raise ValueError("the simulation has nodes: leave out the other argument nodes")
         self._check_groups()
@@ -292,7 +319,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     def _check_api_server(self) -> None:
         if self.kubernetes_version is not None:
             force_setattr(self, "kubernetes_version", minor_version(self.kubernetes_version))
-        if self.kubernetes_version is not None or not self.is_kept:  # otherwise the store has the version
+        # Otherwise the version is read from the store.
+        if self.kubernetes_version is not None or not self.is_kept:
             features_of(self.kubernetes_version, self.feature_gates, self.runtime_config)
         if self.runtime_config and (unknown := self.runtime_config.keys() - switchable_names()):
             raise ValueError(f"runtime_config: there is no API version or resource {min(unknown)!r} here")
@@ -313,7 +341,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         if len({each.version for each in ranges}) < len(ranges):
             raise ValueError("the service cluster IP range can have only one network of each IP family")
         is_simulated = self.runtimes() == {RUNTIMES[0]}
-        least = 8 if is_simulated else 16  # the DNS server has the tenth
+        least = 8 if is_simulated else 16  # the DNS Service uses the tenth address
         if any(each.num_addresses < least for each in ranges):
             raise ValueError(f"the service cluster IP range must be at least {least} IP addresses")
         if self.is_shared or self.data_dir is not None:
@@ -328,15 +356,15 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                 raise ValueError(
                     "Services can have IPv6 addresses only on simulated nodes: give one IPv4 range"
                 )
-            if not self.cluster_cidr:  # or else such Services would have no endpoints
-                from kube.controllers.nodeipam import default_range  # noqa: PLC0415  # the settings need no other controller
+            if not self.cluster_cidr:  # pods need IPv6 addresses to be endpoints of IPv6 Services
+                from kube.controllers.nodeipam import default_range  # noqa: PLC0415  # rarely needed
 
                 pods = default_range(len(self.node_configs()), self.node_mask)
                 force_setattr(self, "cluster_cidr", f"{pods},{_IPV6_PODS}")
 
     def _check_host_images(self) -> None:
         if self.host_images:
-            from kube.cri.host_image_rules import parse_host_images  # noqa: PLC0415  # most clusters have none
+            from kube.cri.host_image_rules import parse_host_images  # noqa: PLC0415  # rarely needed
 
             parse_host_images(self.host_images)
             if self.runtimes().isdisjoint(("process", "oci")):
@@ -344,7 +372,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
 
     def _check_publish(self) -> None:
         if self.publish:
-            from kube.actors.network.loopback_ports import parse_published  # noqa: PLC0415  # most clusters publish none
+            from kube.actors.network.loopback_ports import parse_published  # noqa: PLC0415  # rarely needed
 
             names = {"", *(config.node_name for config in self.node_configs())}
             if unknown := {port.node for port in parse_published(self.publish)} - names:
@@ -356,7 +384,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
 
     @property
     def script(self) -> ClusterScript | None:
-        """``simulation`` with the type that it has after it was read."""
+        """The ``simulation`` argument, parsed into a ``ClusterScript``."""
         return cast("ClusterScript | None", self.simulation)
 
     @property
@@ -370,7 +398,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
 
     @property
     def groups(self) -> tuple[NodeGroup, ...]:
-        """Those of the simulation and of ``node_groups``."""
+        """The node groups from both ``simulation`` and ``node_groups``."""
         return *(() if self.script is None else self.script.nodes), *self.node_groups
 
     @property
@@ -391,16 +419,18 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         """Return None if the cluster has neither ``plain_http`` nor ``registry_mirrors``. Raises ValueError."""
         if not self.plain_http and not self.registry_mirrors:
             return None
-        from kube.cri.registries import RegistrySettings  # noqa: PLC0415  # most clusters have none
+        from kube.cri.registries import RegistrySettings  # noqa: PLC0415  # rarely needed
 
         return RegistrySettings.of(self.plain_http, self.registry_mirrors)
 
     def runtimes(self) -> set[str]:
-        """Those of the nodes, and the one for further nodes."""
+        """Return the runtimes of all configured nodes, plus the default runtime for nodes added later."""
         return {self.runtime, *(config.runtime for config in self.node_configs() if config.runtime)}
 
     def numbered_runtimes(self) -> tuple[str, ...]:
-        """The runtime of each node that has a number for a name. "" stands for ``runtime``."""
+        """Return the runtime of each numbered node (``node-0`` and so on). An empty string means the default
+        ``runtime``.
+        """
         if self._has_groups:
             return ()
         if isinstance(self.nodes, int):
@@ -415,7 +445,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         return 0.0 if self.listen is None else 5.0
 
     def place(self) -> str:
-        """Identifies this cluster when it is started again."""
+        """Return a string that identifies this control plane across restarts."""
         if self.store is None:
             return AT_THE_STORE
         return gethostname() if self.listen is None else f"{gethostname()} {self.listen[0]}:{self.listen[1]}"
@@ -431,8 +461,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         return ElectionConfig() if is_on else None
 
     def node_configs(self, numbers: Iterable[int] | None = None) -> tuple[KubeletConfig, ...]:
-        """``numbers``: the numbers of this cluster's nodes if ``nodes`` does not name them; by default the
-        first ones.
+        """Return the configurations of the initial nodes. ``numbers`` is used to name nodes that ``nodes``
+        only counts; the default starts at 0.
         """
         given, original = self._given_nodes(numbers), self.original
         for group in self.node_groups:
@@ -460,7 +490,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
 
 
 def inherit(settings: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The arguments of ``Cluster``, with those of their snapshot as defaults."""
+    """Returns the ``Cluster`` arguments, with missing ones filled in from the snapshot's settings."""
     for name in settings.keys() - SIGNATURE.parameters.keys():
         raise unknown_argument("Cluster", name, SIGNATURE.parameters)
     if settings.get("snapshot") is None:
@@ -470,7 +500,7 @@ def inherit(settings: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _snapshot(given: object) -> Snapshot:
-    from kube.actors.snapshots.snapshot import Snapshot  # noqa: PLC0415  # most clusters are no copies
+    from kube.actors.snapshots.snapshot import Snapshot  # noqa: PLC0415  # rarely needed
 
     if isinstance(given, Snapshot):
         return given
@@ -505,9 +535,9 @@ def _is_address(given: object) -> bool:
 
 
 def node_config(number: int, grace_period: float = 50.0, runtime: str = "") -> KubeletConfig:
-    """The configuration of a node from ``--nodes``: ``node-0`` at 10.0.0.10 and so on.
+    """Returns the default configuration of a numbered node: ``node-0`` at 10.0.0.11 and so on.
 
-    The lease covers four fifths of the grace period, as upstream's 40 s of 50.
+    The Lease duration is four fifths of the grace period, matching upstream's 40 s and 50 s.
     """
     high, low = divmod(number + 10, 250)
     return KubeletConfig(

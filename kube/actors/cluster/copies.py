@@ -23,7 +23,7 @@ _ROUNDING: Final = 0.001
 async def take(
     config: ClusterConfig, store: Store, api: ClusterApi, machines: ClusterNodes, now: float
 ) -> Snapshot:
-    """See ``Cluster.snapshot``. Raises StoreError."""
+    """Implements ``Cluster.snapshot``. Raises StoreError."""
     running, killed = map(_simulated, machines.present())
     settings = Settings(
         **{name: to_builtins(getattr(config, name), enc_hook=enc_hook) for name in Settings.__struct_fields__}
@@ -34,7 +34,9 @@ async def take(
 
 
 def clock_of_copy(given: Clock | None, taken: float) -> Clock:
-    """Time does not go back: a copy starts where its original's clock had jumped to. Raises ValueError."""
+    """Returns the clock for a cluster started from a snapshot. Raises ValueError if the given clock is behind
+    the snapshot's time.
+    """
     if given is None:
         own = JumpingClock()
         own.ahead = max(0.0, taken - own.now())
@@ -47,5 +49,7 @@ def clock_of_copy(given: Clock | None, taken: float) -> Clock:
 
 
 def _simulated(configs: Iterable[KubeletConfig]) -> tuple[KubeletConfig, ...]:
-    """Real containers and their files can't be copied."""
+    """Switches the nodes to the simulated runtime, because real containers and their files can't be
+    copied.
+    """
     return tuple(replace(each, runtime=RUNTIMES[0], port=0) for each in configs)

@@ -16,7 +16,7 @@ _POLL_SECONDS: Final = 0.1
 
 
 async def drain(client: Client, name: str, limit: Span) -> None:
-    """See ``Cluster.drain``."""
+    """Implements ``Cluster.drain``."""
     seconds = seconds_of(limit, "the timeout")
     await client.patch(Node, name, {"spec": {"unschedulable": True}})
     left: list[str] = []
@@ -29,7 +29,7 @@ async def drain(client: Client, name: str, limit: Span) -> None:
 
 
 async def _evict_all(client: Client, node: str) -> list[str]:
-    """Returns a line for each pod that is still there, with the reason."""
+    """Tries to evict the node's pods. Returns one line per remaining pod, with the reason."""
     pods = await client.list(Pod, field_selector=f"spec.nodeName={node}")
     return [f"  {pod!r}: {await _evict(client, pod)}" for pod in pods if _must_leave(pod)]
 
@@ -42,7 +42,7 @@ def _must_leave(pod: Pod) -> bool:
 async def _evict(client: Client, pod: Pod) -> str:
     if pod.metadata.deletion_timestamp is None:
         try:
-            with suppress(NotFoundError, ConflictError):  # it has been deleted or replaced meanwhile
+            with suppress(NotFoundError, ConflictError):  # the pod was already deleted or replaced
                 await client.evict(pod, preconditions=Preconditions(uid=pod.metadata.uid))
         except ApiError as error:
             if not is_too_many_requests(error):

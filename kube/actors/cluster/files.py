@@ -1,4 +1,4 @@
-"""Reads the arguments of ``Cluster`` that are given as the file of a flag, or as that file's content in Python values.
+"""Parses the ``Cluster`` arguments that are given as configuration files or as equivalent Python values.
 
 All functions raise ConfigurationError, and OSError for a file that can't be read.
 """
@@ -42,7 +42,9 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 Given = str | os.PathLike[str] | Mapping[str, Any]
 Reader = Callable[[Any, str], T]
-"""Takes the content as ``ConfigFile`` does, as bytes or as Python values, and its name for errors."""
+"""Parses a configuration. It takes the content (bytes or Python values, as for ``ConfigFile``) and a name for
+error messages.
+"""
 
 
 def _read(given: Given, name: str, reader: Reader[T]) -> T:
@@ -52,7 +54,7 @@ def _read(given: Given, name: str, reader: Reader[T]) -> T:
 
 
 def _followed(given: Given, name: str, reader: Reader[T]) -> tuple[T, Changes[T] | None]:
-    """The content, and for a file its later changes."""
+    """Returns the parsed configuration and, if it is a file, a source of its later changes."""
     if isinstance(given, Mapping):
         return reader(given, name), None
     path = Path(given).expanduser()
@@ -76,7 +78,7 @@ def _programs(given: Any) -> object:
 
 
 def _encryption(content: Any, source: str) -> bytes:
-    encryption_configuration.read(content, source)  # now, so that a mistake is reported with its file
+    encryption_configuration.read(content, source)  # validate now, so that errors name the file
     if isinstance(content, bytes):
         return content
     header = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration"}
@@ -96,7 +98,9 @@ def _audit(given: Given) -> AuditOptions:
 
 
 def _key_file(given: bytes | str | os.PathLike[str], reader: Callable[[bytes], T]) -> T:
-    """PEM itself is taken too: as the name of a file, a key would appear in the error."""
+    """Reads a key from a file or a PEM string. Treating PEM as a file name would leak the key in the error
+    message.
+    """
     if isinstance(given, bytes) or (isinstance(given, str) and "-----BEGIN" in given):
         source, data = "the PEM text", given if isinstance(given, bytes) else given.encode()
     else:
@@ -122,11 +126,11 @@ _AUTHENTICATION_FILES: Final[Mapping[str, Callable[[Any], object]]] = {
     ),
     "webhook": lambda path: ReviewWebhook(target=_target(path)),
 }
-"""The fields of AuthenticationOptions that have a flag of their own with a file."""
+"""Maps each AuthenticationOptions field that has its own file flag to the function that reads the file."""
 
 
 def _authentication(given: Given) -> AuthenticationOptions:
-    from kube.apiserver.authentication.configuration_file import read  # noqa: PLC0415  # with it comes CEL
+    from kube.apiserver.authentication.configuration_file import read  # noqa: PLC0415  # imports CEL
 
     files: dict[str, Any] = {}
     if isinstance(given, Mapping):
@@ -139,7 +143,7 @@ def _authentication(given: Given) -> AuthenticationOptions:
 
 
 def authorization(given: Given) -> AuthorizationOptions:
-    from kube.apiserver.authorization import configuration_file  # noqa: PLC0415  # with it comes CEL
+    from kube.apiserver.authorization import configuration_file  # noqa: PLC0415  # imports CEL
 
     def read(content: Any, source: str) -> AuthorizationOptions:
         found = configuration_file.read(content, source).authorizers
@@ -177,7 +181,7 @@ def _webhook_authorization(config: "Webhook") -> WebhookAuthorization:
 
 
 def webhook_target(path: Path) -> Target:
-    """The server of a kubeconfig's current context. Raises KubeconfigError."""
+    """Returns the server of a kubeconfig's current context as a webhook target. Raises KubeconfigError."""
     connection = kubeconfig.load(path).connection()
     login = f"Bearer {connection.token}" if connection.token else ""
     if connection.username:
@@ -206,4 +210,4 @@ READERS: Final[Mapping[str, Callable[[Given], object]]] = {
     "tokens": _tokens,
     "tracing": lambda given: _read(given, "tracing", tracing.read),
 }
-"""By the name of the argument."""
+"""Maps each ``Cluster`` argument name to the function that parses it."""

@@ -1,4 +1,4 @@
-"""Starts what the arguments ``publish`` and ``load_balancers`` of a cluster ask for."""
+"""Implements the ``publish`` and ``load_balancers`` arguments of ``Cluster``."""
 
 from collections.abc import Mapping
 from functools import partial
@@ -29,7 +29,9 @@ _COMPONENT: Final = "service-controller"
 
 
 class HostAccess:
-    """The nodes have started, and ``nodes`` is ``Cluster.nodes``. Call ``aclose`` before the nodes end."""
+    """Exposes ports and load balancers on the host. Create it after the nodes (``Cluster.nodes``) have
+    started, and call ``aclose`` before they stop.
+    """
 
     def __init__(
         self,
@@ -47,7 +49,9 @@ class HostAccess:
         self._ports = LoopbackPorts("127.0.0.1", self._nodes, system.clock)
 
     async def publish(self) -> dict[str, int]:
-        """Return ``Cluster.published``. Raises ListenError, RuntimeUnavailableError."""
+        """Opens the host ports and returns the value for ``Cluster.published``. Raises ListenError or
+        RuntimeUnavailableError.
+        """
         if self._config.publish and not self._has_real_nodes:
             why = self._machines.runtime[1] or "give one node a runtime such as oci"
             raise RuntimeUnavailableError(f"cannot publish ports, because no node has real containers: {why}")
@@ -66,7 +70,9 @@ class HostAccess:
         return published
 
     def start_load_balancers(self, transport: Transport, candidacy: Candidacy | None) -> None:
-        """Of several control planes only one may write the addresses."""
+        """Starts the load balancer controller. With a shared store it uses leader election, so that only one
+        control plane assigns addresses.
+        """
         recorder = self._machines.shared.broadcaster.recorder(_COMPONENT)
         make = partial(LoadBalancers, recorder=recorder, nodes=self._nodes if self._has_real_nodes else None)
         if candidacy is not None and self._config.is_shared:

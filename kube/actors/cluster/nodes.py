@@ -1,4 +1,4 @@
-"""Makes the nodes in a cluster's process, each with the container runtime that its configuration names."""
+"""Creates a cluster's in-process nodes, each with its configured container runtime."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T", Node, Pod)
 TransportOf = Callable[[str, UserInfo], Transport]
-"""Returns the transport of a component, by its name and user."""
+"""A function that takes a component's name and user and returns its transport."""
 
 
 class ClusterNodes:
@@ -72,7 +72,7 @@ class ClusterNodes:
         self._killed: dict[str, KubeletNode] = {}
         """The nodes that were switched off by ``kill``, by name."""
         self._played: dict[str, KubeletServer] = {}
-        """The servers of the nodes that KWOK's Stages simulate, by name."""
+        """The kubelet servers of the nodes that are simulated by KWOK Stages, by node name."""
         seed = None if self._config.script is None else self._config.script.seed
         self._chance = chance.fork("failures") if seed is None else Chance(seed)
         client = TypedClient(self._loopback.admin(KUBELET))
@@ -87,7 +87,9 @@ class ClusterNodes:
         )
         """The parts that all nodes share."""
         self._labels: Mapping[str, Mapping[str, str]] = {}
-        """The labels of a copy's Nodes. The kubelets of a dump don't know them."""
+        """The labels of the Nodes restored from a snapshot. Kubelet configurations created from a dump lack
+        them.
+        """
         self.cloud = self._make_cloud(chance) if config.autoscales else None
 
     def _make_cloud(self, chance: Chance) -> "Cloud":
@@ -122,8 +124,8 @@ class ClusterNodes:
             self.cloud.recover(await self._stored(Node))
 
     def first_ranges(self) -> Iterator[str]:
-        """The ranges of pod addresses that the controller would give to the first nodes of a new cluster. With them, the nodes
-        are Ready with their first write. No other node can exist yet.
+        """Yields the pod CIDRs that the nodeipam controller would allocate to a new cluster's initial nodes,
+        so that they can register as Ready. This is safe because no other node exists yet.
         """
         config = self._config
         if config.is_kept or "," in config.cluster_cidr:
@@ -152,7 +154,9 @@ class ClusterNodes:
         return await self._container_nodes().node(config, shared, runtime, self._system)
 
     def default_config(self, name: str) -> KubeletConfig:
-        """The configuration of one more node, with an address of its own. Raises ValueError if the name is taken."""
+        """Returns the configuration for an additional node, with an unused IP address. Raises ValueError if
+        the name is taken.
+        """
         if name in self._nodes:
             raise ValueError(f"the node {name} is running already")
         taken = {node.config.node_ip for node in (*self._nodes.values(), *self._killed.values())}
@@ -160,24 +164,30 @@ class ClusterNodes:
         return replace(next(each for each in usual if each.node_ip not in taken), node_name=name)
 
     async def kill(self, name: str) -> None:
-        """Raises KeyError."""
+        """Raises KeyError if the node is not running."""
         if name not in self._nodes:
             raise KeyError(f"no node {name!r} is running: Cluster.nodes has the names")
         node = self._killed[name] = self._nodes.pop(name)
         await node.kill()
 
     def killed(self, name: str) -> KubeletConfig | None:
-        """The configuration of a node that ``kill`` has switched off, unless one with its name runs again."""
+        """Returns the configuration of a node stopped by ``kill``, or None if it was not killed or is running
+        again.
+        """
         return self._killed[name].config if name in self._killed and name not in self._nodes else None
 
     def present(self) -> tuple[list[KubeletConfig], list[KubeletConfig]]:
-        """The nodes that run, and the killed ones. KWOK's are left out, because their controller starts them."""
+        """Returns the configurations of the running nodes and of the killed nodes. KWOK nodes are excluded,
+        because their controller starts them.
+        """
         fakes = self._fakes
         running = [node.config for name, node in self._nodes.items() if not (fakes and fakes.runs(name))]
         return running, list(filter(None, map(self.killed, self._killed)))
 
     async def resume(self, killed: Iterable[KubeletConfig]) -> None:
-        """Prepare the nodes of a copy before they start: the containers of the stored pods are there already."""
+        """Prepares nodes restored from a snapshot so that they start with the containers of their pods
+        already running.
+        """
         self._killed |= {config.node_name: self.shared.node(config) for config in killed}
         if self._config.script is not None and self._config.script.failures:
             self._labels = {node.metadata.name: node.metadata.labels for node in await self._stored(Node)}
@@ -186,7 +196,9 @@ class ClusterNodes:
                 self.shared.resumed.setdefault(pod.spec.node_name, []).append(pod)
 
     async def _stored(self, kind: type[T]) -> Iterable[T]:
-        """On a busy machine, the watch cache may need longer to fill than a request waits for it."""
+        """Lists all objects of a kind. Retries on 429, because the watch cache can be slow to initialize on a
+        busy machine.
+        """
         while True:
             try:
                 return await TypedClient(self._loopback.admin(KUBELET)).list(kind)
@@ -206,7 +218,7 @@ class ClusterNodes:
         return self._failures
 
     def fake_nodes(self) -> "FakeNodes":
-        """The machines for nodes that users create."""
+        """Returns the simulator for user-created Nodes, creating it on first use."""
         if self._fakes is None:
             from kube.actors.node.fake_nodes import FakeNodes  # noqa: PLC0415  # few clusters have any
 
@@ -216,7 +228,7 @@ class ClusterNodes:
         return self._fakes
 
     def plan_failures(self, names: Iterable[str]) -> None:
-        """Let these nodes fail from now on as the simulation says."""
+        """Schedules the failures that the simulation script defines for these nodes."""
         simulation = self._config.script
         if simulation is not None and simulation.failures:
             failures = self.failures()
@@ -255,7 +267,7 @@ class ClusterNodes:
         return self._containers
 
     def _kubelet_api(self) -> "KubeletApi":
-        """The server of a real node's kubelet."""
+        """Creates the kubelet API server for a node with real containers."""
         from kube.actors.node.kubelet_api import KubeletApi  # noqa: PLC0415  # most clusters are simulated
 
         access, shared = self._access(), self.shared
@@ -276,7 +288,7 @@ class ClusterNodes:
             await self._failures.aclose()
 
     async def aclose(self) -> None:
-        """End all containers, and then the programs."""
+        """Stops all containers, and then the host programs."""
         try:
             if self._fakes is not None:
                 await self._fakes.aclose()
@@ -298,7 +310,7 @@ def _host_programs(config: ClusterConfig, system: ActorSystem, api: ClusterApi) 
 def describe_runtime(
     cluster: ClusterConfig, configs: Iterable[KubeletConfig], choices: Mapping[str, tuple[str, str]]
 ) -> tuple[str, str]:
-    """See ``Cluster.runtime``. ``choices`` has the runtime that ``auto`` has chosen, with the reason."""
+    """Implements ``Cluster.runtime``. ``choices`` maps ``auto`` to the chosen runtime and the reason."""
     nodes = Counter(config.runtime or cluster.runtime for config in configs)
     names, reasons = zip(
         *[choices.get(name, (name, "")) for name in nodes or (cluster.runtime,)], strict=True

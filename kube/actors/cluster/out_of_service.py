@@ -1,4 +1,6 @@
-"""What an administrator does to move the pods of a dead node at once (upstream's non-graceful node shutdown)."""
+"""Moves the pods off a dead node immediately, as an administrator would (upstream's non-graceful node
+shutdown).
+"""
 
 from contextlib import suppress
 

@@ -27,7 +27,7 @@ async def wait_until_usable(
     controllers: Collection[str],
     nodes: Sequence[KubeletConfig],
 ) -> None:
-    """``controllers`` names the enabled controllers. The work of disabled ones is not awaited."""
+    """Waits until pods can be created and bound. Only the enabled ``controllers`` are waited for."""
     steps.begin("the controllers' caches were", lambda request: request.verb in ("list", "watch"))
     await steps.wait(_wait_for_caches(system))
     late = dict.fromkeys((config.node_name for config in nodes), "is not registered")
@@ -43,20 +43,20 @@ async def wait_until_usable(
 
 async def _wait_for_caches(system: ActorSystem) -> None:
     manager = system.lookup(f"/{CONTROLLER_MANAGER_NAME}")
-    if manager is not None:  # else another process runs it
-        with suppress(ActorStoppedError):  # another process has taken over meanwhile
+    if manager is not None:  # otherwise another process is the leader
+        with suppress(ActorStoppedError):  # another process has become the leader
             await manager.ask(WaitSynced(), timeout=START_SECONDS)
 
 
 async def _wait_for_nodes(reader: TypedClient, controllers: Collection[str], late: dict[str, str]) -> None:
-    """Wait until these nodes are Ready and have lost their first taint. Meanwhile ``late`` says what each of the
-    remaining nodes lacks.
+    """Waits until the nodes in ``late`` are Ready and have lost the not-ready taint. Keeps ``late`` updated
+    with the reason for each pending node.
     """
     tainted, ranged = "nodelifecycle" in controllers, "nodeipam" in controllers
 
     def is_usable(node: Node) -> bool:
         name = node.metadata.name
-        # Without that controller, a node becomes Ready when the user gives it a range of addresses.
+        # Without the nodeipam controller, a node only becomes Ready once the user assigns a pod CIDR.
         if name in late and (ranged or node.spec.pod_cidr) and (why := _lack(node, tainted=tainted)):
             late[name] = why
             return False
@@ -69,7 +69,7 @@ async def _wait_for_nodes(reader: TypedClient, controllers: Collection[str], lat
 async def _wait_for_namespaces(reader: TypedClient, controllers: Collection[str], *, has_data: bool) -> None:
     """Wait until the system namespaces have the objects that pods need."""
     spaces = set(NAMESPACES)
-    if has_data:  # users can delete one of them
+    if has_data:  # a user may have deleted a system namespace
         found = (await reader.list(Namespace)).items
         spaces &= {each.metadata.name for each in found if each.status.phase == "Active"}
     if "serviceaccount" in controllers:
@@ -79,7 +79,7 @@ async def _wait_for_namespaces(reader: TypedClient, controllers: Collection[str]
 
 
 def _lack(node: Node, *, tainted: bool) -> str:
-    """Why no pod can be bound to a new node yet, or ""."""
+    """Returns the reason why pods can't be bound to a new node yet, or an empty string."""
     if not is_node_ready(node):
         said = "".join(f": {each.message}" for each in node.status.conditions if each.type == "Ready")
         return f"is not Ready{said}"
@@ -93,6 +93,6 @@ def is_election(request: Request) -> bool:
 
 
 def _fills_namespace(request: Request) -> bool:
-    """Whether the default ServiceAccounts and the published CA depend on a request."""
+    """Returns whether the request is needed to create the default ServiceAccounts or publish the root CA."""
     is_content = request.resource.plural in ("serviceaccounts", "configmaps")
     return (is_content and request.namespace in ("", *NAMESPACES)) or is_election(request)

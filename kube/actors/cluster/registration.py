@@ -1,4 +1,6 @@
-"""Registers a starting cluster among the control planes of its store, which decides its node numbers and elections."""
+"""Registers a starting control plane in its store, which determines its node numbers and its leader election
+identity.
+"""
 
 from collections.abc import Sequence
 from functools import partial
@@ -38,7 +40,9 @@ async def register(
 
 
 async def _read_node_numbers(store: Store) -> set[int]:
-    """Reads only keys, so that a Node that can't be decoded does not stop the start."""
+    """Returns the numbers of the stored Nodes. Reads only keys, so that an undecodable Node does not block
+    startup.
+    """
     found = await store.range(_NODES, prefix_end(_NODES), keys_only=True)
     names = [kv.key.removeprefix(_NODES).decode() for kv in found.kvs]
     return {number for name in names if (number := node_number(name)) is not None}

@@ -1,7 +1,8 @@
-"""The steps of a cluster's start: what each waits for, and why it is late.
+"""Tracks the steps of cluster startup and reports why a step is delayed.
 
-Policies, webhooks, quotas and roles in the store can only be removed through a running cluster. So over a store with
-such data a blocked step continues in the background, and the start continues with a warning.
+Stored policies, webhooks, quotas and roles can block startup, but can only be removed through a running
+cluster. So if the store has existing data, a blocked step moves to the background and startup continues with
+a warning.
 """
 
 from collections.abc import Callable, Coroutine, Iterator
@@ -15,11 +16,15 @@ from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner, ended
 
 START_SECONDS: Final = 60.0
-"""The longest time that a start may take."""
+"""The timeout for cluster startup."""
 LOOK_SECONDS: Final = 1.0
-"""A step is blocked if one of its requests is refused or waits for an overdue webhook at two checks, this far apart."""
+"""The interval between checks. A step is blocked if one of its requests is rejected or stuck on a webhook in
+two consecutive checks.
+"""
 TIMEOUT_SECONDS: Final = 20.0
-"""The time for all steps that are late for other reasons. It is enough for the Lease of a dead leader to expire."""
+"""The total time allowed for steps that are slow but not blocked. It is long enough for a dead leader's Lease
+to expire.
+"""
 _SHOWN: Final = 3
 
 
@@ -34,13 +39,13 @@ class Steps:
         self._obstacles: Obstacles | None = None
         self._seen: set[str] = set()
         self._waited = 0.0
-        # Errors are reported by `wait`, or by the actors once the start has continued without a step.
+        # Errors are reported by `wait`, or by the actors if startup has moved on from the step.
         self._tasks = TaskOwner("start", on_error=lambda *_: None)
         self.begin("the store was")
 
     def begin(self, subject: str, concerns: Concerns = _any_request, state: Callable[[], str] = str) -> None:
-        """``subject`` begins a sentence that goes on with "not ready". ``concerns`` selects the requests that the step
-        needs, and ``state`` says what is missing.
+        """Begins a step. ``subject`` precedes "not ready" in messages, ``concerns`` selects the requests that
+        the step depends on, and ``state`` describes what is missing.
         """
         self._subject, self._concerns, self._state = subject, concerns, state
 
@@ -54,7 +59,9 @@ class Steps:
             instance.local = obstacles.backend
 
     async def wait(self, work: Coroutine[Any, Any, None]) -> None:
-        """Wait for the work of the current step, unless it is blocked. Raises what the work raises."""
+        """Waits until ``work`` finishes or the current step is blocked. Propagates exceptions from
+        ``work``.
+        """
         if not self.has_data:
             return await work
         task = self._tasks.start(work, name=self._subject)
@@ -68,7 +75,7 @@ class Steps:
             return self._warn(error.message)
 
     def failure(self, seconds: float) -> TimeoutError:
-        """The error for a start that has not ended in time."""
+        """Returns the error to raise when startup times out."""
         why = self._reason()
         return TimeoutError(f"{self._subject} not ready within {seconds:g} s{why and f': {why}'}")
 

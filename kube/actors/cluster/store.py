@@ -1,4 +1,4 @@
-"""The store of a cluster: members in this process, an etcd, or a store object of the caller."""
+"""Opens a cluster's store: in-process members, an external etcd, or a store object supplied by the caller."""
 
 import asyncio
 import os
@@ -28,7 +28,9 @@ else:
 
 
 class ClusterStore:
-    """``close_front`` ends the store's gRPC server before the actors stop, and ``aclose`` the store after them."""
+    """Owns a cluster's store. Call ``close_front`` to stop its gRPC server before the actors stop, and
+    ``aclose`` afterwards.
+    """
 
     def __init__(self, config: ClusterConfig) -> None:
         self.etcd_address: tuple[str, int] | None = None
@@ -56,7 +58,7 @@ class ClusterStore:
     async def _connect(self, given: str | Etcd3Config, clock: Clock) -> Store:
         config = parse_url(given) if isinstance(given, str) else given
         require_etcd_extra()
-        from kube.etcd.client.store import Etcd3Store  # noqa: PLC0415  # grpc, which a store in this process does not need
+        from kube.etcd.client.store import Etcd3Store  # noqa: PLC0415  # imports grpc
 
         store = Etcd3Store(config, clock)
         self._parts.push_async_callback(store.aclose)
@@ -75,7 +77,7 @@ class ClusterStore:
         )
         self._parts.push_async_callback(store.aclose)
         if (original := self._config.original) is not None:
-            from kube.actors.snapshots.store import restore  # noqa: PLC0415  # most clusters are no copies
+            from kube.actors.snapshots.store import restore  # noqa: PLC0415  # rarely needed
 
             restore(store.front, original, cast("bytes", self._config.encryption), chance.fork("snapshot"))
         await start_members(system, store)
@@ -85,7 +87,7 @@ class ClusterStore:
 
     async def _serve(self, store: LocalStore, clock: Clock, host: str, port: int) -> None:
         require_etcd_extra(MESSAGES)
-        from kube.etcd.server.server import EtcdServer  # noqa: PLC0415  # protobuf, which other clusters do not need
+        from kube.etcd.server.server import EtcdServer  # noqa: PLC0415  # imports protobuf
 
         server = EtcdServer(store, clock)
         self._front.push_async_callback(server.aclose)
@@ -93,7 +95,8 @@ class ClusterStore:
             self.etcd_address = await server.listen(host, port)
         except OSError as error:
             number = error.errno or 0
-            why = os.strerror(number) if number > 0 else str(error)  # errors of name resolution are negative
+            # Name resolution errors have a negative errno.
+            why = os.strerror(number) if number > 0 else str(error)
             raise ListenError(host, port, why) from None
         await store.front.publish("member", (f"http://{self.etcd_address[0]}:{self.etcd_address[1]}",))
 

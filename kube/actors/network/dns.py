@@ -1,4 +1,5 @@
-"""The cluster's DNS server: follows Services, their endpoints and namespaces, and answers queries about them.
+"""The cluster's DNS server. It watches Services, EndpointSlices and namespaces, and answers queries about
+them.
 
 Queries don't pass through the mailbox, so they never wait for changes.
 """
@@ -32,7 +33,7 @@ if TYPE_CHECKING:
 
 NAME: Final = "cluster-dns"
 _PUBLISH_SECONDS: Final = 1.0
-"""How long the start waits for the Service."""
+"""How long startup waits for the kube-dns Service to be written."""
 _RETRY: Final = Backoff(initial=0.05, cap=5.0)
 
 
@@ -41,13 +42,17 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     upstreams: tuple[Address, ...] = ()
     """The servers to which all other queries are forwarded."""
     service_ip: str = ""
-    """The address of the Service ``kube-dns``, which then points here. Without it, the Service stays as it is."""
+    """The cluster IP of the ``kube-dns`` Service, which is then pointed at this server. If empty, the Service
+    is not modified.
+    """
     verify_pods: bool = False
-    """Whether only existing pods have names. Without it, a name is its own address, and no pod is watched."""
+    """Whether pod DNS names resolve only for existing pods. If False, the IP is taken from the name and pods
+    are not watched.
+    """
 
 
 def upstreams(servers: Sequence[str] | None) -> tuple[Address, ...]:
-    """The addresses of these servers, or for None those of this host's resolvers."""
+    """Returns the addresses of the given DNS servers, or of the host's resolvers if ``servers`` is None."""
     if servers is None:
         try:
             servers = parse_resolv_conf(Path("/etc/resolv.conf").read_text(encoding="utf-8")).servers
@@ -77,7 +82,7 @@ class ClusterDns(Actor[Any]):
         if settings.verify_pods:
             self._take[Pod] = self._index.pod_changed
         self._awaited = set(self._take)
-        """The kinds whose first list has not arrived."""
+        """The kinds whose initial list has not arrived yet."""
         self._waiting: list[Reply[tuple[str, int]]] = []
 
     async def on_start(self) -> None:
@@ -90,7 +95,9 @@ class ClusterDns(Actor[Any]):
             await ended(self.context.tasks.start(self._publish(), name="publish"), _PUBLISH_SECONDS)
 
     async def _publish(self) -> None:
-        """Write the Service. A policy or quota that refuses it must not stop the cluster's start, so this retries."""
+        """Writes the kube-dns Service. Retries on errors, so that a policy or quota that rejects it does not
+        fail cluster startup.
+        """
         attempt, said = 0, ""
         while True:
             try:
@@ -109,9 +116,9 @@ class ClusterDns(Actor[Any]):
 
     @cached_property
     def _responder(self) -> "Responder":
-        """Made for the first query, because dnspython takes 3 MB."""
-        from kube.dns.forwarder import Forwarder  # noqa: PLC0415  # see above
-        from kube.dns.responder import Responder  # noqa: PLC0415  # see above
+        """The query responder. It is created lazily, because importing dnspython takes 3 MB."""
+        from kube.dns.forwarder import Forwarder  # noqa: PLC0415  # imports dnspython
+        from kube.dns.responder import Responder  # noqa: PLC0415  # imports dnspython
 
         context = self.context
         forwarder = Forwarder(self._settings.upstreams, context.clock)

@@ -1,4 +1,4 @@
-"""Follows Nodes, and routes packets for the nodes and pods of other hosts to these hosts.
+"""Watches Nodes and installs routes to the nodes and pods on other hosts.
 
 An annotation of each real node names its host. Changes that arrive while routes are being installed are
 batched.
@@ -24,12 +24,12 @@ from kube.cri.interface import RuntimeServiceError
 from kube.cri.network.vxlan import Host, Tunnels
 
 HOST: Final = "network.kube-actors.dev/host"
-"""The annotation of a Node with the text of a Host."""
+"""The Node annotation that holds a serialized ``Host``."""
 RETRY: Final = Backoff(1.0, 30.0)
 
 
 class _Retry(msgspec.Struct, frozen=True):
-    """The back-off after a failure has passed."""
+    """A timer message to retry installing the routes after a failure."""
 
 
 class HostRoutes(Actor[StreamMessage | _Retry]):
@@ -90,9 +90,9 @@ class HostRoutes(Actor[StreamMessage | _Retry]):
 
 
 def _routes(node: Node | None) -> Mapping[str, Host]:
-    """The host for the addresses of a node and for the ranges of its pods."""
+    """Maps a node's IP addresses and pod CIDRs to the host that runs the node."""
     host = None if node is None else Host.parse(node.metadata.annotations.get(HOST, ""))
     if node is None or host is None:
         return {}
-    ips = map(parse_ip, addresses(node, "InternalIP"))  # the API accepts any text as an address
+    ips = map(parse_ip, addresses(node, "InternalIP"))  # the API does not validate node addresses
     return dict.fromkeys((*node.spec.pod_cidrs, *[str(ip) for ip in ips if ip is not None]), host)

@@ -1,4 +1,5 @@
-"""kube-proxy: follows Services and their EndpointSlices, and has a proxier forward connections to the endpoints.
+"""kube-proxy: watches Services and EndpointSlices, and configures a proxier to forward connections to the
+endpoints.
 
 Changes that arrive while the proxier works are batched. An idle kube-proxy has no timer.
 """
@@ -40,13 +41,14 @@ class Settled(Request[None]):
 
 
 class _Retry(msgspec.Struct, frozen=True):
-    """The back-off after a failure has passed."""
+    """A timer message to retry the sync after a failure."""
 
 
 class KubeProxy(Actor[Any]):
-    """Serves one node. ``make_proxier`` gets the IP family. ``node_port_addresses`` are those of ``settings``.
+    """The kube-proxy of one node. ``make_proxier`` takes the IP family. ``node_port_addresses`` is passed to
+    ``settings``.
 
-    ``api`` is where the node's pods reach the API server, if not at the address that the Service ``kubernetes`` names.
+    ``api`` overrides the API server endpoint of the ``kubernetes`` Service for this node's pods.
     """
 
     mailbox = MailboxSpec(capacity=8192)
@@ -72,11 +74,11 @@ class KubeProxy(Actor[Any]):
         self._node: Node | None = None
         self._service_cidrs: dict[str, tuple[str, ...]] = {}
         self._awaited: set[type[Any]] = {Service, EndpointSlice, Node, ServiceCIDR}
-        """The kinds whose first list has not arrived."""
+        """The kinds whose initial list has not arrived yet."""
         self._has_changes = True
         self._is_syncing = False
         self._has_failed = False
-        """Whether the next attempt has to wait."""
+        """Whether the last sync failed and its backoff is still running."""
         self._waiting: list[Reply[None]] = []
         self._backoff = BackoffState(RETRY)
 
@@ -133,7 +135,9 @@ class KubeProxy(Actor[Any]):
             self._service_cidrs[new.metadata.name] = new.spec.cidrs
 
     def _redirected(self, piece: EndpointSlice | None) -> EndpointSlice | None:
-        """Point the API servers' slice at ``api``, because pods may not reach their own addresses."""
+        """Rewrites the API server's EndpointSlice to point at ``api``, because its original addresses may be
+        unreachable from pods.
+        """
         if piece is None or self._api is None or (piece.metadata.namespace, piece.metadata.name) != _API:
             return piece
         ip, port = self._api
@@ -169,7 +173,9 @@ class KubeProxy(Actor[Any]):
             self._is_syncing = False
 
     async def _sync_family(self, tracker: ChangeTracker) -> None:
-        """Without Services that have IPv6 addresses, there is nothing to do for that family."""
+        """Syncs the proxier of one IP family. The IPv6 proxier is only created once a Service has an IPv6
+        address.
+        """
         family, changes = tracker.family, tracker.changes()
         if family not in self._proxiers:
             if family == IPV6 and not changes:

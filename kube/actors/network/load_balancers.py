@@ -1,7 +1,7 @@
-"""Gives each Service of type LoadBalancer an address, as the controller of a cloud does.
+"""Assigns an address to each Service of type LoadBalancer, like a cloud provider's service controller.
 
-With real nodes it is a loopback address of the host, where this process serves the Service's ports. With simulated
-nodes nothing answers there. The reasons of the events are those of k8s.io/cloud-provider's service controller.
+With real nodes, the address is a loopback address on which this process serves the Service's ports. With
+simulated nodes, nothing listens on it. Event reasons match k8s.io/cloud-provider's service controller.
 """
 
 import errno
@@ -31,9 +31,11 @@ from kube.proxy.service_port import IPV4, service_ports
 NAME: Final = "load-balancers"
 REAL_RANGE: Final = IPv4Network("127.30.0.0/16")
 SIMULATED_RANGE: Final = IPv4Network("198.18.0.0/16")
-"""It is reserved for benchmarks (RFC 2544), so no server on the internet has such an address."""
+"""This range is reserved for benchmarks (RFC 2544), so it can't collide with a server on the internet."""
 ATTEMPTS: Final = 64
-"""How many addresses are tried while a port is in use. Other clusters of this host may have the first ones."""
+"""The maximum number of addresses to try when a port is in use, for example by another cluster on this
+host.
+"""
 
 
 class LoadBalancers(Controller):
@@ -45,7 +47,7 @@ class LoadBalancers(Controller):
         self._recorder = recorder
         self._nodes = nodes
         self._addresses: dict[str, str] = {}
-        """The address of each key. The cache may not have it yet."""
+        """The address assigned to each Service key. The informer cache may not reflect it yet."""
         self._ports: dict[str, LoopbackPorts] = {}
 
     def _follow(self, ref: Ref[Message]) -> Sequence[str]:
@@ -59,7 +61,7 @@ class LoadBalancers(Controller):
         self.context.tasks.start(informer.run(), name="informer")
         return (NAME,)
 
-    async def on_stop(self) -> None:  # type: ignore[override]  # an actor's may be either
+    async def on_stop(self) -> None:  # type: ignore[override]  # hooks may be sync or async
         super().on_stop()
         for key in tuple(self._ports):
             await self._release(key)
@@ -81,12 +83,14 @@ class LoadBalancers(Controller):
                 service, WARNING, LOAD_BALANCER_FAILED, f"Error syncing load balancer: {error}"
             )
             raise
-        # With the mode Proxy, kube-proxy makes no rules for the address.
+        # With ipMode Proxy, kube-proxy creates no rules for the address.
         await self._write_status(service, LoadBalancerIngress(ip=self._addresses[key], ip_mode="Proxy"))
         return Result()
 
     async def _simulate(self, key: str, service: Service) -> None:
-        """An address that a test or a dump has brought is as good as any other, unless real nodes have served it."""
+        """Assigns an address on a cluster without real nodes. An existing address from a test or dump is
+        kept, unless it is a loopback address.
+        """
         asked, present = parse_ip(service.spec.load_balancer_ip), service.status.load_balancer.ingress
         if asked is None and present and not any(each.ip.startswith("127.") for each in present):
             return
@@ -117,8 +121,8 @@ class LoadBalancers(Controller):
         raise NotYetError(f"{problem}; give the Service another port, or use kube up --publish")
 
     def _candidates(self, key: str, service: Service, network: IPv4Network) -> Iterator[str]:
-        """First the address that the Service has, and then free ones. Their order depends only on the Service's name,
-        so it has the same address in each run.
+        """Yields the Service's current address, then free addresses. The order depends only on the Service's
+        name, so it gets the same address in every run.
         """
         for own in (self._addresses.get(key, ""), *_ips(service)):
             if is_plain_ipv4(own) and ip_address(own) in network:
@@ -149,7 +153,9 @@ def _ips(service: Service) -> list[str]:
 
 
 def _targets(service: Service) -> dict[Port, Target]:
-    """A port leads to its node port, or without one to the cluster IP. Raises NotYetError."""
+    """Maps each Service port to its node port, or to the cluster IP if it has no node port. Raises
+    NotYetError.
+    """
     found = {}
     for each in service_ports(service, IPV4).values():
         if each.protocol not in ("TCP", "UDP"):

@@ -1,6 +1,6 @@
-"""Ports on the host's loopback interface that lead to the real nodes of this process.
+"""Forwards ports on the host's loopback interface to the real nodes of this process.
 
-The nodes have a network of their own. So this process accepts each connection, and opens it again on a node.
+The nodes are in a separate network, so this process accepts each connection and proxies it to a node.
 """
 
 import asyncio
@@ -47,9 +47,9 @@ class NodePort(NamedTuple):
 class Target(NamedTuple):
     port: int
     ip: str = ""
-    """By default the nodes' own addresses, which are tried in turn."""
+    """The destination IP. If empty, the nodes' addresses are tried in order."""
     source_ranges: tuple[str, ...] = ()
-    """The clients that are accepted; all if this is empty."""
+    """The CIDRs of the allowed clients. If empty, all clients are allowed."""
 
 
 class PortError(OSError):
@@ -62,7 +62,7 @@ class PortError(OSError):
 
 
 def parse_published(texts: Iterable[str]) -> dict[NodePort, int]:
-    """Read values of ``--publish``. Return the host's port for each port of the nodes. Raises ValueError."""
+    """Parses ``--publish`` values into a mapping from node port to host port. Raises ValueError."""
     found: dict[NodePort, int] = {}
     for text in texts:
         match = _PUBLISHED.fullmatch(text.lower())
@@ -79,7 +79,9 @@ def parse_published(texts: Iterable[str]) -> dict[NodePort, int]:
 
 
 class RealNodes:
-    """The network of the nodes that ``running`` returns. Connections begin at the first of them."""
+    """Gives access to the network of the nodes that ``running`` returns. Sockets are opened on the first
+    node.
+    """
 
     def __init__(self, running: Callable[[], Sequence["NodeRuntime"]]) -> None:
         self._running = running
@@ -96,7 +98,7 @@ class RealNodes:
             raise ConnectionRefusedError("no real node is running")
         try:
             return await nodes[0].machine.open_socket(family, kind, protocol)
-        except RuntimeServiceError as error:  # the node has just ended
+        except RuntimeServiceError as error:  # the node has just stopped
             raise ConnectionRefusedError(str(error)) from error
 
 
@@ -112,7 +114,7 @@ class LoopbackPorts:
         self._targets: dict[Port, Target] = {}
 
     async def open(self, port: Port, target: Target) -> int:
-        """Return the port's number, which is a free one for 0. Raises PortError."""
+        """Starts listening and returns the port number; port 0 picks a free port. Raises PortError."""
         is_tcp = port.protocol == "TCP"
         listening = socket.socket(socket.AF_INET, socket.SOCK_STREAM if is_tcp else socket.SOCK_DGRAM)
         opened = port
@@ -134,7 +136,9 @@ class LoopbackPorts:
         return opened.number
 
     async def update(self, wanted: Mapping[Port, Target]) -> None:
-        """Have exactly these ports. Established connections stay. Raises PortError."""
+        """Opens and closes listeners to match ``wanted``. Established connections stay open. Raises
+        PortError.
+        """
         for port in self._listeners.keys() - wanted.keys():
             self._listeners.pop(port).close()
         self._targets = dict(wanted)
@@ -145,7 +149,7 @@ class LoopbackPorts:
     async def aclose(self) -> None:
         await self.update({})
         await self._tasks.aclose()
-        await asyncio.sleep(0)  # transports close their sockets in the next turn
+        await asyncio.sleep(0)  # transports close their sockets in the next loop iteration
 
     def _endpoints(self, target: Target | None, client: str) -> Sequence[Address]:
         if target is None or not Frontend((), target.source_ranges).accepts(client):

@@ -1,8 +1,8 @@
-"""The network of the real nodes of this process, and what their pods find in it: the API server, the cluster's DNS, and
-the pods of other hosts.
+"""The network of this process's real nodes, which connects their pods to the API server, cluster DNS and pods
+on other hosts.
 
-This process has the same address in the network of each host. So the endpoints of the Services ``kubernetes`` and
-``kube-dns`` point every pod to the process on its own host.
+On every host, the kube-actors process has the same address in the node network. So the endpoints of the
+``kubernetes`` and ``kube-dns`` Services lead every pod to the process on its own host.
 """
 
 import asyncio
@@ -28,15 +28,15 @@ API_PORT: Final = 6443
 
 
 class ClusterNetwork:
-    """Starts before the first real node. The DNS server and the routes to other hosts use ``transport``, and
-    don't run without one.
+    """The network that real nodes share. Start it before the first node. The DNS server and the routes to
+    other hosts need ``transport`` and are disabled without it.
 
-    ``enter`` makes the API server serve on open sockets. ``service_ip`` is the address of the Service ``kube-dns``,
-    which then points to the DNS server; without it, pods ask the server directly. The DNS server asks ``upstreams`` for
-    names outside of the cluster, by default the servers that this host asks. ``host`` is the address at which other
-    hosts reach this process, or "" if there are none. ``node_ips`` and ``lasting`` are as for a NodeNetwork. ``number``
-    distinguishes this process from others on its host; by default it is random. ``cluster_cidr`` is the range of all pods, or
-    two ranges with a comma between them, for IPv4 and IPv6.
+    ``enter`` makes the API server serve on an open socket. ``service_ip`` is the cluster IP of the
+    ``kube-dns`` Service; without it, pods query the DNS server directly. ``upstreams`` resolve external names
+    and default to the host's resolvers. ``host`` is the address at which other hosts reach this process, or
+    empty for a single host. ``node_ips`` and ``lasting`` are passed to NodeNetwork. ``number`` distinguishes
+    this process from others on its host, and is random by default. ``cluster_cidr`` is the pod CIDR, or
+    comma-separated IPv4 and IPv6 CIDRs.
     """
 
     def __init__(
@@ -69,11 +69,11 @@ class ClusterNetwork:
         self._lock = asyncio.Lock()
         self._network: NodeNetwork | None = None
         self.dns_ips: tuple[str, ...] = ()
-        """The DNS servers of pods. Without any, they only have the resolvers of this host."""
+        """The DNS server addresses given to pods. If empty, pods use this host's resolvers."""
 
     @property
     def annotations(self) -> Mapping[str, str]:
-        """The annotations of the nodes, by which other hosts find their pods."""
+        """The Node annotations that let other hosts route to the pods on this host."""
         return {HOST: str(self._host)} if self._host is not None else EMPTY_MAP
 
     async def start(self, folder: Path) -> NodeNetwork:
@@ -111,8 +111,8 @@ class ClusterNetwork:
 
 
 def host_address(listening: str) -> str:
-    """The address at which other hosts reach a server that listens at ``listening``. A loopback address stays as it is:
-    then all processes of the cluster run on this host, and find each other there.
+    """Returns the address at which other hosts reach a server bound to ``listening``. A loopback address is
+    returned unchanged, because all processes of the cluster then run on this host.
     """
     try:
         return listening if ip_address(listening).is_loopback else advertised(listening)

@@ -1,10 +1,10 @@
-"""Follows NetworkPolicies, pods and namespaces, and has the kernel of a node enforce the policies.
+"""Watches NetworkPolicies, pods and namespaces, and enforces the policies with nftables rules on a node.
 
-Changes that arrive while the kernel loads rules are loaded together afterwards. Pods and namespaces are watched from
-the first policy on.
+Changes that arrive while rules are being loaded are batched. Pods and namespaces are only watched once a
+policy exists.
 
-If the rules can't be loaded, the log and an event on each policy say so, and pods that a policy selects don't
-start.
+If the rules can't be loaded, the error is logged and recorded as an Event on each policy, and pods selected
+by a policy don't start.
 """
 
 from collections.abc import Awaitable, Callable, Iterable
@@ -33,8 +33,8 @@ RETRY: Final = Backoff(1.0, 30.0)
 
 
 class Isolate(Request[None]):
-    """Answered when the rules for a pod's new sandbox are in force. Containers start afterwards. Fails with
-    RuntimeServiceError if they can't be loaded.
+    """A request that is answered once the rules for a pod's new sandbox are in effect, so that its containers
+    can start. Fails with RuntimeServiceError if the rules can't be loaded.
     """
 
     def __init__(self, pod: Pod, ips: tuple[str, ...]) -> None:
@@ -43,13 +43,14 @@ class Isolate(Request[None]):
 
 
 class _Retry(msgspec.Struct, frozen=True):
-    """The back-off after a failure has passed."""
+    """A timer message to retry loading the rules after a failure."""
 
 
 class NetworkPolicies(Actor[Any]):
-    """Serves one node. ``load`` runs commands of ``nft`` in the node's network, and raises RuntimeServiceError.
+    """Enforces NetworkPolicies on one node. ``load`` runs ``nft`` commands in the node's network, and raises
+    RuntimeServiceError.
 
-    ``families`` are those of the cluster's pods.
+    ``families`` are the IP families of the cluster's pods.
     """
 
     mailbox = MailboxSpec(capacity=8192)
@@ -71,7 +72,7 @@ class NetworkPolicies(Actor[Any]):
         """The kernel's table, or None if it is unknown."""
         self._followed: set[type[Any]] = set()
         self._awaited: set[type[Any]] = set()
-        """The kinds whose first list has not arrived."""
+        """The kinds whose initial list has not arrived yet."""
         self._has_changes = True
         self._is_loading = False
         self._waiting: list[tuple[Isolate, Reply[None]]] = []
@@ -81,9 +82,9 @@ class NetworkPolicies(Actor[Any]):
         self._last_error = ""
         """The error of the last attempt to load the rules, or ""."""
         self._policies: dict[str, ObjectReference] = {}
-        """By uid."""
+        """References to all NetworkPolicies, by UID."""
         self._warned: set[str] = set()
-        """The policies that have had an event since the last retry."""
+        """The UIDs of the policies for which a warning Event was recorded since the last retry."""
 
     def on_start(self) -> None:
         self._follow(NetworkPolicy)
@@ -140,7 +141,8 @@ class NetworkPolicies(Actor[Any]):
 
     def _load_soon(self) -> None:
         if not self._awaited and not self._rules.has_policies:
-            # No pod has to wait for the kernel, which may refuse all rules.
+            # Without policies, pods need not wait for the rules to load, which may be impossible on this
+            # kernel.
             for _, reply in self._waiting:
                 reply.answer(None)
             self._waiting.clear()
@@ -164,12 +166,14 @@ class NetworkPolicies(Actor[Any]):
                     self._last_error = ""
                     self._backoff.reset()
                 for _, reply in waiting:
-                    reply.answer(None)  # unless it has failed
+                    reply.answer(None)  # a no-op if the reply was already failed
         finally:
             self._is_loading = False
 
     def _report(self, why: str) -> None:
-        """Report that the rules were not loaded, and retry unless none were ever loaded or needed."""
+        """Reports a failure to load the rules. Schedules a retry if a policy exists or rules were loaded
+        before.
+        """
         if why != self._last_error:
             self._last_error = why
             self.context.log.warning("NetworkPolicies are not enforced", node=self._node_name, error=why)

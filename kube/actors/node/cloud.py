@@ -1,4 +1,6 @@
-"""The machines of the node groups that grow and shrink. Implements ``kube.autoscaler.provider.CloudProvider``."""
+"""A simulated cloud that provides machines for autoscaled node groups. Implements
+``kube.autoscaler.provider.CloudProvider``.
+"""
 
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import count
@@ -28,8 +30,8 @@ class Cloud:
         start: Callable[[KubeletConfig], Awaitable[None]],
         stop: Callable[[str], Awaitable[None]],
     ) -> None:
-        """``first`` are the nodes that the cluster starts with, and ``nodes`` those that run. ``make`` returns the
-        configuration of a usual node by its number.
+        """``first`` are the cluster's initial nodes, and ``nodes`` the running ones. ``make`` returns the
+        default configuration for a node number.
         """
         self._groups = groups
         self._nodes = nodes
@@ -42,9 +44,9 @@ class Cloud:
         self.aclose = self._tasks.aclose
         self.upcoming: dict[str, Upcoming] = {}
         self._addresses: dict[str, str] = {}
-        """Of all machines that exist, by name."""
+        """The IP address of every existing machine, by node name."""
         self._last: dict[str, int] = {}
-        """The highest number in the names of each group. A name is never used twice."""
+        """The highest node number used in each group, so that names are never reused."""
         for config in first:
             self._note(config)
             group = group_of(groups, config.node_name, config.labels)
@@ -88,5 +90,5 @@ class Cloud:
 
     async def _boot(self, config: KubeletConfig, seconds: float) -> None:
         await self._clock.sleep(seconds)
-        if config.node_name in self._addresses:  # else it was deleted meanwhile
+        if config.node_name in self._addresses:  # the node may have been deleted while booting
             await self._start(config)

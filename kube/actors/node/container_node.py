@@ -1,4 +1,4 @@
-"""Nodes whose containers are real: a kubelet on this host, with one of the runtimes of ``kube.cri.runtimes``."""
+"""Nodes that run real containers on this host, using a runtime from ``kube.cri.runtimes``."""
 
 import asyncio
 import socket
@@ -63,19 +63,23 @@ _NFT: Final = """
 command -v nft >/dev/null || { echo "the program nft is missing: install the package nftables" >&2; exit 1; }
 errors=$(nft -f - 2>&1) || { echo "$errors" | head -n 1 >&2; exit 1; }
 """
-"""The first line of nft's output has the reason for a failure, and the others show its place."""
+"""A shell script that loads nftables rules. On failure it prints only nft's first line, which has the
+reason.
+"""
 _NUMBERED: Final = 2000
-"""The numbers of nodes with other names than ``node-7`` begin here."""
+"""The first number assigned to nodes whose names are not of the form ``node-7``."""
 _OTHERS: Final = 2000
 _VOLUMES: Final = "persistent_volumes"
-"""The folder with the data of claims, beside those of the nodes. No node can have this name."""
+"""The directory for PersistentVolume data, next to the node directories. It is not a valid node name, so it
+can't collide.
+"""
 
 
 class ContainerNodes:
-    """Makes the real nodes of a cluster. ``folder`` keeps their files for the next start; None means a
-    temporary one. ``proxy`` is the transport of the nodes' kube-proxies. With None, a node runs nothing that needs more
-    rights than its kubelet. ``make_api`` makes the servers of the kubelets. With ``lasting``, containers run on after the
-    end of the process.
+    """Creates a cluster's real nodes. ``folder`` stores their files across restarts; None means a temporary
+    directory. ``proxy`` is the transport for kube-proxy; if it is None, a node runs nothing that needs more
+    permissions than its kubelet. ``make_api`` creates a kubelet's server. With ``lasting``, containers keep
+    running after the process exits.
     """
 
     def __init__(
@@ -108,13 +112,13 @@ class ContainerNodes:
         self._router: Machine | None = None
         self._volumes: ProvisionedVolumes | None = None
         self.choices: dict[str, Choice] = {}
-        """By the name that was asked for, such as ``auto``: the runtime that is used."""
+        """Maps each requested runtime name, such as ``auto``, to the runtime that was chosen."""
 
     async def node(
         self, config: KubeletConfig, shared: SimulatedNodes, runtime: str, system: ActorSystem
     ) -> KubeletNode:
-        """Start the runtime of a node. ``shared`` is what the nodes of the process have in common. Raises
-        RuntimeUnavailableError, RuntimeServiceError, OSError.
+        """Starts a node's runtime and returns the node. ``shared`` holds the services common to all nodes.
+        Raises RuntimeUnavailableError, RuntimeServiceError or OSError.
         """
         if runtime not in self.choices:
             self.choices[runtime] = await choose(runtime, self._folder.kept)
@@ -160,7 +164,9 @@ class ContainerNodes:
         return node
 
     def _assign_number(self, name: str) -> int:
-        """The numbers of two names may be equal, which would give both nodes the same address."""
+        """Assigns a unique number to a node. The number determines its address, so collisions are resolved by
+        incrementing.
+        """
         number = _number(name)
         while self._names.setdefault(number, name) != name:
             number += 1
@@ -176,12 +182,12 @@ class ContainerNodes:
         return self._volumes
 
     async def aclose(self) -> None:
-        """End all containers, after the kubelets have stopped."""
+        """Stops all containers. Call it after the kubelets have stopped."""
         try:
             await asyncio.gather(*[api.aclose() for api in self._apis])
             await asyncio.gather(*[machine.aclose() for machine in self._machines])
             if self._router is not None and not self._router.is_root:
-                # The files of other users of containers can only be removed in their user namespace.
+                # Files owned by container users can only be removed inside their user namespace.
                 with suppress(RuntimeServiceError):
                     await self._router.remove(*self._folder.ending())
             await self._network.aclose()
@@ -190,13 +196,15 @@ class ContainerNodes:
 
 
 def _number(name: str) -> int:
-    """Every process of a cluster must find the same number, which no other node should have."""
+    """Derives a number from a node's name, so that all processes of a cluster agree on it and collisions are
+    unlikely.
+    """
     number = node_number(name)
     return _NUMBERED + crc32(name.encode()) % _OTHERS if number is None else number
 
 
 class ContainerNode(KubeletNode):
-    """``machine`` has started, and ``root`` is the node's folder."""
+    """A node with real containers. ``machine`` is its running runtime, and ``root`` is its directory."""
 
     __slots__ = ("_api", "_policies", "_proxy", "_proxy_ref", "_root", "_volumes", "machine")
 
@@ -220,7 +228,9 @@ class ContainerNode(KubeletNode):
         self._policies: Ref[Any] | None = None
 
     async def prepare(self, system: ActorSystem, families: tuple[Family, ...], api: Address) -> None:
-        """Start what Services and NetworkPolicies need. Pods reach the API server at ``api``. Raises ProxierError."""
+        """Starts the node's kube-proxy and NetworkPolicy enforcer. Pods reach the API server at ``api``.
+        Raises ProxierError.
+        """
         name, machine, proxy = self.config.node_name, self.machine.machine, self._proxy
         if proxy is None:
             return
@@ -237,7 +247,9 @@ class ContainerNode(KubeletNode):
         )
 
     async def listen(self, api: KubeletApi) -> None:
-        """Let pods reach the kubelet, for example a metrics server. Raises OSError."""
+        """Serves the kubelet API on the node's IP, so that pods such as metrics-server can reach it. Raises
+        OSError.
+        """
         ip, port = self.config.node_ip, self.config.port
         listening = await self.machine.machine.open_socket(
             socket.AF_INET6 if ":" in ip else socket.AF_INET, socket.SOCK_STREAM

@@ -1,5 +1,5 @@
-"""Nodes with KWOK's annotation whose kubelets other programs run: those of a controller manager that runs alone. Implements
-``Machines`` of ``kube.controllers.kwok.controller``.
+"""A ``Machines`` implementation (``kube.controllers.kwok.controller``) for a standalone controller manager.
+It starts no kubelets, because other programs run them.
 """
 
 from collections.abc import Callable, Iterable

@@ -14,7 +14,7 @@ from kube.kubelet.simulated.node_failures import FailureKind, NodeFailure
 
 
 class NodeFailures:
-    """``nodes`` are those of the cluster, by name."""
+    """Injects failures into the cluster's ``nodes``, which are keyed by name."""
 
     def __init__(self, system: ActorSystem, nodes: Mapping[str, KubeletNode]) -> None:
         self._system = system
@@ -27,7 +27,7 @@ class NodeFailures:
     async def aclose(self) -> None:
         await self._tasks.aclose()
 
-    # On request
+    # Manually injected failures
 
     async def begin(self, name: str, kind: FailureKind, delay: float = 1.0) -> None:
         """Raises KeyError for an unknown node, TypeError for one with real containers, and ValueError for an unknown kind."""
@@ -41,7 +41,7 @@ class NodeFailures:
             await node.kill()
 
     async def end(self, name: str, kind: FailureKind) -> None:
-        """Raises KeyError for an unknown node. Without such a failure it does nothing."""
+        """Ends a failure, if one of this kind is active. Raises KeyError for an unknown node."""
         node = self._node(name, kind)
         if not self._active[node, kind]:
             return
@@ -50,10 +50,12 @@ class NodeFailures:
             await self._disturb(node)
         elif not self._active[node, kind]:
             node.spawn(self._system)
-            await self._disturb(node)  # the machine has a new connection, but its other failures continue
+            await self._disturb(node)  # reapply other active failures to the new connection
 
     def _node(self, name: str, kind: FailureKind) -> SimulatedNode:
-        """Raises KeyError, TypeError, ValueError."""
+        """Returns the node. Raises ValueError for an unknown kind, KeyError for an unknown node, and
+        TypeError for a real node.
+        """
         if kind not in (kinds := get_args(FailureKind)):
             raise ValueError(f"the kind of a failure is one of {', '.join(kinds)}, not {kind!r}")
         node = self._nodes.get(name)
@@ -70,7 +72,7 @@ class NodeFailures:
             delay=self._delays[node] if self._active[node, "slow"] else 0.0,
         )
 
-    # By plan
+    # Scheduled failures
 
     def follow(
         self,
@@ -79,7 +81,9 @@ class NodeFailures:
         chance: Chance,
         labels: Mapping[str, str] | None = None,
     ) -> None:
-        """Let the node fail as the plans prescribe. Their times count from now. ``labels`` replace those of its kubelet."""
+        """Schedules the node's failures from ``plans``, with times relative to now. ``labels`` override the
+        kubelet's labels for matching.
+        """
         name, now = node.config.node_name, self._system.clock.monotonic()
         for number, plan in enumerate(plans):
             if plan.concerns(name, labels or node.config.labels):
@@ -99,18 +103,18 @@ class NodeFailures:
             self._tasks.start(self._run(course, end), name=f"{course.plan.kind} of {name}")
 
     async def _run(self, course: "_Course", end: float) -> None:
-        """One failure from its beginning to its end."""
+        """Injects one failure, ends it at ``end`` and schedules the next one."""
         name, kind, clock = course.node.config.node_name, course.plan.kind, self._system.clock
         await self.begin(name, kind, drawn(course.plan.delay, course.chance))
         if end < inf:
             await clock.sleep(max(end - clock.monotonic(), 0.0))
-            if self._nodes.get(name) is course.node:  # and not a new node with the same name
+            if self._nodes.get(name) is course.node:  # the node may have been replaced
                 await self.end(name, kind)
                 self._wait(course)
 
 
 class _Course(NamedTuple):
-    """The failures of one node by one plan. ``start`` is monotonic time."""
+    """The schedule of one failure plan for one node. ``start`` is monotonic time."""
 
     node: KubeletNode
     plan: NodeFailure

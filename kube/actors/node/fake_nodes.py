@@ -1,4 +1,4 @@
-"""The machines behind nodes that users have created with KWOK's annotation. Implements ``Machines`` of
+"""Simulates the Nodes that users create with KWOK's annotation. Implements ``Machines`` from
 ``kube.controllers.kwok.controller``.
 """
 
@@ -25,9 +25,9 @@ from kube.kubelet.server.streams import KubeletServer
 from kube.kubelet.simulated.played_pods import PlayedPods
 
 FIRST: Final = 30_000
-"""The number of the first machine. Their addresses are made from the numbers."""
+"""The first number assigned to a fake node. A node's IP address is derived from its number."""
 CAPACITY: Final = {"cpu": "1k", "memory": "1Ti", "pods": "1M"}
-"""The size of KWOK's nodes, if the user has given none."""
+"""The default capacity of a KWOK node."""
 
 
 class FakeNodes:
@@ -41,8 +41,9 @@ class FakeNodes:
         *,
         killed: Callable[[str], KubeletConfig | None],
     ) -> None:
-        """``nodes`` are those of the cluster, by name, and ``played`` the servers of those without a kubelet. ``make``
-        returns the configuration of a usual node by its number, and ``killed`` that of a node without power by its name.
+        """``nodes`` holds the cluster's nodes by name, and ``played`` the servers of nodes without a kubelet.
+        ``make`` returns the default configuration for a node number. ``killed`` returns the configuration of
+        a powered-off node by name.
         """
         self._system = system
         self._nodes = nodes
@@ -52,7 +53,7 @@ class FakeNodes:
         self._killed = killed
         self._numbers: dict[str, int] = {}
         self._free: list[int] = []
-        """The numbers of nodes that are gone."""
+        """A heap of the numbers of deleted nodes, available for reuse."""
         self._unused = itertools.count(FIRST)
         self._addresses: dict[str, str] = {}
         self._running: dict[str, str] = {}
@@ -64,8 +65,8 @@ class FakeNodes:
     async def start(self, node: Node) -> None:
         name = node.metadata.name
         if self._running.get(name) != node.metadata.uid:
-            await self._stop(name)  # it was made for an earlier Node of this name
-        # An annotation must not bring one of the cluster's own nodes back to life.
+            await self._stop(name)  # stop the kubelet of an earlier Node with this name
+        # The KWOK annotation must not restart one of the cluster's own nodes after it was killed.
         killed = self._killed(name)
         if name in self._nodes or (killed is not None and killed.register_node):
             return
@@ -124,7 +125,9 @@ class FakeNodes:
         return config
 
     def _number(self, name: str) -> int:
-        """Skips the numbers whose addresses other nodes already have, for example from an earlier run of the cluster."""
+        """Returns the node's number, allocating one if needed. Skips numbers whose address is in use, for
+        example by a node from an earlier run.
+        """
         while name not in self._numbers:
             number = heapq.heappop(self._free) if self._free else next(self._unused)
             if self._make(number).node_ip not in self._addresses.values():
@@ -133,16 +136,19 @@ class FakeNodes:
 
 
 def described_config(node: Node, usual: KubeletConfig) -> KubeletConfig:
-    """A machine as the Node describes it, which may be the copy of a real one. The rest is as in ``usual``."""
+    """Builds a kubelet configuration from a Node, which may come from a real cluster. ``usual`` supplies the
+    defaults.
+    """
     name, labels, status = node.metadata.name, node.metadata.labels, node.status
     given = {resource: str(amount) for resource, amount in status.capacity.items()}
-    # The other amounts follow the capacity, in which users may change extended resources later.
+    # Keep only allocatable values that differ from the capacity. The rest track the capacity, whose extended
+    # resources users may change.
     allocatable = {key: amount for key, amount in status.allocatable.items() if amount != given.get(key)}
     config = replace(
         usual,
         node_name=name,
         node_ip=next(filter(_is_ip, addresses(node, "InternalIP")), usual.node_ip),
-        register_node=False,  # or a kubelet that starts late would create the Node again that its user has deleted
+        register_node=False,  # so that a late kubelet can't recreate a deleted Node
         capacity={**CAPACITY, **given},
         pod_cidr=node.spec.pod_cidr,
         architecture=labels.get("kubernetes.io/arch") or status.node_info.architecture or usual.architecture,

@@ -45,11 +45,11 @@ RETRY: Final = Backoff(1.0, 10.0)
 
 
 class Compare(Request[list[str]]):
-    """Asks for differences between the kubelet's data and the same data computed from these pods. The answer
-    has a line for each difference.
+    """A request to check the kubelet's cached state against the state recomputed from ``pods``. The reply has
+    one line per difference.
 
-    By default the pods are those that the kubelet knows. Pods that are changing now are skipped, so this can
-    be asked at any time.
+    ``pods`` defaults to the pods in the kubelet's cache. Pods with changes in progress are skipped, so the
+    check is safe at any time.
     """
 
     def __init__(self, pods: Iterable[Pod] | None = None) -> None:
@@ -57,8 +57,8 @@ class Compare(Request[list[str]]):
 
 
 class Kubelet(Actor[StreamMessage | Compare]):
-    """It has started once the Node is registered. Stopping it leaves the Node, its pods and their containers as
-    they are.
+    """The kubelet actor. Startup completes once the Node is registered. Stopping it leaves the Node, its pods
+    and their containers untouched.
 
     The runtime survives a restart of the actor, so containers keep running.
     """
@@ -89,7 +89,7 @@ class Kubelet(Actor[StreamMessage | Compare]):
 
     async def on_start(self) -> None:
         state, chance = self._state, self._chance
-        self._workers.clear()  # after a restart, it has the workers of the failed kubelet
+        self._workers.clear()  # drop the workers left over from before a restart
         state.begin(ObjectManager(self._client, self._reader, self, chance, self._object_changed))
         self._heartbeat = Heartbeat(state, self._client, self, chance, self._node_changed)
         await self._heartbeat.register()
@@ -162,9 +162,10 @@ class Kubelet(Actor[StreamMessage | Compare]):
         try:
             worker = self._new_worker(pod, self._manager)
             if is_counted(pod):
-                # An earlier kubelet has admitted the pod, so it counts before new ones.
+                # The pod was admitted before this kubelet started, so count its resources before admitting
+                # new pods.
                 self._state.usage.add(worker.as_granted(pod))
-        except Exception as error:  # noqa: BLE001  # as above
+        except Exception as error:  # noqa: BLE001  # reported and retried
             self._state.usage.remove(uid)
             if not attempts:
                 self._report_failure(pod, error)
@@ -207,7 +208,7 @@ class Kubelet(Actor[StreamMessage | Compare]):
         self.wake(event.pod_uid)
 
     async def _differences(self, pods: Iterable[Pod] | None) -> list[str]:
-        """The answer to ``Compare``."""
+        """Computes the reply to a ``Compare`` request."""
         assert self._stream is not None
         sandboxes = await self._state.runtime.list_pod_sandboxes()
         known = self._stream.lister.list() if pods is None else pods
@@ -238,7 +239,7 @@ class Kubelet(Actor[StreamMessage | Compare]):
     # The node
 
     def _node_changed(self) -> None:
-        """Pods wait until the Node has a pod CIDR."""
+        """Wakes the pod workers once the Node has a pod CIDR."""
         state = self._state
         if state.connect(",".join(state.node.spec.pod_cidrs)):
             assert self._heartbeat is not None
@@ -247,7 +248,7 @@ class Kubelet(Actor[StreamMessage | Compare]):
                 worker.wake()
 
     async def read_node(self) -> None:
-        """If the Node was deleted, its last known version stays in use."""
+        """Refreshes the Node from the API server. If it was deleted, the last known version is kept."""
         try:
             self._state.see(await self._client.get(Node, self._state.config.node_name))
         except ApiError as error:

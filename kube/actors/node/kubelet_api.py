@@ -1,7 +1,8 @@
-"""The HTTPS server of a kubelet: logs, exec, attach and port-forward of its pods, and its own pages.
+"""A kubelet's HTTPS server. It serves pod logs, exec, attach and port-forward, and the kubelet's own
+endpoints.
 
-Source of the semantics: pkg/kubelet/server. Clients have a certificate of the cluster's authority or a token, and the
-API server decides what they may do. The server's own certificate comes from a certificate signing request.
+It follows pkg/kubelet/server. Clients authenticate with a certificate from the cluster CA or a token, and
+authorization is delegated to the API server. The serving certificate is obtained through a CSR.
 """
 
 import asyncio
@@ -43,7 +44,7 @@ _FLAGS: Final = ("input", "output", "error", "tty")
 
 class KubeletApi:
     def __init__(self, client: TypedClient, authority: bytes, clock: Clock, chance: Chance) -> None:
-        """``client`` is the node's. ``authority`` signs the certificates of clients (PEM)."""
+        """``client`` uses the node's credentials. ``authority`` is the client CA certificate (PEM)."""
         self._client = client
         self._clock = clock
         self._chance = chance
@@ -63,14 +64,16 @@ class KubeletApi:
         """Set when the server has its certificate, so that the API server can connect."""
 
     async def listen(self, host: str, port: int) -> int:
-        """Reserve the port, which the Node's status will name. Port 0 picks a free one. Raises ListenError."""
+        """Binds the port to report in the Node's status, and returns it. Port 0 picks a free port. Raises
+        ListenError.
+        """
         server = Server(self._handle, host=host, port=port, tls=self._tls)
         await server.start()
         self._server = server
         return server.port
 
     async def enter(self, listening: socket.socket) -> None:
-        """Serve clients of the node's own network too."""
+        """Also serves on ``listening``, a socket in the node's own network."""
         if self._server is None:
             self._server = Server(self._handle, tls=self._tls)
             await self._server.start(listening)
@@ -78,7 +81,9 @@ class KubeletApi:
             self._server.serve(listening)
 
     def serve(self, kubelet: Kubelet, config: KubeletConfig) -> None:
-        """Answer requests as soon as the server has its certificate. The addresses of the Node decide which it gets."""
+        """Requests a serving certificate once the Node has addresses, and serves ``kubelet`` as soon as it is
+        issued.
+        """
         self.kubelet = kubelet
         self._access = Access(self._client, config.node_name, self._clock)
         self._users = RequestAuthenticator(
@@ -95,7 +100,9 @@ class KubeletApi:
         self._tasks.start(renewing, name="certificate")
 
     def show_end(self, kind: str, current: Callable[[], Credential]) -> None:
-        """Report the seconds until a certificate expires. ``kind`` is "client" or "server", as in upstream's metrics."""
+        """Registers the metric for the seconds until a certificate expires. ``kind`` is "client" or "server",
+        as in upstream's metrics.
+        """
 
         def left() -> Reading:
             certificate = current().client_certificate_data
@@ -110,7 +117,7 @@ class KubeletApi:
             await self._server.stop()
 
     def _use(self, credential: Credential) -> None:
-        """New connections get this certificate."""
+        """Installs a serving certificate for new connections."""
         pair = credential.client_certificate_data, credential.client_key_data
         pem.load_chain(self._tls, *(part.encode() for part in pair))
         self._serving = credential

@@ -1,4 +1,4 @@
-"""Machines with a kubelet, and those whose containers are simulated.
+"""The base class for nodes that run a kubelet, and its implementation with simulated containers.
 
 ``kube.actors.node.container_node`` has the machines with real containers.
 """
@@ -43,7 +43,7 @@ else:
 
 
 class SimulatedNodes:
-    """Makes simulated nodes, which share an event broadcaster."""
+    """Creates simulated nodes and holds the services that they share, such as the event broadcaster."""
 
     def __init__(
         self,
@@ -55,8 +55,9 @@ class SimulatedNodes:
         *,
         simulation: "ClusterScript | None" = None,
     ) -> None:
-        """``programs`` run on this host for pods with certain images. ``client_of`` returns the client of a node,
-        by its name; then ``client`` only registers the nodes. ``simulation`` has rules for pods and images.
+        """``programs`` run on this host for pods with matching images. If ``client_of`` is given, it returns
+        each node's client by name, and ``client`` is only used to register nodes. ``simulation`` has rules
+        for pods and images.
         """
         self.client = client
         self.client_of = client_of
@@ -67,7 +68,9 @@ class SimulatedNodes:
         self.root_cas: LruCache[str, float] = LruCache(MAX_NAMESPACES)
         self.declared = DeclaredUsage()
         self.resumed: dict[str, list[Pod]] = {}
-        """The pods of a snapshot, by node. Their containers are there at the node's first start."""
+        """The pods restored from a snapshot, by node name. Their containers already exist when the node first
+        starts.
+        """
 
     def node(self, config: KubeletConfig) -> "SimulatedNode":
         return SimulatedNode(config, self)
@@ -83,10 +86,10 @@ class KubeletNode(ABC):
         self.nodes = nodes
         self.ref: Ref[Any] | None = None
         self.server: KubeletServer | None = None
-        """The streams of the node's pods, for the API server."""
+        """The server through which the API server reaches the logs and streams of the node's pods."""
         self._system: ActorSystem | None = None
         self._connection: NodeConnection | None = None
-        """None if the node shares the connection of others."""
+        """The node's own connection to the API server, or None if it uses a shared client."""
 
     @property
     def reachable(self) -> KubeletServer | UnreachableKubelet:
@@ -95,12 +98,14 @@ class KubeletNode(ABC):
         return self.server
 
     async def start(self, parent: ActorSystem | Context[Any]) -> Ref[Any]:
-        """Switch the machine on; returns when the Node is registered. Raises NameTakenError."""
+        """Starts the kubelet and waits until the Node is registered. Raises NameTakenError."""
         self.ref = await parent.start(self._prepare(parent), name=f"kubelet-{self.config.node_name}")
         return self.ref
 
     def spawn(self, parent: ActorSystem | Context[Any], *, first_range: str = "") -> Ref[Any]:
-        """Switch the machine on without waiting. For ``first_range`` see ``NodeState``. Raises NameTakenError."""
+        """Starts the kubelet without waiting. See ``NodeState`` for ``first_range``. Raises
+        NameTakenError.
+        """
         self.ref = parent.spawn(self._prepare(parent, first_range), name=f"kubelet-{self.config.node_name}")
         return self.ref
 
@@ -127,7 +132,7 @@ class KubeletNode(ABC):
         workers: PodTable,
         first_range: str,
     ) -> tuple[NodeState, KubeletServer]:
-        """The state of the node with its runtime, and its server."""
+        """Creates the node's state, including its container runtime, and its kubelet server."""
 
     def _state(
         self,
@@ -161,7 +166,9 @@ class KubeletNode(ABC):
         )
 
     async def kill(self) -> None:
-        """Cut the power: heartbeats end and containers vanish, and the API server is not notified."""
+        """Simulates a power failure: heartbeats stop and containers are lost, and the API server is not
+        notified.
+        """
         if self.ref is not None and self._system is not None:
             await self._system.stop_actor(self.ref)
         self.ref = self.server = self._system = None
@@ -204,7 +211,7 @@ class SimulatedNode(KubeletNode):
         return state, KubeletServer(state, workers, SimulatedStreams(runtime, clock))
 
     async def disturb(self, *, is_cut: bool, is_mute: bool, delay: float) -> None:
-        """Set the faults of the connection to the API server, and the delay of starting containers."""
+        """Applies injected faults to the API server connection, and sets the container start delay."""
         if self._connection is not None:
             await self._connection.disturb(is_cut=is_cut, is_mute=is_mute, delay=delay)
         if self.runtime is not None:

@@ -1,4 +1,4 @@
-"""Spans of the kubelet. Names: pkg/kubelet/kubelet.go, and the calls of the Container Runtime Interface."""
+"""Tracing for the kubelet. Span names follow pkg/kubelet/kubelet.go and the CRI method names."""
 
 from contextlib import AbstractContextManager
 from typing import Final, TypeVar
@@ -19,7 +19,7 @@ _NAMES: Final = {
     Stage.TERMINATED: "syncTerminatedPod",
 }
 _QUIET: Final = frozenset({"pod_status", "status", "list_pod_sandboxes", "image_status"})
-"""Calls that only read. Every step makes them, so their spans would hide the others."""
+"""Read-only CRI calls that are not traced. Every sync makes them, so their spans would be noise."""
 
 S = TypeVar("S")
 
@@ -43,7 +43,7 @@ class TracedPodWorker(PodWorker):
 
 
 def traced_service(service: S, name: str, tracer: Tracer) -> S:
-    """The same service of the Container Runtime Interface. ``name`` is its name there."""
+    """Wraps a CRI service so that its calls are traced. ``name`` is the service's gRPC name."""
 
     def span(method: str) -> AbstractContextManager[object] | None:
         called = f"runtime.v1.{name}/{method.title().replace('_', '')}"

@@ -1,4 +1,4 @@
-"""Asks: messages whose sender waits for an answer."""
+"""The ask pattern: messages whose sender waits for a reply."""
 
 import asyncio
 from contextvars import ContextVar
@@ -10,22 +10,24 @@ R = TypeVar("R")
 
 
 class Address(Protocol):
-    """A mailbox, as far as asks are concerned."""
+    """The part of a mailbox's interface that the ask pattern needs."""
 
     path: str
 
 
 class Request(Generic[R]):
-    """Base of messages that are answered with an R: `ref.ask(Get("a"), timeout=1)` has the type that Get names."""
+    """The base class for messages whose reply has type R. Type checkers use it to infer the result of
+    `ref.ask(Get("a"), timeout=1)`.
+    """
 
     __slots__ = ()
 
 
 class Reply(Generic[R]):
-    """The answer to one message. A handler gets it from `context.defer()` to answer later; the first answer
-    counts.
+    """The pending reply to one message. A handler gets it from `context.defer()` to answer later. Only the
+    first answer takes effect.
 
-    Answering a message that was told, not asked, has no effect.
+    Answering has no effect if the message was sent with `tell` rather than `ask`.
     """
 
     __slots__ = ("asker", "deadline", "deferred", "future", "mailbox")
@@ -36,15 +38,17 @@ class Reply(Generic[R]):
         self.mailbox = mailbox
         """The mailbox of the actor that answers. It identifies the actor, because it outlives restarts."""
         self.future = future
-        """Set if the message was asked, not told."""
+        """The future that the caller of `ask` awaits, or None if the message was sent with `tell`."""
         self.asker = asker
-        """The reply that the asking actor owed when it asked. None outside of actors."""
+        """The reply to the message that the asking actor was handling, or None if the caller is not an
+        actor.
+        """
         self.deferred = False
         self.deadline: asyncio.TimerHandle | None = None
 
     @property
     def wanted(self) -> bool:
-        """Whether the asker still waits."""
+        """Whether the caller of `ask` is still waiting."""
         return self.future is not None and not self.future.done()
 
     def answer(self, value: R) -> None:
@@ -59,16 +63,16 @@ class Reply(Generic[R]):
 
 
 HANDLING: Final[ContextVar[Reply[Any] | None]] = ContextVar("kube_actor", default=None)
-"""The reply to the message that is handled: in handlers, hooks and the tasks that they start. None outside of
-actors.
+"""The reply to the message currently being handled. It is set in handlers, hooks and the tasks they start,
+and is None outside of actors.
 """
 
 
 def expect(mailbox: Address, future: "asyncio.Future[Any]") -> Reply[Any]:
-    """The reply to an ask that is made now.
+    """Creates the ``Reply`` for a new ask.
 
-    Raises AskCycleError if the receiver waits, directly or through others, for the actor that asks. An ask
-    that has been answered ends this chain: a task that it started and that still runs blocks nobody.
+    Raises AskCycleError if the receiver is waiting, directly or indirectly, for the asking actor. An answered
+    ask breaks the chain, because tasks that outlive it block no caller.
     """
     asker = link = HANDLING.get()
     paths = [mailbox.path]

@@ -1,4 +1,4 @@
-"""What the runtime reads from an actor and calls on it."""
+"""The interface between the runtime and an actor: its settings, handlers and hooks."""
 
 from collections.abc import Awaitable
 from typing import Any, ClassVar, Generic, TypeVar
@@ -17,35 +17,39 @@ class Behavior(Generic[M]):
     """How this actor's children are supervised."""
 
     stop_timeout: ClassVar[float] = 1.0
-    """Seconds for the running handler, and again for `on_stop`, before they are cancelled."""
+    """Seconds that the running handler, and then `on_stop`, each get during a stop before they are
+    cancelled.
+    """
 
     refusals: ClassVar[tuple[type[Exception], ...]] = ()
-    """Exceptions that are answers: if an ask raises one, the asker gets it and the actor goes on."""
+    """Expected exception types. If handling an ask raises one, it is passed to the caller and the actor keeps
+    running.
+    """
 
     def receive(self, message: M) -> Any:
         """Handle one message. The result answers an ask, unless it is the `Reply` of `context.defer()`."""
         raise TypeError(f"{type(self).__name__} has no receive for {type(message).__name__}")
 
     receive_batch: Any = None
-    """`def receive_batch(self, messages: list[M])` handles messages that were told, in place of `receive`:
-    all that have arrived, at most 256. Asks still come to `receive`, in their turn.
+    """If defined, `def receive_batch(self, messages: list[M])` replaces `receive` for messages sent with
+    `tell`, and gets up to 256 at a time. Asks still go to `receive`, in order.
     """
 
     def on_start(self) -> Awaitable[None] | None:
-        """Runs before the first message, and again in the new object after a restart."""
+        """Runs before the first message, and again on the new instance after a restart."""
         return None
 
     def on_stop(self) -> Awaitable[None] | None:
         """Runs last, after handlers, owned tasks and children have ended."""
         return None
 
-    def on_failure(self, error: BaseException) -> Awaitable[None] | None:  # noqa: ARG002  # for those who override it
-        """Runs in place of `on_stop` in an object that has failed."""
+    def on_failure(self, error: BaseException) -> Awaitable[None] | None:  # noqa: ARG002  # used by subclasses
+        """Runs instead of `on_stop` if the actor has failed."""
         return self.on_stop()
 
-    def on_overflow(self, lost: int) -> Awaitable[None] | None:  # noqa: ARG002  # for those who override it
-        """Runs where `lost` messages are missing because the mailbox was full (Overflow.CLOSE); new ones
-        arrive again.
+    def on_overflow(self, lost: int) -> Awaitable[None] | None:  # noqa: ARG002  # used by subclasses
+        """Runs at the point in the queue where `lost` messages were dropped because the mailbox was full
+        (Overflow.CLOSE). The mailbox then accepts messages again.
         """
         return None
 

@@ -1,4 +1,6 @@
-"""The tree of actors: a `Cell` starts, fails and stops one actor, and its `Supervisor` has the cells of the children."""
+"""The supervision tree. A `Cell` manages the lifecycle of one actor, and its `Supervisor` holds the cells of
+the actor's children.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -30,11 +32,13 @@ from kube.base.timers import Timer
 C = TypeVar("C")
 
 GRACE: Final = 0.25
-"""Seconds that a cancelled task has to end before it is reported, and the minimum for each step of a stop."""
+"""Seconds that a cancelled task gets to finish before it is reported. Also the minimum timeout for each
+shutdown step.
+"""
 
 
 class System(Protocol):
-    """What cells need of their `ActorSystem`."""
+    """The part of `ActorSystem` that cells depend on."""
 
     clock: Clock
     jitter: Chance
@@ -48,7 +52,7 @@ class System(Protocol):
 
 
 class Cell:
-    """The runtime's side of an actor. It outlives the actor object, which each restart replaces."""
+    """Manages one actor's lifecycle. It outlives the actor instance, which is replaced on each restart."""
 
     def __init__(
         self,
@@ -70,7 +74,9 @@ class Cell:
         self._factory = factory
         self._stopped: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._starter: asyncio.Future[None] | None = None
-        """Set while `start` waits. It then gets a failure in place of the supervisor."""
+        """The future that `start` is waiting on, if any. While it is set, failures go to it instead of the
+        supervisor.
+        """
         actor = factory()
         self.mailbox = make_mailbox(mailbox if mailbox is not None else actor.mailbox, path)
         self.info = ActorInfo(path, type(actor).__name__, self.mailbox.capacity)
@@ -78,14 +84,14 @@ class Cell:
         self._adopt(actor)
 
     def describe(self) -> ActorInfo:
-        """A copy of `info`, brought up to date."""
+        """Returns an up-to-date copy of `info`."""
         info, depth = self.info, len(self.mailbox.queue)
         info.state, info.depth, info.dead_letters = self.state.value, depth, self.mailbox.dead_letters
         info.high_water = max(info.high_water, depth)
         return copy(info)
 
     def _adopt(self, actor: Behavior[Any]) -> None:
-        """Set all that belongs to one actor object and ends with it."""
+        """Attaches a new actor instance and resets all per-instance state."""
         self.actor = actor
         self.tasks = TaskOwner(self.path, on_error=lambda task, error: self.fail(error, task=task.get_name()))
         self.timers: list[Timer] = []
@@ -93,18 +99,20 @@ class Cell:
         self._starting: asyncio.Task[None] | None = None
         self._last_hook: asyncio.Task[None] | None = None
         self._is_over = False
-        """Whether the last hook has been called."""
+        """Whether `on_stop` or `on_failure` has been called."""
         self._variables = copy_context()
         self._variables.run(HANDLING.set, Reply(self.mailbox))
         self.turns = Turns(
             self, actor, self.mailbox, self.info, self._variables, stopwatch=self.system.stopwatch
         )
-        actor._attach(self)  # noqa: SLF001  # not for the authors of actors
+        actor._attach(self)  # noqa: SLF001  # internal to the runtime
 
     # Starting
 
     def begin(self, *, again: bool = False) -> None:
-        """Run `on_start`, then handle messages. `again`: in a new object."""
+        """Runs `on_start`, then starts handling messages. With `again`, it first creates a new actor
+        instance.
+        """
         self.state, self.failure = State.STARTING, None
         try:
             if again:
@@ -120,7 +128,7 @@ class Cell:
             self._starting = self._variables.run(self.run_task, waiting, "on_start", self._started)
 
     async def start(self, *, again: bool = False) -> None:
-        """Like `begin`, but waits until the actor runs. Raises the error if it fails before."""
+        """Like `begin`, but waits until the actor is running, and raises the error if startup fails."""
         starter = self._starter = asyncio.get_running_loop().create_future()
         try:
             self.begin(again=again)
@@ -140,7 +148,7 @@ class Cell:
                 self.fail(error)
 
     def _run(self) -> None:
-        if self.state is State.STARTING:  # else `on_start` has stopped it
+        if self.state is State.STARTING:  # `on_start` may have stopped the actor
             self.state = State.RUNNING
             if self._starter is not None and not self._starter.done():
                 self._starter.set_result(None)
@@ -157,13 +165,13 @@ class Cell:
     # Failing and stopping
 
     def leave(self, state: State) -> None:
-        """Handle no more messages."""
+        """Stops handling messages and moves to ``state``."""
         if self.state is not State.STOPPED:
             self.state = state
         self.turns.running = False
 
     def fail(self, error: BaseException, **where: str) -> None:
-        """Handle no more messages, and have the supervisor restart this actor."""
+        """Stops handling messages and asks the supervisor to restart this actor."""
         log = get_logger(__name__).bind(actor=self.path, **where)
         if self.state not in (State.STARTING, State.RUNNING):
             if not isinstance(error, HopelessError):
@@ -186,7 +194,7 @@ class Cell:
                 self.parent.children.recover(self)
 
     def stop_soon(self) -> None:
-        """Stop after the message that is handled now."""
+        """Stops the actor after the current message."""
         if self.state not in (State.STARTING, State.RUNNING) or self.parent is None:
             return
         if self.restart is Restart.ALWAYS:
@@ -197,10 +205,11 @@ class Cell:
             self.parent.tasks.start(siblings.stop(self), name=f"stop {self.path}")
 
     async def end(self, deadline: float | None = None) -> None:
-        """End the actor object: first its running handler, then its tasks and children, and last `on_stop`.
+        """Shuts down the actor instance: first its running handler, then its tasks and children, and finally
+        calls `on_stop`.
 
-        Several calls may run at the same time. `deadline` is a time of the loop. A failed actor's handler is
-        cancelled at once.
+        Concurrent calls are safe. `deadline` is in event loop time. A failed actor's handler is cancelled
+        immediately.
         """
         self.leave(State.STOPPING if self.state is State.STOPPING else State.RESTARTING)
         error, turns = self.failure, self.turns
@@ -224,7 +233,7 @@ class Cell:
         await self._finish(self._last_hook, self._stop_timeout(deadline))
 
     def _end_object(self, error: BaseException | None) -> "asyncio.Task[None] | None":
-        """Call the last hook. Returns the task that waits for it, if it takes time."""
+        """Calls `on_stop` or `on_failure`. If the hook is async, returns the task that runs it."""
         log = get_logger(__name__).bind(actor=self.path)
 
         async def finish(waiting: Awaitable[None]) -> None:
@@ -241,7 +250,7 @@ class Cell:
         return None if waiting is None else self.run_task(finish(waiting), "last hook", lambda _: None)
 
     async def stop(self, deadline: float | None = None) -> None:
-        """Stop for good. Several calls wait for the same end."""
+        """Stops the actor permanently. Concurrent calls wait for the same shutdown."""
         self.leave(State.STOPPING)
         self.mailbox.close()
         await self.end(deadline)
@@ -251,8 +260,8 @@ class Cell:
             self.system.retire(self)
 
     def _stop_timeout(self, deadline: float | None) -> float:
-        """The timeout for one step of the stop: never 0, because the deadline may have passed while the loop
-        was blocked.
+        """Returns the timeout for one shutdown step. It is never 0, because the deadline may have passed
+        while the loop was blocked.
         """
         timeout = self.actor.stop_timeout
         if deadline is not None:
@@ -260,9 +269,10 @@ class Cell:
         return timeout
 
     async def _finish(self, task: "asyncio.Task[Any] | None", seconds: float) -> None:
-        """Wait for a task, then cancel it, and report it if it ignores that.
+        """Waits up to ``seconds`` for a task, then cancels it. Records the task if it ignores the
+        cancellation.
 
-        Even with 0 seconds the loop has a turn, so a task that is cancelled has begun.
+        Even with a timeout of 0 the event loop runs once, so the task has started before it is cancelled.
         """
         if task is not None and not await ended(task, seconds):
             task.cancel()
@@ -271,11 +281,10 @@ class Cell:
 
 
 class Supervisor:
-    """Children in the order of their start.
+    """Supervises an actor's children, which are kept in start order.
 
-    A child in the state RESTARTING waits for its restart, which a recovery does: a task of the parent. There
-    is one recovery for each failed child, and under REST_FOR_ONE only one at a time, since it restarts
-    several children.
+    A child in state RESTARTING is restarted by a recovery task of the parent. There is one such task per
+    failed child, or a single one under REST_FOR_ONE, which restarts several children.
     """
 
     def __init__(self, owner: Cell) -> None:
@@ -332,32 +341,35 @@ class Supervisor:
         return cell
 
     async def stop_all(self, kind: type, deadline: float) -> None:
-        """Stop the children of a class at the same time. One after the other, the last of thousands would go on working
-        while the first ones end.
+        """Stops all children of a class concurrently. If thousands were stopped sequentially, the last ones
+        would keep working and slow the shutdown.
         """
         cells = [cell for cell in reversed(self.cells.values()) if isinstance(cell.actor, kind)]
         await asyncio.gather(*[self.stop(cell, deadline) for cell in cells])
 
     async def stop(self, cell: Cell, deadline: float | None = None) -> None:
-        """Stop a child for good, even while it restarts."""
+        """Stops a child permanently, even if it is restarting."""
         cell.leave(State.STOPPING)
         recovery = self._recoveries.pop(self._scope(cell), None)
         if recovery is not None:
             recovery.cancel()
             await ended(recovery)
-            for other in self.cells.values():  # under REST_FOR_ONE the recovery has stopped others
+            # Under REST_FOR_ONE, the cancelled recovery also stopped siblings.
+            for other in self.cells.values():
                 if other.state is State.RESTARTING:
                     self.recover(other)
         await self._remove(cell, deadline)
 
     async def close(self, deadline: float | None) -> None:
-        """Stop all children, the last started first. All recoveries have ended with the parent's tasks."""
+        """Stops all children in reverse start order. Recovery tasks were already cancelled with the parent's
+        tasks.
+        """
         for cell in reversed(list(self.cells.values())):
             await cell.stop(deadline)
         self.cells.clear()
 
     def recover(self, cell: Cell) -> None:
-        """Restart a child that has failed, unless a recovery will do so."""
+        """Starts a task to restart a failed child, unless a running recovery task already covers it."""
         scope, tasks = self._scope(cell), self._owner.tasks
         if scope not in self._recoveries and not tasks.closed:
             self._recoveries[scope] = tasks.start(self._recover(scope), name=f"recover {cell.path}")
@@ -366,7 +378,9 @@ class Supervisor:
         return cell if self._owner.actor.supervision.strategy is Strategy.ONE_FOR_ONE else None
 
     def _down(self, scope: Cell | None) -> list[Cell]:
-        """The children to restart now, in their order: one, or all from the first that is down."""
+        """Returns the children to restart, in order: the failed child, or under REST_FOR_ONE also all later
+        children.
+        """
         cells = [scope] if scope is not None else list(self.cells.values())
         first = next(
             (place for place, cell in enumerate(cells) if cell.state is State.RESTARTING), len(cells)
@@ -404,8 +418,8 @@ class Supervisor:
         return True
 
     async def _back_off(self, cell: Cell, failure: BaseException) -> bool:
-        """Wait before a restart. If there were too many, or none would help, fail the parent instead and
-        return False.
+        """Sleeps before a restart. If the restart limit is reached or the error is unrecoverable, fails the
+        parent and returns False.
         """
         plan, system = self._owner.actor.supervision, self._owner.system
         now = system.clock.monotonic()

@@ -1,4 +1,4 @@
-"""The runtime's functions for actors, as `self.context`."""
+"""The API that the runtime offers to an actor as `self.context`."""
 
 from collections.abc import Callable, Coroutine, Sequence
 from functools import cached_property
@@ -23,10 +23,12 @@ R = TypeVar("R")
 
 
 class Context(Generic[M]):
-    """Belongs to one actor object. Its tasks and timers end with that object, and a restart makes a new context."""
+    """The runtime API for one actor instance. Its tasks and timers end with the instance, and a restart
+    creates a new context.
+    """
 
     tasks: TaskOwner
-    """Starts tasks that are cancelled with this object, and whose exceptions fail it."""
+    """Starts tasks that are cancelled when the actor stops. An exception in such a task fails the actor."""
 
     def __init__(self, cell: Cell) -> None:
         self._cell = cell
@@ -44,17 +46,21 @@ class Context(Generic[M]):
 
     @property
     def causes(self) -> Sequence[Cause | None]:
-        """The cause of each message that `receive_batch` handles. The first is the current one."""
+        """The cause of each message passed to `receive_batch`. The first message's cause is set as the
+        current cause.
+        """
         return self._turns.causes
 
     @cached_property
     def chance(self) -> Chance:
-        """A random source of its own. It depends on the system's seed and the order of the actors' starts."""
+        """The actor's own random source. It is determined by the system's seed and the order in which actors
+        start.
+        """
         return self.system.chance.fork(f"{self.path}#{self._number}")
 
     @cached_property
     def log(self) -> Logger:
-        """Names the actor in each line, and the cause of the message that is handled."""
+        """A logger that adds the actor's path and the current message's cause to each line."""
         return get_logger(type(self._cell.actor).__module__).bind(actor=self.path)
 
     def new_cause(self, name: str) -> Cause:
@@ -69,7 +75,7 @@ class Context(Generic[M]):
         restart: Restart = Restart.ON_FAILURE,
         mailbox: MailboxSpec | None = None,
     ) -> Ref[C]:
-        """Start a child and return at once. It handles messages when its `on_start` is done.
+        """Start a child without waiting. The child handles messages once its `on_start` is done.
 
         Raises NameTakenError, and exceptions of the factory. If `on_start` fails, the child is restarted as
         after any failure.
@@ -84,22 +90,25 @@ class Context(Generic[M]):
         restart: Restart = Restart.ON_FAILURE,
         mailbox: MailboxSpec | None = None,
     ) -> Ref[C]:
-        """Like `spawn`, but waits until `on_start` is done. If that fails, raises its error and keeps no child."""
+        """Like `spawn`, but waits until `on_start` is done. If that fails, removes the child and raises the
+        error.
+        """
         return await self._cell.children.start(factory, name=name, restart=restart, mailbox=mailbox)
 
     def stop(self) -> None:
-        """Stop this actor after the message that is handled. Waiting messages are dropped."""
+        """Stop this actor after the current message. Queued messages are dropped."""
         self._cell.stop_soon()
 
     def defer(self) -> Reply[Any]:
-        """Answer the ask that is handled later: return this reply from `receive`, and answer it at any time.
+        """Defer the reply to the current ask. Return the result from `receive`, and answer it at any later
+        time.
 
-        If the actor fails or stops before, the ask fails.
+        If the actor fails or stops first, the ask fails.
         """
         return self._cell.turns.defer()
 
     def answer_later(self, work: Coroutine[Any, Any, R], *, name: str) -> Reply[R]:
-        """Answer the ask that is handled with what `work` returns, in an owned task, while the actor handles
+        """Run `work` in an owned task and answer the current ask with its result. Meanwhile the actor handles
         other messages.
 
         Exceptions in `work` are treated as in a handler.
@@ -117,12 +126,12 @@ class Context(Generic[M]):
         except RuntimeError:
             work.close()
             raise
-        task.add_done_callback(lambda _: work.close())  # the task may have ended before its first step
+        task.add_done_callback(lambda _: work.close())  # the task may be cancelled before it awaits work
         return reply
 
     def after(self, seconds: float, message: M) -> Timer:
-        """Send this actor `message` in so many seconds of the system's clock."""
-        if len(self._timers) >= self._prune_at:  # rarely, so that many timers don't take quadratic time
+        """Send `message` to this actor after `seconds` on the system's clock."""
+        if len(self._timers) >= self._prune_at:  # amortized, to avoid quadratic time with many timers
             self._timers[:] = [each for each in self._timers if each.active]
             self._prune_at = 2 * len(self._timers)
         timer = self.system.timers.after(seconds, self._cell.mailbox.add, message)

@@ -30,14 +30,14 @@ class AskTimeoutError(ActorError, TimeoutError):
 
 
 class AskCycleError(ActorError):
-    """The ask would wait for itself. The chain of actors starts and ends with the same one."""
+    """The ask would deadlock, because the receiver is waiting for the asking actor."""
 
     def __init__(self, paths: list[str]) -> None:
         super().__init__(f"asks in a circle: {' -> '.join(paths)}")
 
 
 class MailboxFullError(ActorError):
-    """There is no room for the message, and the sender did not choose to wait."""
+    """The mailbox is full, and the sender used `tell`, which does not wait."""
 
     def __init__(self, path: str, capacity: int) -> None:
         super().__init__(f"the mailbox of {path} holds {capacity} messages and is full")
@@ -59,9 +59,9 @@ class RestartIntensityError(ActorError):
 
 
 class HopelessError(ActorError):
-    """Raised by an actor that no restart can repair, with a text for the user.
+    """Raised by an actor for an error that a restart can't fix. The message is meant for the user.
 
-    It fails the parents up to the root at once, and no traceback is logged.
+    It immediately fails all ancestors up to the root, and no traceback is logged.
     """
 
 

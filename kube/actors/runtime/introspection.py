@@ -1,4 +1,4 @@
-"""The state of a system's actors: as a snapshot, as metrics and as a drawing."""
+"""Exposes the state of a system's actors as a snapshot, as metrics and as a text tree."""
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
@@ -11,7 +11,9 @@ from kube.base.metrics import Metrics
 
 @dataclass(slots=True)
 class ActorInfo:
-    """One actor at one moment. `slowest` is the seconds that one message or batch took, of type `slowest_message`."""
+    """A snapshot of one actor's statistics. `slowest` is the longest handling time in seconds, and
+    `slowest_message` is that message's type.
+    """
 
     path: str
     kind: str
@@ -52,8 +54,8 @@ _READINGS: Final = (
     ("kube_actor_dead_letters_total", "dead_letters", "Messages for actors that had stopped"),
     ("kube_actor_slowest_handler_seconds", "slowest", "The longest that one message or batch took"),
 )
-"""Name, attribute of `ActorInfo` and help. There is one value for each kind of actor: the sum, or the maximum
-for `_LARGEST`. One for each path would make a scrape as large as the cluster.
+"""The name, `ActorInfo` attribute and help text of each metric. Values are summed per actor class (or
+maximized, for `_LARGEST`), because a series per actor would grow with the cluster.
 """
 
 _LARGEST: Final = ("high_water", "slowest")
@@ -65,13 +67,13 @@ class ActorMetrics:
     def __init__(self, metrics: Metrics, describe: Callable[[], Iterable[ActorInfo]]) -> None:
         self._describe = describe
         self._stopped: dict[str, dict[str, float]] = {attribute: {} for _, attribute, _ in _READINGS}
-        """By attribute and kind of actor."""
+        """The totals of stopped actors, by attribute and actor class."""
         for name, attribute, help_ in _READINGS:
             kind = "counter" if name.endswith("_total") else "gauge"
             metrics.reading(name, help_, partial(self._read, attribute), labels=("actor",), kind=kind)
 
     def retire(self, info: ActorInfo) -> None:
-        """Keep the numbers of an actor that has stopped."""
+        """Adds a stopped actor's statistics to the totals."""
         for attribute, values in self._stopped.items():
             _include(values, info, attribute)
 

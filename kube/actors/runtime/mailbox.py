@@ -1,4 +1,4 @@
-"""Bounded mailboxes, and what each does when it is full."""
+"""Bounded mailboxes and their overflow policies."""
 
 import asyncio
 from collections import deque
@@ -14,7 +14,7 @@ from kube.base.callbacks import require_sync
 from kube.base.cause import CURRENT, Cause
 
 Entry = tuple[Any, Cause | None, Reply[Any] | None]
-"""A message, its cause, and the reply if it was asked."""
+"""A queue entry: the message, its cause, and its reply if it was sent with `ask`."""
 
 _current_cause = CURRENT.get
 
@@ -29,13 +29,13 @@ class Overflow(Enum):
     """`tell_wait` and `ask` wait in line; `tell` raises MailboxFullError."""
 
     COALESCE = "coalesce"
-    """A message replaces the waiting one with the same key, full or not, and keeps its place in the queue. If
-    too many keys wait, a new one is treated as under WAIT.
+    """A message always replaces a queued message with the same key, and takes its place in the queue. If the
+    mailbox is full, a message with a new key is treated as under WAIT.
     """
 
     CLOSE = "close"
-    """The stream breaks: `tell` drops this message and all that follow, and returns False. The actor handles
-    what arrived before, then its `on_overflow`, in which it resumes the stream from its last version.
+    """On overflow, `tell` drops this message and all later ones, and returns False. The actor handles the
+    queued messages, then runs `on_overflow`, where it should resume the stream from its last version.
     """
 
 
@@ -55,7 +55,7 @@ class MailboxSpec(Struct, frozen=True):
 
 
 class Mailbox:
-    """The messages that wait for one actor. It outlives the actor's restarts.
+    """The message queue of one actor. It survives the actor's restarts.
 
     `wake` is called when a message arrives while `awake` is False. The actor sets `awake` to False when the
     queue is empty.
@@ -64,21 +64,21 @@ class Mailbox:
     def __init__(self, spec: MailboxSpec, path: str) -> None:
         self.path = path
         self.capacity = self._limit = spec.capacity
-        """`_limit` is 0 while the mailbox takes no messages, so that `put` needs only one comparison."""
+        """`_limit` is 0 while the mailbox rejects messages, so that `put` needs only one comparison."""
         self.overflow = spec.overflow
         self.queue: deque[Entry] = deque()
         self.pop: Callable[[], Entry] = self.queue.popleft
         self.senders: list[tuple[Any, Cause | None, asyncio.Future[bool]]] = []
-        """The messages of `put_wait` that wait for room."""
+        """The `put_wait` calls that are blocked because the mailbox is full."""
         self.awake = True
         self.wake: Callable[[], object]
         self.closed = False
         self.dead_letters = 0
         self.lost = 0
-        """Messages dropped since the stream broke."""
+        """The number of messages dropped since the mailbox overflowed."""
 
     def put(self, message: Any) -> bool:
-        """`Ref.tell`."""
+        """Implements `Ref.tell`."""
         queue = self.queue
         if len(queue) >= self._limit:
             return self._refuse()
@@ -89,7 +89,7 @@ class Mailbox:
         return True
 
     async def put_wait(self, message: Any) -> bool:
-        """`Ref.tell_wait`."""
+        """Implements `Ref.tell_wait`."""
         try:
             return self.put(message)
         except MailboxFullError:
@@ -108,7 +108,7 @@ class Mailbox:
         self._enter((message, _current_cause(), reply))
 
     def admit(self) -> None:
-        """Let waiting senders in, as far as there is room."""
+        """Moves blocked senders' messages into the queue while there is room."""
         while self.senders and len(self.queue) < self._limit:
             message, cause, room = self.senders.pop(0)
             if not room.done():
@@ -116,14 +116,14 @@ class Mailbox:
                 self._enter((message, cause, None))
 
     def reopen(self) -> int:
-        """Take messages again after the stream broke; the number of those that were dropped."""
+        """Accepts messages again after an overflow. Returns the number of dropped messages."""
         lost, self.lost = self.lost, 0
         if not self.closed:
             self._limit = self.capacity
         return lost
 
     def close(self) -> None:
-        """Take no more messages. Those that wait are dropped; their askers and waiting senders get
+        """Closes the mailbox and drops queued messages. Pending asks and blocked senders get
         ActorStoppedError.
         """
         self.closed = True
@@ -146,7 +146,7 @@ class Mailbox:
             self.wake()
 
     def _refuse(self) -> bool:
-        """Handle a message that was told to a full or closed mailbox."""
+        """Handles a `tell` to a full or closed mailbox."""
         if self.closed:
             self.dead_letters += 1
             return False
@@ -160,7 +160,9 @@ class Mailbox:
 
 
 class CoalescingMailbox(Mailbox):
-    """Has the newest message of each key in `_newest`, and in the queue its key. Asks are never replaced."""
+    """A mailbox that keeps only the newest message per key. The queue holds the keys and `_newest` the
+    messages. Asks are never coalesced.
+    """
 
     def __init__(self, spec: MailboxSpec, path: str) -> None:
         super().__init__(spec, path)
@@ -199,7 +201,7 @@ class CoalescingMailbox(Mailbox):
 
 
 BREAK: Final[Reply[Any]] = Reply(Mailbox(MailboxSpec(), ""))
-"""Marks the place in the queue at which a stream broke."""
+"""A sentinel that marks the position in the queue at which messages were dropped."""
 
 
 def make_mailbox(spec: MailboxSpec, path: str) -> Mailbox:

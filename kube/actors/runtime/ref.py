@@ -1,4 +1,4 @@
-"""References, through which all other code uses an actor."""
+"""Actor references, which other code uses to send messages to an actor."""
 
 import asyncio
 from collections.abc import Callable
@@ -12,7 +12,7 @@ M_contra = TypeVar("M_contra", contravariant=True)
 R = TypeVar("R")
 
 STALL: Final = 1.0
-"""A timer that is so many seconds late shows that the loop was blocked."""
+"""If a timer fires this many seconds late, the event loop is considered to have been blocked."""
 
 
 class Ref(Generic[M_contra]):
@@ -25,13 +25,13 @@ class Ref(Generic[M_contra]):
         self._stopped = stopped
         self.path = mailbox.path
         self.tell: Callable[[M_contra], bool] = mailbox.put
-        """`tell(message)` queues a message and does not wait. It returns False if the message is dropped
-        because the actor is stopped or its stream is broken (Overflow.CLOSE). Raises MailboxFullError;
+        """`tell(message)` queues a message without waiting. It returns False if the message is dropped
+        because the actor is stopped or its mailbox overflowed (Overflow.CLOSE). Raises MailboxFullError;
         `tell_wait` waits instead.
         """
 
     async def tell_wait(self, message: M_contra) -> bool:
-        """Like `tell`, but waits for room, in the order of the senders.
+        """Like `tell`, but waits if the mailbox is full. Blocked senders are served in order.
 
         Raises ActorStoppedError if the actor stops meanwhile, and MailboxFullError if an actor would wait for
         room in its own mailbox.
@@ -39,16 +39,17 @@ class Ref(Generic[M_contra]):
         return await self._mailbox.put_wait(message)
 
     @overload
-    async def ask(self, message: Request[R], *, timeout: float) -> R: ...  # noqa: ASYNC109  # as below
+    async def ask(self, message: Request[R], *, timeout: float) -> R: ...  # noqa: ASYNC109  # built-in timeout
 
     @overload
-    async def ask(self, message: M_contra, *, timeout: float) -> Any: ...  # noqa: ASYNC109  # as below
+    async def ask(self, message: M_contra, *, timeout: float) -> Any: ...  # noqa: ASYNC109  # built-in timeout
 
-    async def ask(self, message: Any, *, timeout: float) -> Any:  # noqa: ASYNC109  # the deadline is the ask's own
-        """Queue a message and await the answer for at most `timeout` seconds, the wait for room included.
+    async def ask(self, message: Any, *, timeout: float) -> Any:  # noqa: ASYNC109  # built-in timeout
+        """Queue a message and wait for the reply for at most `timeout` seconds, including the time spent in
+        the queue.
 
         Raises AskTimeoutError, ActorStoppedError, ActorFailedError, AskCycleError, and the actor's
-        `refusals`. If the asker gives up before the actor's turn, the message is not handled.
+        `refusals`. If the caller stops waiting before the message is dequeued, the message is skipped.
         """
         mailbox = self._mailbox
         if mailbox.closed:
@@ -64,12 +65,12 @@ class Ref(Generic[M_contra]):
             reply.deadline.cancel()
 
     async def wait_stopped(self) -> None:
-        """Wait until the actor has stopped for good."""
+        """Wait until the actor has stopped permanently."""
         await asyncio.shield(self._stopped)
 
     @property
     def depth(self) -> int:
-        """The number of messages that wait."""
+        """The number of queued messages."""
         return len(self._mailbox.queue)
 
     def __repr__(self) -> str:
@@ -77,8 +78,8 @@ class Ref(Generic[M_contra]):
 
 
 def _expire(reply: Reply[Any], message: object, seconds: float) -> None:
-    """End an ask at its deadline. If the loop was blocked meanwhile, no actor could answer, and the time
-    starts again.
+    """Fails an ask at its deadline. If the event loop was blocked, the actor had no chance to reply, so the
+    timeout restarts.
     """
     loop = asyncio.get_running_loop()
     assert reply.deadline is not None

@@ -14,7 +14,7 @@ class State(Enum):
     STARTING = "starting"
     RUNNING = "running"
     RESTARTING = "restarting"
-    """The actor has failed, or stops because a sibling has. Its mailbox fills until it runs again."""
+    """The actor or one of its siblings has failed. Messages queue up until the actor is running again."""
     STOPPING = "stopping"
     STOPPED = "stopped"
 
@@ -23,11 +23,11 @@ class Strategy(Enum):
     """Which children are restarted when one fails."""
 
     ONE_FOR_ONE = "one-for-one"
-    """The one that failed."""
+    """Only the failed child is restarted."""
 
     REST_FOR_ONE = "rest-for-one"
-    """The one that failed and those started after it. They stop before it, in reverse order, and start after
-    it, in order.
+    """The failed child and all children started after it are restarted. They stop in reverse order and start
+    in order.
     """
 
 

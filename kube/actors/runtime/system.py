@@ -25,13 +25,14 @@ STOP_TIMEOUT: Final = 2.0
 
 
 class ActorSystem:
-    """Owns actors, clock, chance, causes and metrics. Create it inside its loop, which several may share.
+    """Owns a tree of actors with their clock, random source, causes and metrics. Create it inside a running
+    event loop, which several systems may share.
 
-    `spawn` and `start` are those of `Context`, for actors below the root.
+    `spawn` and `start` create top-level actors, and work like the `Context` methods of the same names.
 
-    `stopwatch` measures handlers and turns in seconds. By default it is the processor's for a SystemClock,
-    guarded or not, and otherwise the clock's, so that a run under virtual time does not depend on the speed
-    of the host. The newest system of a loop also measures the loop's time slices with it.
+    `stopwatch` times message handlers, in seconds. For a SystemClock, guarded or not, it defaults to the
+    processor's counter. Otherwise it uses the clock, so that runs on virtual time don't depend on the host's
+    speed. The most recently created system's stopwatch also measures the loop's time slices.
     """
 
     def __init__(
@@ -54,9 +55,11 @@ class ActorSystem:
         self.loop_scheduler = loop_scheduler()
         self.loop_scheduler.stopwatch = self.stopwatch
         self.objects = itertools.count(1)
-        """Numbers the actor objects."""
+        """A counter that gives each actor instance a unique number."""
         self.hooks = TaskOwner("", on_error=lambda *_: None)
-        """Hooks and handlers that wait. Their actors end them and deal with their exceptions."""
+        """The tasks that run async hooks and handlers. Each actor cancels its own tasks and handles their
+        exceptions.
+        """
         self.left_over: list[str] = []
         """The names of tasks that ignored their cancellation. `stop` reports them."""
         self._tasks = TaskOwner("actors")
@@ -76,7 +79,7 @@ class ActorSystem:
             await cell.parent.children.stop(cell)
 
     async def stop_all(self, kind: type[Behavior[Any]]) -> None:
-        """Stop the actors of a class that have no parent, all at the same time."""
+        """Stop all top-level actors of a class concurrently."""
         await self._root.children.stop_all(kind, asyncio.get_running_loop().time() + STOP_TIMEOUT)
 
     async def wait(self) -> None:
@@ -85,9 +88,9 @@ class ActorSystem:
         if self._failure is not None:
             raise self._failure
 
-    async def stop(self, timeout: float = STOP_TIMEOUT) -> None:  # noqa: ASYNC109  # shared out among the actors
-        """Stop everything, the last started first. No task, timer or future is left; not from within an
-        actor.
+    async def stop(self, timeout: float = STOP_TIMEOUT) -> None:  # noqa: ASYNC109  # one deadline for all actors
+        """Stop all actors in reverse start order, leaving no task, timer or future behind. Must not be called
+        from an actor.
 
         Raises StopTimeoutError if a task did not end within `timeout` and ignored its cancellation.
         """
@@ -106,15 +109,17 @@ class ActorSystem:
         await self.stop()
 
     def describe(self) -> tuple[ActorInfo, ...]:
-        """All actors but the root, parents before children, children in the order of their start."""
+        """Return a snapshot of all actors except the root, with parents before children and siblings in start
+        order.
+        """
         return tuple(cell.describe() for cell in self._cells())
 
     def draw(self) -> str:
-        """The tree of actors as text, one line each."""
+        """Return the actor tree as text, one line per actor."""
         return draw(self.describe())
 
     def lookup(self, path: str) -> Ref[Any] | None:
-        """The actor that has this path now."""
+        """Return the actor at this path, or None."""
         cell = self._find(path)
         return None if cell is None else cell.ref
 
@@ -129,23 +134,23 @@ class ActorSystem:
                 yield cell
             stack.extend(reversed(cell.children.cells.values()))
 
-    # For cells
+    # Callbacks used by Cell
 
     def root_failed(self, error: BaseException) -> None:
-        """A failure has reached the root: stop everything; `wait` raises it."""
+        """Stops all actors after a failure has reached the root. `wait` then raises the error."""
         self._failure = error
         self._tasks.start(
             self._root.stop(asyncio.get_running_loop().time() + STOP_TIMEOUT), name="stop after failure"
         )
 
     def retire(self, cell: Cell) -> None:
-        """An actor has stopped."""
+        """Records the final statistics of a stopped actor."""
         if cell.parent is not None:
             self._numbers.retire(cell.describe())
 
 
 class _Root(Behavior[None]):
-    """The parent of all; it handles no messages."""
+    """The root of the actor tree. It handles no messages."""
 
     def __init__(self, plan: Supervision) -> None:
-        self.supervision = plan  # type: ignore[misc]  # the one actor whose plan is not of its class
+        self.supervision = plan  # type: ignore[misc]  # overrides a ClassVar per instance

@@ -1,8 +1,8 @@
-"""Actors handle their messages in turns.
+"""Dispatches queued messages to actors in time-limited turns.
 
-A turn is a callback of the loop that handles what has arrived. The first message for an idle actor schedules
-one. If a handler waits, it becomes a task, and the next turn begins when that is done; so an idle actor has
-no task.
+A turn is one event loop callback that handles an actor's queued messages. The first message for an idle actor
+schedules a turn. An async handler runs as a task, and the next turn begins when it finishes, so an idle actor
+has no task.
 """
 
 import asyncio
@@ -21,16 +21,16 @@ from kube.base.cost import SLICE
 from kube.base.logging import get_logger
 
 BATCH: Final = 256
-"""Messages per turn."""
+"""The maximum number of messages that an actor handles before yielding to the event loop."""
 
 TURN: Final = SLICE / 1e6
-"""Seconds per turn."""
+"""The maximum number of seconds that an actor runs before yielding to the event loop."""
 
 _current_cause = CURRENT.get
 
 
 class Waiting(NamedTuple):
-    """A handler that waits: its result, its message, and the time when it began."""
+    """An async handler in progress: its awaitable, its message and reply, and its start time."""
 
     awaitable: Awaitable[Any]
     message: Any
@@ -39,7 +39,7 @@ class Waiting(NamedTuple):
 
 
 class Owner(Protocol):
-    """What turns need of their `Cell`."""
+    """The part of `Cell` that message dispatch depends on."""
 
     def run_task(
         self, waiting: Awaitable[Any], name: str, done: "Callable[[asyncio.Task[Any]], None]"
@@ -51,7 +51,7 @@ class Owner(Protocol):
 
 
 class Turns:
-    """The turns of one actor object, in its context variables."""
+    """Dispatches messages to one actor instance, within the actor's contextvars context."""
 
     def __init__(
         self,
@@ -74,10 +74,10 @@ class Turns:
         self._resting: Reply[Any] | None = variables[HANDLING]
         """The value of `HANDLING` while no ask is handled."""
         self._unanswered: dict[Reply[Any], None] = {}
-        """Asks that a waiting handler or a later answer owes."""
+        """The pending replies of async handlers and deferred asks."""
         self.running = False
         self.handler: asyncio.Task[Any] | None = None
-        """Awaits handlers that wait."""
+        """The task that awaits async handlers."""
         self._waiting: Waiting | None = None
         self._next_turn = partial(asyncio.get_running_loop().call_soon, self.take, context=variables)
 
@@ -90,15 +90,16 @@ class Turns:
             self._next_turn()
 
     def take(self, begin: float | None = None) -> float:
-        """Take a turn: handle at most BATCH messages, for at most TURN seconds, up to a handler that waits.
+        """Runs one turn: handles messages until BATCH messages or TURN seconds are reached, or a handler
+        returns an awaitable.
 
-        It begins and ends at readings of the stopwatch, so that turns that follow each other share one.
+        ``begin`` and the return value are stopwatch readings, so that consecutive turns can share a reading.
         """
         info, mailbox, stopwatch = self._info, self._mailbox, self._stopwatch
         queue, pop, receive, batch = mailbox.queue, mailbox.pop, self._receive, self._receive_batch
         last = stopwatch() if begin is None else begin
         end, left, current = last + TURN, BATCH, _current_cause()
-        if len(queue) > info.high_water:  # noqa: PLR1730  # `max` costs a call for every turn
+        if len(queue) > info.high_water:  # noqa: PLR1730  # faster than calling `max`
             info.high_water = len(queue)
         while queue and left and self.running:
             message, cause, reply = pop()
@@ -113,14 +114,14 @@ class Turns:
                     result = receive(message)
                 else:
                     messages, causes = [message], [cause]
-                    while queue and left and queue[0][2] is None:  # up to the next ask
+                    while queue and left and queue[0][2] is None:  # a batch stops at the next ask
                         message, cause, _ = pop()
                         messages.append(message)
                         causes.append(cause)
                         left -= 1
                     self.causes = causes
                     result = batch(messages)
-            except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001  # a refusal, or it fails the actor
+            except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001  # passed to the caller or the supervisor
                 self._raised(error, message, reply)
                 result = None
             if result is not None and hasattr(result, "__await__"):
@@ -145,7 +146,7 @@ class Turns:
         return last
 
     def _receive_ask(self, message: Any, reply: Reply[Any]) -> Any:
-        """Handle an ask, or the break of a stream. Returns a result only if it has to be awaited."""
+        """Handles an ask or the overflow marker. Returns a result only if it must be awaited."""
         if reply is BREAK:
             return self._actor.on_overflow(self._mailbox.reopen())
         if not reply.wanted:
@@ -163,7 +164,9 @@ class Turns:
         HANDLING.set(self._resting)
 
     async def _follow(self) -> None:
-        """Await the waiting handler, then take a turn, until a turn ends without a waiting handler."""
+        """Awaits the pending async handler and runs another turn, repeating until no handler is pending or
+        the time slice ends.
+        """
         end = self._stopwatch() + TURN
         for _ in range(BATCH):
             assert self._waiting is not None
@@ -183,14 +186,14 @@ class Turns:
 
     def _followed(self, task: "asyncio.Task[None]") -> None:
         self.handler = None
-        if self._waiting is not None:  # the loop had a turn now
+        if self._waiting is not None:  # resume now that the event loop has run
             self._follow_soon()
         elif task.cancelled() and self.running:
             get_logger(__name__).warning("handler was cancelled from outside", actor=self._mailbox.path)
             self._cell.stop_soon()
 
     def defer(self) -> Reply[Any]:
-        """The reply to the message that is handled, for `Context.defer`."""
+        """Implements `Context.defer`: returns the reply to the current message."""
         reply = HANDLING.get() or Reply(self._mailbox)
         if reply.wanted and not reply.deferred:
             assert reply.future is not None
@@ -211,7 +214,9 @@ class Turns:
             reply.answer(result)
 
     def _raised(self, error: BaseException, message: Any, reply: Reply[Any] | None) -> None:
-        """A handler has raised: a refusal answers an ask, anything else fails the actor."""
+        """Handles an exception from a handler. An exception listed in `refusals` goes to the caller of the
+        ask; any other fails the actor.
+        """
         HANDLING.set(self._resting)
         if reply is not None and reply is not BREAK:
             self._unanswered.pop(reply, None)

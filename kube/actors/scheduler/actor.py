@@ -1,7 +1,7 @@
 """The scheduler actor: watches pods and nodes, chooses nodes with ``kube.scheduler``, and binds the pods.
 
-It decides for one time slice at a time and binds up to BINDINGS pods concurrently. After a restart, pods that were not
-bound are scheduled again.
+It schedules pods for one time slice at a time and binds up to BINDINGS pods concurrently. After a restart,
+unbound pods are scheduled again.
 """
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from kube.scheduler.extenders import Extender, Extenders
 
 DECISION_COST: Final = 8
-"""The microseconds of the fastest decision."""
+"""The minimum cost of one scheduling decision, in microseconds."""
 ACTIONS: Final = {
     "Scheduled": "Binding",
     "FailedScheduling": "Scheduling",
@@ -55,15 +55,19 @@ ACTIONS: Final = {
 }
 """The ``action`` of an Event, by its reason."""
 EVENTS_QUEUED: Final = 100_000
-"""The limit of the queue of events. It is large, because decisions are faster than the writes of their events."""
+"""The capacity of the Event queue. It is large because pods are scheduled faster than their Events are
+written.
+"""
 
 
 class WaitSynced(Request[None]):
-    """Answered when every cache has its first list."""
+    """A request that is answered once all informer caches have synced."""
 
 
 class Explain(Request[Explanation]):
-    """Asks why the pod, which need not exist, would go to which node in the current state."""
+    """A request to explain which node the scheduler would currently choose for a pod, and why. The pod need
+    not exist.
+    """
 
     def __init__(self, pod: Pod) -> None:
         self.pod = pod
@@ -74,7 +78,7 @@ class _GoOn(msgspec.Struct, frozen=True):
 
 
 class _Due(msgspec.Struct, frozen=True):
-    """A back-off has ended."""
+    """A timer message indicating that a pod's backoff has expired."""
 
 
 Message = WaitSynced | Explain | Changed | _GoOn | _Due
@@ -100,8 +104,8 @@ class SchedulerActor(Actor[Message]):
         resources: ResourceTable | None = None,
         detector: MutationDetector | None = None,
     ) -> None:
-        """``backoff``: the first and the longest time in seconds until a pod is tried again. ``resources`` are those that
-        the API serves, by default the built-in ones.
+        """``backoff`` is the initial and maximum retry delay for a pod, in seconds. ``resources`` are the
+        resources that the API serves, by default the built-in ones.
         """
         self._transport = transport
         self._resources = resources
@@ -112,7 +116,7 @@ class SchedulerActor(Actor[Message]):
         self._detector = detector
         self._extender_client: ExtenderClient | None = None
         self._consulting = False
-        """Whether extenders are being asked about a pod."""
+        """Whether a call to the scheduler extenders is in progress."""
         self._broadcaster: EventBroadcaster | None = None
         self._kinds: set[type[Any]] = set()
         """The kinds of objects that the scheduler watches."""
@@ -174,25 +178,27 @@ class SchedulerActor(Actor[Message]):
             permitted=self._metrics.observe_permit,
             wake=self._go_on,
         )
-        self._listen(Node)  # before the pods, so that the first of them find nodes
+        self._listen(Node)  # watch nodes first, so that the first pods can be scheduled
         self._listen(Pod)
 
     def _reach_extenders(self) -> "Extenders":
         from kube.actors.scheduler.extender_client import ExtenderClient  # noqa: PLC0415  # few schedulers have extenders
-        from kube.scheduler.extenders import Extenders  # noqa: PLC0415  # as above
+        from kube.scheduler.extenders import Extenders  # noqa: PLC0415  # few schedulers have extenders
 
         self._extender_client = ExtenderClient(self._extenders)
         return Extenders(self._extenders, self._extender_client.send)
 
     def _lister(self, kind: type[Any]) -> Lister[Any]:
-        """The cache of a kind of objects that a plugin reads. Raises LookupError if the API does not serve it."""
+        """Returns the lister for a kind that a plugin reads. Raises LookupError if the API does not serve the
+        kind.
+        """
         if kind not in self._kinds:
             self._listen(kind)
         return self.informers.lister(kind)
 
     def _listen(self, kind: type[Any]) -> None:
-        """No pod is scheduled before the kind's informer has synced. Its changes are reported if a
-        plugin has registered for them.
+        """Starts watching a kind; scheduling waits until its informer has synced. Changes are delivered only
+        for nodes, pods and kinds that plugins registered for.
         """
         informer = self.informers.informer(kind)
         self._kinds.add(kind)
@@ -217,7 +223,8 @@ class SchedulerActor(Actor[Message]):
         """Answer a request. Other messages arrive in ``receive_batch``."""
         match message:
             case WaitSynced():
-                # A handler must not wait for this, because the informers may wait for room in the mailbox.
+                # Reply asynchronously: the informers may be blocked on this mailbox, so waiting here could
+                # deadlock.
                 return self.context.answer_later(self.informers.wait_synced(), name="wait synced")
             case Explain():
                 return self._explain(message.pod)
@@ -275,10 +282,10 @@ class SchedulerActor(Actor[Message]):
         elif cause is not None and new.spec.scheduler_name in self.core.cycles:
             self._causes[new.metadata.uid] = cause
 
-    # Deciding
+    # Scheduling
 
     def _schedule(self) -> None:
-        """Decide until the time slice is used up, then let other tasks run."""
+        """Schedules pods until the time slice is used up, then lets other tasks run."""
         if self._consulting:
             return
         core, stopwatch, took = self.core, self.context.system.stopwatch, self._metrics.algorithm.recent
@@ -336,7 +343,7 @@ class SchedulerActor(Actor[Message]):
                 self._going_on = False  # the next message in the mailbox resumes scheduling
 
     def _set_timer(self) -> None:
-        """One timer serves all back-offs."""
+        """Arms a single timer for the earliest backoff deadline."""
         deadline = self.core.queue.next_deadline()
         if deadline is not None and self._timer is None:
             seconds = max(deadline - self.context.clock.monotonic(), 0.01)

@@ -20,15 +20,20 @@ from kube.scheduler.scheduler import Scheduler
 
 BINDINGS: Final = 512
 _IDLE: Final = 128
-"""The limit of idle tasks. They are reused, because a new task costs three times as much as waking one."""
+"""The maximum number of idle binding tasks to keep. Creating a task costs three times as much as waking
+one.
+"""
 _TERMINATING: Final = "because it is being terminated"
-"""From the API server's refusal in a namespace that is being deleted. Plugins pass on only the text of an error."""
+"""A fragment of the API server's error for a terminating namespace. It is matched as a string because plugins
+only pass on error messages.
+"""
 
 
 class Bindings:
-    """``bound`` and ``failed`` are called with the result and its time in seconds, ``permitted`` with that of a
-    wait for Permit plugins, and ``wake`` when pods may be scheduled again. ``nominate`` writes the node of a pod
-    that has to wait. The last argument of ``failed`` says whether the pod or its namespace is being deleted.
+    """Runs binding cycles concurrently. ``bound``, ``failed`` and ``permitted`` receive the result and
+    duration in seconds of a binding or Permit wait. ``wake`` is called when scheduling can resume.
+    ``nominate`` writes a waiting pod's nominated node. The last argument of ``failed`` is whether the pod or
+    its namespace is being deleted.
     """
 
     def __init__(
@@ -45,7 +50,9 @@ class Bindings:
     ) -> None:
         self._context = context
         self._loop = asyncio.get_running_loop()
-        """Cached, because every pod needs it, and before Python 3.12 finding it takes a system call."""
+        """Cached because it is needed for every pod, and before Python 3.12 looking up the loop takes a
+        system call.
+        """
         self._client = client
         self._core = core
         self._nominate = nominate
@@ -57,7 +64,7 @@ class Bindings:
         """Decisions that wait to be bound. If there are BINDINGS of them, scheduling pauses until a binding ends."""
         self._binding = 0
         self._idle: list[asyncio.Future[tuple[Bind, Cause | None]]] = []
-        """The tasks without a pod."""
+        """The futures on which idle binding tasks wait for their next pod."""
         self._cycle: Callable[[Bind], Awaitable[Status]] = self._binding_cycle
         if (tracer := context.system.causes.tracer) is not None:
             self._cycle = partial(_traced, tracer, self._binding_cycle)
@@ -72,7 +79,7 @@ class Bindings:
                 self._context.tasks.start(self._bind(*following), name="bind")
 
     async def _bind(self, bind: Bind, cause: Cause | None) -> None:
-        """Bind this pod and then others."""
+        """Binds this pod, then keeps binding queued pods."""
         stopwatch = self._context.system.stopwatch
         while True:
             CURRENT.set(cause)
@@ -80,7 +87,7 @@ class Bindings:
             raised: Exception | None = None
             try:
                 status = await self._cycle(bind)
-            except Exception as error:  # noqa: BLE001  # whatever a plugin raises fails this pod alone
+            except Exception as error:  # noqa: BLE001  # a plugin error only fails this pod
                 status, raised = failure(error, bind.framework).status, error
             is_leaving = False
             if not status.is_success and not status.is_rejected:
@@ -115,7 +122,7 @@ class Bindings:
         return framework.run_bind(bind.state, bind.pod, bind.node_name)
 
     async def _long_cycle(self, bind: Bind) -> Status:
-        """All of the binding cycle, which for most pods is only Bind."""
+        """Runs the full binding cycle: Permit, PreBind, extenders and Bind. Most pods only need Bind."""
         framework, state, pod, node = bind.framework, bind.state, bind.pod, bind.node_name
         if bind.waits:
             began = self._context.clock.monotonic()
@@ -132,7 +139,9 @@ class Bindings:
         return await framework.run_bind(state, pod, node)
 
     async def _outcome(self, bind: Bind, status: Status) -> tuple[Status, bool]:
-        """After a failed request, the pod itself shows whether it was bound, and whether it is being deleted."""
+        """Reads the pod after a failed bind request. Returns the actual status, and whether the pod is being
+        deleted.
+        """
         metadata = bind.pod.metadata
         try:
             pod = await self._client.get(Pod, metadata.name, namespace=metadata.namespace)

@@ -14,19 +14,23 @@ from kube.client.tls import tls_context
 from kube.scheduler.extenders import Extender, ExtenderError, TLSConfig
 
 MAX_ANSWER_BYTES: Final = 256 * 1024 * 1024
-"""Enough for all nodes of the largest cluster, which an extender without a cache sends back."""
+"""Large enough for an extender without a node cache to send back all nodes of the largest cluster."""
 DEFAULT_SECONDS: Final = 5.0
 
 
 class ExtenderClient:
-    """Raises OSError and KubeconfigError for certificates that can't be read."""
+    """An HTTP client for scheduler extenders. The constructor raises OSError or KubeconfigError for
+    unreadable certificates.
+    """
 
     def __init__(self, extenders: Sequence[Extender]) -> None:
         self._contexts = {extender: _tls(extender) for extender in extenders}
         self._session: aiohttp.ClientSession | None = None
 
     async def send(self, extender: Extender, verb: str, body: bytes) -> bytes:
-        """Raises ExtenderError, also when the extender's timeout expires."""
+        """Posts a request and returns the response body. Raises ExtenderError on any failure, including a
+        timeout.
+        """
         if self._session is None:
             self._session = aiohttp.ClientSession()
         url = f"{extender.url_prefix.rstrip('/')}/{verb}"
@@ -63,7 +67,9 @@ class ExtenderClient:
 
 
 def _tls(extender: Extender) -> ssl.SSLContext | bool:
-    """Without a CA, ``enableHTTPS`` accepts any certificate, as upstream."""
+    """Returns the TLS settings for an extender. As upstream, ``enableHTTPS`` without a CA accepts any
+    certificate.
+    """
     given = extender.tls_config or TLSConfig()
     if not extender.url_prefix.startswith("https:"):
         return True

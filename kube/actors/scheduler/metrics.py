@@ -1,4 +1,6 @@
-"""The scheduler's metrics, with the names of kube-scheduler's. Plugins have their own in ``Handle.metrics``."""
+"""The scheduler's metrics, named as in kube-scheduler. Plugins register their own metrics through
+``Handle.metrics``.
+"""
 
 from collections import Counter as Tally
 from typing import Final
@@ -10,12 +12,12 @@ from kube.scheduler.queue.queued_pod import Place, QueuedPod
 from kube.scheduler.scheduler import Scheduler
 
 _BUCKETS: Final = tuple(0.001 * 2**i for i in range(15))
-"""The buckets of Kubernetes for attempts: 1 ms to 16 s."""
+"""kube-scheduler's histogram buckets for attempt latency: 1 ms to 16 s."""
 
 _VICTIMS: Final = (1, 2, 4, 8, 16, 32, 64)
 _SLI_BUCKETS: Final = tuple(0.01 * 2**i for i in range(20))
 _MOST_ATTEMPTS: Final = 15
-"""Higher numbers of attempts share one label value."""
+"""Attempt counts of this value or more share one label value."""
 
 
 class SchedulerMetrics:
@@ -116,7 +118,7 @@ class SchedulerMetrics:
         )
 
     def observe_bound(self, queued: QueuedPod, profile: str, seconds: float, now: float) -> None:
-        """Count the attempt that has found a node."""
+        """Records the metrics for a successful scheduling attempt."""
         self.observe("scheduled", profile, seconds)
         attempts = queued.attempts
         self._pod_attempts.recent.append(attempts)
@@ -133,11 +135,11 @@ class SchedulerMetrics:
         self._preemption_seconds.child(result).observe(seconds)
 
     def observe(self, result: str, profile: str, seconds: float) -> None:
-        """Count an attempt."""
+        """Records the result and duration of a scheduling attempt."""
         self._durations.child(result, profile).observe(seconds)
 
     def settle(self) -> None:
-        """Record in one batch the observations that are nearly always the same for each pod."""
+        """Flushes buffered per-pod observations into their histograms once enough have accumulated."""
         if len(self.algorithm.recent) >= MOST_RECENT:
             self.algorithm.settle()
             self._pod_attempts.settle()

@@ -1,4 +1,4 @@
-"""Writes the scheduler's decisions into pods: why they wait, their nominated nodes, and the deletion of their victims."""
+"""The scheduler's API writes: pod conditions, nominated nodes, and the deletion of preemption victims."""
 
 import asyncio
 from collections.abc import Callable, Mapping
@@ -23,12 +23,12 @@ from kube.scheduler.preemption.candidates import BY_SCHEDULER
 from kube.scheduler.scheduler import Scheduler
 
 STATUS_WRITES: Final = 64
-"""The number of statuses that are written at a time."""
+"""The maximum number of concurrent pod status writes."""
 
 
 class SchedulerWrites:
-    """``preempted`` is called with the result of a preemption and its time in seconds, and ``wake`` when a pod may be tried
-    again.
+    """Writes pod statuses and carries out preemptions. ``preempted`` receives a preemption's result and
+    duration in seconds; ``wake`` is called when a pod can be retried.
     """
 
     def __init__(
@@ -68,7 +68,7 @@ class SchedulerWrites:
             uid = next(iter(self._statuses))
             failed = self._statuses.pop(uid)
             if self._core.queue.get(uid) is None:
-                continue  # the pod is gone or bound
+                continue  # the pod was deleted or bound
             status: dict[str, Any] = {}
             if failed.condition is not None:
                 status["conditions"] = [self._condition(failed.pod, failed.condition)]
@@ -91,7 +91,9 @@ class SchedulerWrites:
                 )
 
     async def _patch_status(self, pod: Pod, status: dict[str, Any]) -> None:
-        """Because of the uid, a later pod of the same name does not get it. Raises ApiError."""
+        """Patches the pod's status. The patch includes the UID, so it can't affect a recreated pod with the
+        same name. Raises ApiError.
+        """
         metadata = pod.metadata
         await self._client.patch(
             Pod,
@@ -103,7 +105,7 @@ class SchedulerWrites:
         )
 
     def _condition(self, pod: Pod, condition: PodCondition) -> dict[str, Any]:
-        """The condition in a patch."""
+        """Returns the patch for a condition, keeping its lastTransitionTime if the status is unchanged."""
         since = from_seconds(self._context.clock.now())
         known = find_condition(pod.status.conditions, condition.type)
         if known is not None and known.status == condition.status:
@@ -120,7 +122,9 @@ class SchedulerWrites:
     # Preemption
 
     async def preempt(self, failed: Failed) -> None:
-        """Delete the victims, the last one when the deletion of all others has begun."""
+        """Deletes the preemption victims concurrently, except for the last one, which is deleted after the
+        others.
+        """
         core, now = self._core, self._context.clock.monotonic
         began, outcome = now(), "success"
         for pod in failed.displaced:

@@ -1,4 +1,6 @@
-"""Finds the texts of a dump in a file, a folder, or a gzip or tar archive. Nothing is unpacked to the disk."""
+"""Reads the manifests of a cluster dump from a file, a directory, or a gzip or tar archive, without unpacking
+to disk.
+"""
 
 import gzip
 import io
@@ -27,16 +29,20 @@ _EXPECTED: Final = re.compile(
     """,
     re.VERBOSE,
 )
-"""The files that are skipped without a note."""
+"""Matches the files that are skipped without a warning."""
 _START_OF_LOG: Final = re.compile(r"==== START (logs for container \S+ of pod \S+ ====)$")
 _CHUNK: Final = 1 << 16
 _FREE_BYTES: Final = 32 << 20
 _MAX_RATIO: Final = 200
-"""Dumps shrink to between a tenth and a hundredth. Gzip can expand a thousandfold, and nested gzip without limit."""
+"""The maximum decompression ratio, to stop gzip bombs. Real dumps compress 10 to 100 times; gzip can reach
+1000, and more if nested.
+"""
 
 
 class _Counted(io.RawIOBase):
-    """A stream that reports how much is read, and whose first bytes are known in advance, also from a pipe."""
+    """A stream that reports the number of bytes read and exposes its first bytes as ``head``, even for a
+    pipe.
+    """
 
     def __init__(
         self, stream: IO[bytes] | gzip.GzipFile, count: Callable[[int], None], head: bytes = b""
@@ -57,16 +63,17 @@ class _Counted(io.RawIOBase):
 
 
 class DumpReader:
-    """The methods yield the name and the content of each text, without the logs of ``kubectl cluster-info dump``.
+    """Yields the name and content of each file in a dump, with the logs of ``kubectl cluster-info dump``
+    removed.
 
-    They raise ValueError, and OSError for a file that can't be read.
+    The methods raise ValueError for a damaged dump, and OSError for a file that can't be read.
     """
 
     def __init__(self, name: str) -> None:
         self._name = name
         self._allowance = _FREE_BYTES
         self.skipped: list[str] = []
-        """The files that may have had objects, but were not read."""
+        """The files that were skipped but might contain objects."""
 
     def read_folder(self, folder: Path) -> Iterator[tuple[str, bytes]]:
         for path in sorted(folder.rglob("*")):
@@ -75,7 +82,7 @@ class DumpReader:
                     yield from self.read_file(file, str(path))
 
     def read_file(self, file: IO[bytes], name: str, head: bytes = b"") -> Iterator[tuple[str, bytes]]:
-        """``head`` has been read from the file already."""
+        """``head`` holds the bytes that the caller has already read from ``file``."""
         try:
             yield from self._read(_Counted(file, self._earn, head), name)
         except EOFError:
@@ -129,7 +136,9 @@ class DumpReader:
 
 
 class _StrictInfo(tarfile.TarInfo):
-    """tarfile takes a missing or damaged header for the end of the archive, which would lose objects unnoticed."""
+    """Raises an error for a missing or damaged tar header. By default tarfile treats that as the end of the
+    archive, silently losing objects.
+    """
 
     @classmethod
     def fromtarfile(cls, archive: tarfile.TarFile) -> Any:
@@ -142,7 +151,9 @@ class _StrictInfo(tarfile.TarInfo):
 
 
 def _without_logs(stream: IO[bytes], encoding: str, name: str) -> bytes:
-    """Return the text in UTF-8, with empty lines in place of logs. Those can be huge, and need not be text."""
+    """Returns the content as UTF-8, with container logs replaced by empty lines. Logs can be huge and may be
+    binary.
+    """
     lines = io.TextIOWrapper(stream, encoding, "surrogateescape" if encoding == "utf-8" else "strict")
     kept = bytearray()
     end = tail = ""

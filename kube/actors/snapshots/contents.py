@@ -1,4 +1,6 @@
-"""What a snapshot holds, and the format of its file: a line with the version, and then JSON in gzip. Pure."""
+"""The contents of a snapshot and its file format: a version line followed by gzipped JSON. This module does
+no I/O.
+"""
 
 import gzip
 import io
@@ -25,16 +27,18 @@ OF_PROCESSES: Final = (
     b"/registry/leases/kube-system/kube-controller-manager",
     b"/registry/leases/kube-system/kube-scheduler",
 )
-"""The prefixes of keys that name the original's processes. A copy would wait until their leases have expired."""
+"""The prefixes of lease keys held by the original cluster's processes. They are omitted, or a copy would wait
+for them to expire.
+"""
 _MAX_VALUE_BYTES: Final = 16 << 20
 _MAX_BYTES: Final = 12 << 30
-"""The 8 GiB that etcd recommends as its largest size, in base64."""
+"""The maximum unpacked size: etcd's recommended limit of 8 GiB, plus base64 overhead."""
 _COPIES: Final = 1.75
-"""The JSON and the values that are decoded from its base64 are in memory at the same time."""
+"""The ratio of peak memory to JSON size, as the JSON and its base64-decoded values are in memory together."""
 
 
 class Settings(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The arguments of ``Cluster`` that a copy inherits. None leaves the default."""
+    """The ``Cluster`` arguments that a copy inherits from a snapshot. None means the default."""
 
     cluster_cidr: str | None = None
     controllers: Sequence[str] | None = None
@@ -51,19 +55,21 @@ class Settings(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Contents(Struct, frozen=True, kw_only=True):
-    """Later releases must read the files of this one, so a new field needs a default."""
+    """The data in a snapshot. New fields need a default, so that files from older releases remain
+    readable.
+    """
 
     revision: int
-    """Later than that of every key."""
+    """A store revision greater than that of every key."""
     keys: tuple[KeyValue, ...]
     leases: tuple[LeaseSnapshot, ...] = ()
-    """Those of the keys, with the seconds that they have left."""
+    """The leases attached to ``keys``, with their remaining TTL in seconds."""
     nodes: tuple[KubeletConfig, ...] = ()
     killed: tuple[KubeletConfig, ...] = ()
     """The nodes that are switched off."""
     settings: Settings = Settings()
     time: float = 0.0
-    """The cluster's wall time."""
+    """The cluster's wall clock time when the snapshot was taken."""
 
 
 def encode(contents: Contents) -> bytes:
@@ -71,8 +77,8 @@ def encode(contents: Contents) -> bytes:
 
 
 def _unpack(packed: bytes, name: str) -> bytearray:
-    """Gzip can expand a thousandfold, and so can a valid snapshot. So the limits are those of a store and of the
-    memory. The first pass only measures, so that a file beyond them takes no memory.
+    """Decompresses a snapshot. Valid snapshots can compress 1000 times, so the size is limited by store
+    capacity and memory, not by ratio. A first pass only measures, so an oversized file uses no memory.
     """
     size = 0
     with gzip.GzipFile(fileobj=io.BytesIO(packed)) as file:
@@ -102,7 +108,9 @@ def _memory() -> float:
 
 
 def decode(data: bytes, name: str) -> Contents:
-    """``data`` begins with MAGIC. Raises ValueError, whose text calls the file ``name``."""
+    """Decodes a snapshot file's ``data``, which must begin with MAGIC. Raises ValueError, using ``name`` in
+    the message.
+    """
     version, _, packed = data.removeprefix(MAGIC).partition(b"\n")
     if not version.isdigit():
         raise ValueError(f"{name} is damaged: its first line does not end with the number of a format")

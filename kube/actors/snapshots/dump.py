@@ -1,6 +1,7 @@
-"""Turns the output of ``kubectl get -A -o yaml`` into the contents of a snapshot. Pure.
+"""Converts the output of ``kubectl get -A -o yaml`` into the contents of a snapshot. This module does no I/O.
 
-The objects go into the store as they are, without admission and validation, which they have passed in their cluster.
+Objects are stored as they are, skipping admission and validation, which they already passed in the original
+cluster.
 """
 
 import re
@@ -37,7 +38,9 @@ from kube.store.kv import KeyValue
 from kube.store.lease import LeaseSnapshot
 
 _END_OF_LIST: Final = re.compile(r"^kind: List\n((?:metadata:.*\n)(?: .*\n)*)(?=apiVersion:)", re.MULTILINE)
-"""Where a further ``kubectl get >> FILE`` begins. kubectl writes no separator there."""
+"""Matches the boundary between outputs appended with ``kubectl get >> FILE``, where kubectl writes no
+separator.
+"""
 _OF_CLUSTER_INFO: Final = re.compile(rb'kind"?: *"?ReplicationControllerList')
 _NOT_IN_CLUSTER_INFO: Final = (
     "StatefulSets, Jobs, PodDisruptionBudgets, volumes and their claims, autoscalers"
@@ -47,20 +50,22 @@ _GRADUATED: Final = {
     ("batch/v1beta1", "CronJob"): "batch/v1",
     ("policy/v1beta1", "PodDisruptionBudget"): "policy/v1",
 }
-"""Versions of old clusters that have the fields of their successors."""
+"""Maps removed beta API versions to the stable versions that have the same fields."""
 _DEFINITION: Final = ("apiextensions.k8s.io/v1", "CustomResourceDefinition")
 _EXAMPLE: Final = "kubectl get -A -o yaml all,nodes"
 
 
 def convert(data: bytes, name: str) -> tuple[Contents, list[str]]:
-    """Return the contents, and the notes for the user. Raises ValueError, whose text calls the file ``name``."""
+    """Returns the snapshot contents for a dump, and notes for the user. Raises ValueError, using ``name`` in
+    the message.
+    """
     return convert_all(((name, data),), name)
 
 
 def convert_all(
     files: Iterable[tuple[str, bytes]], name: str, skipped: Iterable[str] = ()
 ) -> tuple[Contents, list[str]]:
-    """Like ``convert``, for several texts with their names. ``skipped`` is read after ``files``."""
+    """Like ``convert``, but for several (name, content) pairs. ``skipped`` is consumed after ``files``."""
     items, inventory, is_cluster_info = list[sources.Item](), Inventory(), False
     for file, data in files:
         items += _items(data, file)
@@ -90,7 +95,7 @@ def convert_all(
 
 def _items(data: bytes, name: str) -> list[sources.Item]:
     def separate(end: re.Match[str]) -> str:
-        """The text keeps its line numbers."""
+        """Inserts a YAML document separator while preserving line numbers."""
         return "kind: List" + "\n" * end[1].count("\n") + "---\n"
 
     try:
@@ -129,7 +134,9 @@ def _name_in(tree: Mapping[str, Any]) -> str:
 
 
 def _serve_definitions(inventory: Inventory) -> None:
-    """Add the rows of custom resources. Without its webhook, a definition stores the version that kubectl has dumped."""
+    """Registers the resources of the dump's CRDs. Conversion webhooks are removed, so such CRDs store the
+    version that kubectl dumped.
+    """
     for found in inventory.of(CustomResourceDefinition):
         definition, spec = found, found.spec
         if spec.conversion is not None and spec.conversion.strategy == "Webhook":
@@ -151,7 +158,9 @@ def _serve_definitions(inventory: Inventory) -> None:
 
 
 def _disconnect(inventory: Inventory) -> None:
-    """Remove what makes an API server call other servers."""
+    """Removes webhook configurations and aggregated APIServices, so that the copy doesn't call external
+    servers.
+    """
     for obj in inventory.all():
         is_webhook = isinstance(obj, MutatingWebhookConfiguration | ValidatingWebhookConfiguration)
         if is_webhook or (isinstance(obj, APIService) and obj.spec.service is not None):
@@ -162,7 +171,9 @@ def _disconnect(inventory: Inventory) -> None:
 
 
 def _forget_missing_owners(inventory: Inventory) -> None:
-    """The garbage collector would delete their dependents."""
+    """Removes references to owners that the dump lacks, so that the garbage collector doesn't delete the
+    dependents.
+    """
     uids = {obj.metadata.uid for obj in inventory.all()}
     for obj in inventory.all():
         owners = obj.metadata.owner_references
@@ -178,15 +189,17 @@ def _forget_missing_owners(inventory: Inventory) -> None:
 
 
 def _service_range(inventory: Inventory) -> str | None:
-    """That of the ServiceCIDR ``kubernetes``, or else a network that has all cluster IPs. None stands for the default."""
+    """Returns the range of the ``kubernetes`` ServiceCIDR, or else a network containing all cluster IPs.
+    Returns None if the default range fits.
+    """
     for found in inventory.of(ServiceCIDR):
         for cidr in found.spec.cidrs if found.metadata.name == "kubernetes" else ():
-            with suppress(ValueError):  # it is for IPv6
+            with suppress(ValueError):  # skip IPv6 CIDRs
                 return str(IPv4Network(cidr))
     addresses = {}
     for service in inventory.of(Service):
         for ip in service.spec.cluster_ips or (service.spec.cluster_ip,):
-            with suppress(ValueError):  # the Service is headless, or the address is one of IPv6
+            with suppress(ValueError):  # skip headless Services and IPv6 addresses
                 addresses[name_of(service)] = IPv4Address(ip)
     usual = IPv4Network(DEFAULT_CIDR)
     if addresses.get("default/kubernetes", usual[1]) == usual[1] and all(
@@ -209,7 +222,9 @@ def _controllers(inventory: Inventory) -> tuple[str, ...] | None:
 
 
 def _contents(inventory: Inventory) -> Contents:
-    """The objects get new resourceVersions. An object that expires has a lease whose id is its time to live."""
+    """Builds the snapshot contents with new resourceVersions. Objects with a TTL get a lease whose ID equals
+    that TTL.
+    """
     keys = [
         KeyValue(
             key, Codec(row.objects).encode(with_metadata(obj, "resource_version", "")), at, at, 1, row.ttl

@@ -1,4 +1,6 @@
-"""The objects of a dump while they are prepared for a copy, and the notes about what was done to them. Pure."""
+"""Holds a dump's objects while they are converted to a snapshot, with notes on what was changed. This module
+does no I/O.
+"""
 
 from collections.abc import Iterator
 from typing import Any, Final, TypeVar
@@ -14,11 +16,11 @@ class Inventory:
     def __init__(self) -> None:
         self.table = builtin_table()
         self.stored: dict[bytes, tuple[Resource, Any]] = {}
-        """Each object with its row, by its key in the store."""
+        """Maps each storage key to the object's resource and the object."""
         self._notes: dict[str, dict[str, None]] = {}
 
     def put(self, obj: Any) -> None:
-        """Add an object with its defaults, or replace the one with its name."""
+        """Applies defaults to an object and adds it, replacing any object of the same kind and name."""
         row = self._row(obj)
         self.stored[self._key(obj)] = row, row.objects.default(obj)
 
@@ -36,7 +38,7 @@ class Inventory:
         return [obj for _, obj in self.stored.values() if type(obj) is kind]
 
     def note(self, sentence: str, name: str) -> None:
-        """Notes with the same sentence become one, with a list of the names."""
+        """Records a note for the user about the named object. Notes with the same sentence are merged."""
         self._notes.setdefault(sentence, {})[name] = None
 
     def notes(self) -> Iterator[str]:
@@ -54,5 +56,5 @@ class Inventory:
 
 
 def name_of(obj: Any) -> str:
-    """``NAMESPACE/NAME``, or only the name."""
+    """Returns ``NAMESPACE/NAME``, or just the name for a cluster-scoped object."""
     return f"{obj.metadata.namespace}/{obj.metadata.name}".removeprefix("/")

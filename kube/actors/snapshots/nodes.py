@@ -1,4 +1,4 @@
-"""The simulated machines for the Nodes of a dump. Pure."""
+"""Builds simulated kubelet configurations for the Nodes of a dump. This module does no I/O."""
 
 from msgspec.structs import replace
 
@@ -11,17 +11,19 @@ from kube.kubelet.config import KubeletConfig
 
 
 def simulate(inventory: Inventory) -> tuple[tuple[KubeletConfig, ...], tuple[KubeletConfig, ...]]:
-    """Return the machines that run, and those that are off because their Node is not Ready."""
+    """Returns the kubelet configurations of the running nodes, and of the nodes that stay off because they
+    are not Ready.
+    """
     running: list[KubeletConfig] = []
     killed: list[KubeletConfig] = []
     ranges, nodes = CidrSet("", 24), inventory.of(Node)
     for node in nodes:
         ranges.occupy(node.spec.pod_cidr)
     for node in nodes:
-        # Many network plugins need no range, but a simulated node is not Ready without one.
+        # Many CNI plugins don't use a pod CIDR, but a simulated node needs one to become Ready.
         cidrs = node.spec.pod_cidrs or (node.spec.pod_cidr or ranges.allocate() or "",)
         spec = replace(node.spec, pod_cidr=cidrs[0], pod_cidrs=cidrs)
-        # Without the kubelet's port, the API server never connects to the real machine.
+        # Clear the kubelet's port, so that the API server never connects to the real machine.
         copy = replace(node, spec=spec, status=replace(node.status, daemon_endpoints=NodeDaemonEndpoints()))
         try:
             config = described_config(copy, KubeletConfig(node_name=node.metadata.name, runtime="simulated"))

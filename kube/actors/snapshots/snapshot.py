@@ -1,4 +1,4 @@
-"""``Snapshot``, as users see it."""
+"""The public ``Snapshot`` class."""
 
 import os
 from collections.abc import Mapping, Sequence
@@ -21,26 +21,28 @@ class SnapshotError(ConfigurationError):
 class Snapshot:
     """The objects and nodes of a cluster at one moment. ``Cluster(snapshot=snapshot)`` starts a copy.
 
-    It comes from ``Cluster.snapshot`` or ``Snapshot.load``, and never changes.
+    Create one with ``Cluster.snapshot`` or ``Snapshot.load``. Snapshots are immutable.
     """
 
     def __init__(
         self, contents: Contents, *, unsaved: Mapping[str, Any] = EMPTY_MAP, notes: Sequence[str] = ()
     ) -> None:
-        """``unsaved`` has further arguments of ``Cluster`` for copies, which a file does not keep."""
+        """``unsaved`` holds additional ``Cluster`` arguments that copies inherit but that are not written to
+        a file.
+        """
         if not isinstance(cast("object", contents), Contents):
             raise TypeError("a snapshot comes from await cluster.snapshot() or from Snapshot.load(path)")
         self.contents = contents
         self.time = contents.time
-        """When it was taken, in seconds since the epoch on the cluster's clock. 0 for a dump."""
+        """When the snapshot was taken, in seconds since the epoch on the cluster's clock, or 0 for a dump."""
         self.notes = tuple(notes)
-        """For a dump: one sentence for each thing that was left out, added or changed."""
+        """Sentences describing what was omitted, added or changed while importing a dump."""
         self._unsaved = unsaved
 
     @classmethod
     def load(cls, path: str | os.PathLike[str]) -> Self:
         """Read a saved snapshot, or a dump of a real cluster from ``kubectl get -A -o yaml``, ``-o json``,
-        ``kubectl cluster-info dump`` or Velero. A dump may be a file, a folder, or a gzip or tar archive.
+        ``kubectl cluster-info dump`` or Velero. A dump may be a file, a directory, or a gzip or tar archive.
 
         Raises SnapshotError, and OSError for a file that can't be read.
         """
@@ -50,7 +52,7 @@ class Snapshot:
                 head = b"" if file is None else file.read(len(MAGIC))
                 if file is not None and head == MAGIC:
                     return cls(decode(head + file.read(), name))
-                from kube.actors.snapshots import archives, dump  # noqa: PLC0415  # with YAML and many kinds
+                from kube.actors.snapshots import archives, dump  # noqa: PLC0415  # imports YAML and many API types
 
                 reader = archives.DumpReader(name)
                 texts = reader.read_folder(path) if file is None else reader.read_file(file, name, head)
@@ -60,7 +62,8 @@ class Snapshot:
         return cls(contents, notes=notes)
 
     def save(self, path: str | os.PathLike[str]) -> None:
-        """Replace the file atomically. It has the Secrets and the cluster's keys, so only its owner can read it.
+        """Write the snapshot to a file atomically. The file contains Secrets and the cluster's keys, so only
+        its owner can read it.
 
         Raises OSError.
         """
@@ -68,14 +71,14 @@ class Snapshot:
 
     @property
     def settings(self) -> dict[str, Any]:
-        """The arguments of ``Cluster`` that a copy has unless it is given others."""
+        """The default ``Cluster`` arguments for a cluster started from this snapshot."""
         inherited = {
             name: value for name, value in asdict(self.contents.settings).items() if value is not None
         }
         return {"nodes": 0, **inherited, **self._unsaved}
 
     def __bytes__(self) -> bytes:
-        """The content of its file."""
+        """Return the snapshot in its file format."""
         return encode(self.contents)
 
     def __repr__(self) -> str:

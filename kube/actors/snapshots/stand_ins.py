@@ -1,4 +1,6 @@
-"""Adds the objects that the pods of a partial dump need, as after ``kubectl get all``. Pure."""
+"""Adds placeholders for objects that pods need but a partial dump, such as ``kubectl get all``, lacks. This
+module does no I/O.
+"""
 
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
@@ -34,11 +36,13 @@ _OF_EVERY_CLUSTER: Final[Mapping[type, tuple[str, ...]]] = {
     PriorityClass: ("system-cluster-critical", "system-node-critical"),
     ServiceAccount: ("", "default"),
 }
-"""The copy makes these itself."""
+"""The names of objects that every cluster creates itself, which need no placeholder."""
 
 
 def add(inventory: Inventory) -> None:
-    """If the dump has other objects of a kind, a missing one is missing in the real cluster too, and gets no stand-in."""
+    """Adds placeholders for missing objects. Kinds that appear in the dump are skipped, because those objects
+    are missing in the real cluster too.
+    """
     present = {type(obj) for obj in inventory.all()}
     wanted: dict[tuple[type, str], Any] = {}
     for obj in (each for namespace, spec in _pod_specs(inventory) for each in _needed(namespace, spec)):
@@ -58,7 +62,9 @@ def add(inventory: Inventory) -> None:
 
 
 def identified(obj: Any, inventory: Inventory) -> Any:
-    """The object with a uid, and with the creation time of another object of the dump."""
+    """Returns the object with a generated UID and a creation time borrowed from another object in the
+    dump.
+    """
     _, first = next(iter(inventory.stored.values()))
     uid = str(uuid5(NAMESPACE_URL, f"{obj.kind}/{name_of(obj)}"))
     return replace(
@@ -82,7 +88,9 @@ def _nodes(inventory: Inventory) -> Iterator[Node]:
 
 
 def _pod_specs(inventory: Inventory) -> Iterator[tuple[str, PodSpec]]:
-    """Pods come first, because admission has given them the values of their classes."""
+    """Yields the namespace and spec of all pods and pod templates. Pods come first, because admission has
+    filled in their priority and overhead.
+    """
     for pod in inventory.of(Pod):
         yield pod.metadata.namespace, pod.spec
     for obj in inventory.all():
@@ -93,7 +101,7 @@ def _pod_specs(inventory: Inventory) -> Iterator[tuple[str, PodSpec]]:
 
 
 def _needed(namespace: str, spec: PodSpec) -> Iterator[Any]:
-    """The smallest objects with which such a pod is admitted and starts."""
+    """Yields the minimal objects needed for a pod with this spec to be admitted and start."""
     yield ServiceAccount(metadata=ObjectMeta(name=spec.service_account_name, namespace=namespace))
     if spec.priority_class_name:
         meta = ObjectMeta(name=spec.priority_class_name)

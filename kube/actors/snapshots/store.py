@@ -1,4 +1,4 @@
-"""Reads the keys of a snapshot from a store, and starts the store of a copy with them."""
+"""Reads a snapshot's keys from a store, and restores them into a new store."""
 
 import math
 from collections.abc import Iterator, Mapping
@@ -26,7 +26,7 @@ _PAGE: Final = 1000
 
 
 async def read(store: Store, others: Mapping[bytes, bytes]) -> Contents:
-    """The objects of one revision, and ``others`` as further keys. Raises StoreError."""
+    """Returns all objects at the current revision, plus the extra keys in ``others``. Raises StoreError."""
     revision, start = await store.current_revision(), _OBJECTS
     keys = [KeyValue(key, value, revision, revision, 1, 0) for key, value in others.items()]
     while True:
@@ -37,15 +37,15 @@ async def read(store: Store, others: Mapping[bytes, bytes]) -> Contents:
         start = page.kvs[-1].key + b"\0"
     leases = {}
     for lease in sorted({kv.lease for kv in keys} - {0}):
-        with suppress(LeaseNotFoundError):  # it has just expired, and its keys with it
+        with suppress(LeaseNotFoundError):  # the lease just expired, so its keys are dropped
             leases[lease] = LeaseSnapshot(lease, math.ceil((await store.time_to_live(lease)).ttl))
     alive = tuple(kv for kv in keys if not kv.lease or kv.lease in leases)
     return Contents(revision=revision + 1, keys=alive, leases=tuple(leases.values()))
 
 
 def restore(front: Front, contents: Contents, encryption: bytes, chance: Chance) -> None:
-    """Give the members of a new store in memory their first state, before they start. ``encryption`` is the copy's
-    EncryptionConfiguration. Raises SnapshotError if that can't read the values.
+    """Loads a snapshot into a new in-memory store before its members start. Raises SnapshotError if the
+    EncryptionConfiguration ``encryption`` can't decrypt the values.
     """
     keys = contents.keys
     if encryption:
@@ -56,7 +56,7 @@ def restore(front: Front, contents: Contents, encryption: bytes, chance: Chance)
 
 
 def load(front: Front, revision: int, keys: tuple[KeyValue, ...], leases: tuple[LeaseSnapshot, ...]) -> None:
-    """Like ``restore``, but the values stay as they are."""
+    """Loads keys and leases into a new store as they are, without encrypting or checking them."""
     state = StateSnapshot(KVSnapshot(revision, revision, revision, keys), leases)
     for replica in front.all():
         replica.storage.apply_snapshot(Snapshot(1, 1, ConfState(front.voters), state))
@@ -64,7 +64,9 @@ def load(front: Front, revision: int, keys: tuple[KeyValue, ...], leases: tuple[
 
 
 def _encrypted(keys: tuple[KeyValue, ...], configuration: bytes, chance: Chance) -> Iterator[KeyValue]:
-    """Encrypt the plain values as the configuration asks, and check that it can read the others."""
+    """Encrypts plaintext values according to the configuration, and checks that it can decrypt already
+    encrypted values.
+    """
     from kube.apiserver.storage import encryption_configuration  # noqa: PLC0415  # few clusters encrypt
 
     encryption = encryption_configuration.read(configuration)
@@ -73,7 +75,8 @@ def _encrypted(keys: tuple[KeyValue, ...], configuration: bytes, chance: Chance)
         if not kv.key.startswith(_OBJECTS):
             yield kv
             continue
-        # The prefix of a custom resource is its group and plural. A built-in one has one or two parts.
+        # A custom resource's key prefix is its group and plural. A built-in resource's prefix has one or two
+        # segments.
         first, second, *_ = *kv.key.removeprefix(_OBJECTS).decode(errors="replace").split("/"), ""
         group, plural = builtin.get(f"{first}/{second}") or builtin.get(first) or (first, second)
         transformer = encryption.transformer(group, plural, chance.token)

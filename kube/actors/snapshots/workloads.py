@@ -1,4 +1,6 @@
-"""Keeps the pods of a dump as they are, where controllers and simulated containers would change them. Pure."""
+"""Adjusts a dump so that controllers and simulated containers leave its pods in their current state. This
+module does no I/O.
+"""
 
 from collections.abc import Iterator
 from typing import Final
@@ -19,7 +21,7 @@ from kube.kubelet.node.runtime_helper import simulated_variables
 from kube.kubelet.simulated.resumed_pods import containers_of
 
 _LONGEST_KEY: Final = 63
-"""For the part of an annotation's key after the slash."""
+"""The maximum length of the name part of an annotation key, after the slash."""
 
 
 def keep_in_place(inventory: Inventory) -> None:
@@ -37,8 +39,8 @@ def keep_in_place(inventory: Inventory) -> None:
 
 
 def _restate_revisions(inventory: Inventory) -> None:
-    """A StatefulSet replaces its pods unless a revision with their name has exactly its template. The revision may be
-    missing, or lack the defaults of this version of Kubernetes.
+    """Updates or creates each StatefulSet's ControllerRevision to match its template exactly, so that its
+    pods are not replaced. The dumped revision may be missing or lack this version's defaults.
     """
     known = {(each.metadata.namespace, each.metadata.name): each for each in inventory.of(ControllerRevision)}
     for owner in inventory.of(StatefulSet):
@@ -54,7 +56,9 @@ def _restate_revisions(inventory: Inventory) -> None:
 
 
 def _script(pod: Pod) -> Iterator[tuple[str, str, str]]:
-    """The key, container and value of the annotations with which containers go on running, failing or being unready."""
+    """Yields (key, container, value) for the simulation annotations that keep each container running, failing
+    or unready, as in the dump.
+    """
     for container, type_, status in containers_of(pod):
         name, state = container.name, status.state
         reason = state.waiting.reason if state.waiting else ""

@@ -1,4 +1,6 @@
-"""The CEL expressions of admission webhooks and policies: their variables, types and compilation. Pure.
+"""The variables, types and compilation of CEL expressions in admission webhooks and policies. This package
+does no I/O.
 
-Validation compiles them when a webhook or policy is written, and the API server when it applies one.
+Expressions are compiled during validation, when a webhook or policy is written, and again when the API server
+applies it.
 """

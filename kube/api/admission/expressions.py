@@ -31,16 +31,16 @@ class Expression(Struct, frozen=True):
     source: str
     program: Program | None
     fault: str = ""
-    """Why there is no program."""
+    """The compilation error, if ``program`` is None."""
 
 
 class Compiler:
-    """`params`: the policy has parameters. `composed`: expressions may use the variable `variables`. `known` has the
-    types of variables that could otherwise be anything. `without` are functions that expressions may not call.
+    """Compiles admission CEL expressions. `params` and `composed` declare the variables `params` and
+    `variables`. `known` gives types to otherwise dynamic variables. `without` lists forbidden functions.
     """
 
     asks = False
-    """Whether an expression asks authorizers."""
+    """Whether any compiled expression uses the `authorizer` variable."""
 
     def __init__(
         self,
@@ -60,12 +60,14 @@ class Compiler:
             self._variables["variables"] = Type(Kind.OBJECT, VARIABLES, fields=self._fields)
 
     def compile(self, source: str, returns: Sequence[Type], *, authorizer: bool = True) -> Expression:
-        """An expression that has one of the types `returns`; any type if that is empty."""
+        """Compiles an expression whose result must have one of the types in `returns`, or any type if
+        `returns` is empty.
+        """
         variables = self._variables | _AUTHORIZER if authorizer else self._variables
         return self._compile(Environment(variables), source, returns)
 
     def compile_patch(self, source: str, kind: str) -> Expression:
-        """An expression that makes a patch. `kind` is the mutation's patchType."""
+        """Compiles a mutation's patch expression. `kind` is the mutation's patchType."""
         environment = patch_environment(self._variables | _AUTHORIZER, source)
         return self._compile(environment, source, (PATCHES[kind],))
 
@@ -92,6 +94,8 @@ class Compiler:
 
 
 def _name(kind: Type) -> str:
-    """The name of a type at run time, which differs from the one in compile errors: `null_type`, not `null`."""
+    """Returns a type's runtime name, which differs from its name in compile errors: `null_type`, not
+    `null`.
+    """
     inner = ", ".join(map(_name, kind.parameters))
     return f"{kind.name}({inner})" if inner else kind.name

@@ -1,6 +1,6 @@
-"""The types of kinds, by which the expressions of policies are checked.
+"""The CEL types of Kubernetes kinds, used to type-check policy expressions.
 
-Those of built-in kinds are those that upstream derives from its OpenAPI schemas, in which maps and lists of
+The types of built-in kinds match what upstream derives from its OpenAPI schemas, where maps and lists of
 quantities have no type.
 """
 
@@ -47,7 +47,7 @@ _SCALARS: Final[Mapping[str, Type | None]] = {
 
 
 class _Fields(Mapping[str, Field]):
-    """The fields of a struct, whose types are made when an expression names them."""
+    """The fields of a Go struct. Their CEL types are built lazily on lookup."""
 
     def __init__(self, package: str, name: str, path: str) -> None:
         own = {"apiVersion": None, "kind": None} if schema.is_kind(package, name) else {}
@@ -77,12 +77,14 @@ class _Fields(Mapping[str, Field]):
 
 @cache
 def builtin_type(package: str, name: str) -> Type:
-    """Returns the type of a kind of a Go package: ``("apps/v1", "Deployment")``."""
+    """Returns the CEL type of a built-in kind, given its Go package and name: ``("apps/v1",
+    "Deployment")``.
+    """
     return Type(Kind.OBJECT, name, fields=_Fields(package, name, name))
 
 
 def custom_type(definition: JSONSchemaProps, kind: str) -> Type | None:
-    """Returns the type of a custom resource, by the schema of its version."""
+    """Returns the CEL type of a custom resource, given the schema of its version."""
     declared = declared_type(definition, kind)
     if declared is None:
         return None

@@ -1,7 +1,7 @@
-"""The types with which the expressions of MutatingAdmissionPolicies make patches: `Object{}` and `JSONPatch{}`.
+"""The CEL types that MutatingAdmissionPolicy expressions use to build patches: `Object{}` and `JSONPatch{}`.
 
-An object's type has the name of its place: `Object.spec.template{...}`. Any field may be set, because an expression can
-apply to several kinds. Source of the semantics: k8s.io/apiserver/pkg/cel/mutation.
+A nested object's type is named after its field path: `Object.spec.template{...}`. Any field may be set,
+because an expression can apply to several kinds. The behavior follows k8s.io/apiserver/pkg/cel/mutation.
 """
 
 import re
@@ -22,7 +22,7 @@ _SECOND: Final = 10**9
 
 
 class _AnyField(Mapping[str, Field]):
-    """Every field exists, and has any type."""
+    """A field mapping in which every name exists and has the type `dyn`."""
 
     def __getitem__(self, name: str) -> Field:
         return Field(DYN, name)
@@ -52,14 +52,15 @@ PATCHES: Final = {
 
 
 def patch_environment(variables: Mapping[str, Type], source: str) -> Environment:
-    """An environment with the types that the text mentions."""
+    """Returns a CEL environment that declares the `Object...` types mentioned in ``source``."""
     names = _OBJECT_NAME.findall(source)
     types = {name: Type(Kind.OBJECT, name, fields=_AnyField()) for name in names}
     return Environment(variables, types | {"JSONPatch": _OPERATION}, JSON_PATCH)
 
 
 def misplaced(node: Node, place: str = "") -> str:
-    """Returns a message about the first object whose type is not that of its place, or "" if all types are right.
+    """Returns an error for the first object literal whose type name doesn't match its field path, or an empty
+    string.
 
     The outermost object may have any type.
     """

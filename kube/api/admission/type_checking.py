@@ -16,7 +16,7 @@ from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.cel.types import Type
 
 _MOST: Final = 10
-"""Kinds of one rule that are checked."""
+"""The maximum number of kinds that are type-checked per resource rule."""
 _FAILED: Final = "compilation failed: "
 
 
@@ -100,7 +100,7 @@ def _warnings(
 
 
 def _compiler(policy: ValidatingAdmissionPolicy, kind: Type, params: Type | None) -> Callable[[str], str]:
-    """Returns a function that compiles an expression and returns its error, or an empty text."""
+    """Returns a function that compiles an expression and returns its error, or an empty string."""
     types = {"object": kind, "oldObject": kind}
     if params is not None:
         types["params"] = params

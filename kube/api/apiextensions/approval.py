@@ -1,4 +1,4 @@
-"""Custom resource definitions in Kubernetes' own groups need an annotation that links to their approval.
+"""CRDs in Kubernetes' own API groups need an annotation that links to their approval.
 
 Source of the semantics: apiextensions-apiserver's pkg/apihelpers and pkg/controller/apiapproval.
 """
@@ -16,7 +16,9 @@ _MORE: Final = "see https://github.com/kubernetes/enhancements/pull/1111"
 
 
 def approval(definition: CustomResourceDefinition) -> tuple[str, str]:
-    """The reason and message of the condition KubernetesAPIApprovalPolicyConformant, empty for other groups."""
+    """Returns the reason and message of the KubernetesAPIApprovalPolicyConformant condition, or empty strings
+    for unprotected groups.
+    """
     if not f".{definition.spec.group}".endswith(tuple(f".{group}" for group in _PROTECTED)):
         return "", ""
     value = definition.metadata.annotations.get(APPROVED, "")

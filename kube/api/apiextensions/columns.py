@@ -1,4 +1,4 @@
-"""The columns of a custom resource, which its definition describes by JSONPath.
+"""The printer columns of a custom resource, which its CRD defines with JSONPath.
 
 Source of the semantics: apiextensions-apiserver's pkg/registry/customresource/tableconvertor.
 """
@@ -59,11 +59,15 @@ _CELLS: Final[Mapping[str, Callable[[JsonTree, float], Any]]] = {
     "number": _number(float),
     "string": _text,
 }
-"""How the value at the path becomes a cell, by the type of the column. ``now`` is wall seconds."""
+"""Maps each column type to a function that converts a JSON value and the current Unix time to a table
+cell.
+"""
 
 
 def printer(version: CustomResourceDefinitionVersion) -> Printer:
-    """The name and the columns of the definition, or the age if it has none."""
+    """Returns a printer with the Name column and the CRD's additional columns, or Age if the CRD defines no
+    columns.
+    """
     columns = version.additional_printer_columns or (_AGE,)
     headers = [NAME.definition]
     readers: list[tuple[JSONPath, Callable[[JsonTree, float], Any]]] = []
@@ -71,7 +75,7 @@ def printer(version: CustomResourceDefinitionVersion) -> Printer:
         try:
             readers.append((jsonpath.parse(column.json_path), _CELLS[column.type]))
         except (JSONPathError, KeyError):
-            break  # upstream shows the columns before it
+            break  # as upstream, keep the columns before the invalid one
         text = f"Custom resource definition column (in JSONPath format): {column.json_path}"
         header = definition(column.name, column.description or text, column.type, format_=column.format)
         headers.append(replace(header, priority=column.priority))
@@ -84,7 +88,7 @@ def printer(version: CustomResourceDefinitionVersion) -> Printer:
 
 
 def _cell(tree: JsonTree, path: JSONPath, make: Callable[[JsonTree, float], Any], now: float) -> Any:
-    """Empty for a path that finds nothing."""
+    """Returns the cell for a JSONPath, or None if the path matches nothing."""
     try:
         found = path.find(tree)
     except JSONPathError:

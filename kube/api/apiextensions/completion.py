@@ -18,13 +18,17 @@ from kube.base.cost import spend
 _ABSENT: Final = object()
 _CONTAINERS: Final = (dict, list)
 _VALUE_BYTES: Final = 8
-"""Counted for each default beside its JSON, so that many tiny ones reach the limit too."""
+"""The overhead in bytes counted for each default in addition to its JSON, so that many tiny defaults also
+reach the size limit.
+"""
 
 
 def complete(value: JsonTree, schema: Schema | None) -> JsonTree:
-    """The value with its defaults and without unknown fields. Without a schema, objects lose all their fields.
+    """Returns the value with defaults applied and unknown fields pruned. Without a schema, all fields are
+    pruned.
 
-    Raises ApiError (413) if the defaults are larger than a body may be: each item of a list gets its own.
+    Raises ApiError (413) if the defaults exceed the request body limit, which can happen because every list
+    item is defaulted.
     """
     room = [MAX_BYTES]
     if type(value) is dict and schema is not None:
@@ -33,7 +37,9 @@ def complete(value: JsonTree, schema: Schema | None) -> JsonTree:
 
 
 def _complete(value: JsonTree, schema: Schema | None, lenient: bool, room: list[int]) -> JsonTree:
-    """``lenient``: the value's own unknown fields stay. ``room`` has the bytes that defaults may still add."""
+    """Prunes and defaults a value. With ``lenient``, its direct unknown fields are kept. ``room[0]`` is the
+    remaining byte budget for defaults.
+    """
     if type(value) is dict:
         if schema is None:
             return {} if value else value
@@ -70,7 +76,9 @@ def _complete_object(value: dict[str, Any], schema: Schema, lenient: bool, room:
 
 
 def _completed_null(schema: Schema | None, room: list[int]) -> JsonTree:
-    """A field that may not be null gets its default instead, or is removed."""
+    """Returns the replacement for a null field: None if it is nullable, otherwise its default, or ``_ABSENT``
+    to remove it.
+    """
     if schema is None or schema.keeps_null:
         return None
     return _default(schema, room) if schema.has_default else _ABSENT
@@ -104,7 +112,7 @@ def _complete_list(value: list[Any], schema: Schema | None, lenient: bool, room:
 def unknown_fields(
     value: JsonTree, schema: Schema | None, path: str = "", *, lenient: bool = False
 ) -> Iterator[str]:
-    """The paths of the fields that ``complete`` removes because the schema does not have them."""
+    """Yields the paths of the fields that ``complete`` would prune because they are not in the schema."""
     if schema is not None:
         lenient = lenient or schema.preserves_unknown
     if type(value) is dict:

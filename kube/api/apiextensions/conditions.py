@@ -1,4 +1,4 @@
-"""The status that the API server gives to a definition: its accepted names, and the conditions that follow.
+"""Computes a CRD's status: its accepted names and the resulting conditions.
 
 Source of the semantics: the controllers ``status``, ``establish`` and ``apiapproval`` of apiextensions-apiserver.
 """
@@ -29,7 +29,7 @@ TERMINATING: Final = "Terminating"
 NON_STRUCTURAL: Final = "NonStructuralSchema"
 APPROVAL: Final = "KubernetesAPIApprovalPolicyConformant"
 CLEANUP_FINALIZER: Final = "customresourcecleanup.apiextensions.k8s.io"
-"""Keeps a deleted definition until its objects are deleted."""
+"""The finalizer that keeps a deleted CRD until its custom resources are deleted."""
 
 
 def _condition(type_: str, status: str, reason: str, message: str) -> Condition:
@@ -63,7 +63,7 @@ OVERLAPPING: Final = _deleted(
     "OverlappingBuiltInResource", "instances overlap with built-in resources in storage"
 )
 _BUILT_IN: Final = ("apiservices.apiregistration.k8s.io", "customresourcedefinitions.apiextensions.k8s.io")
-"""The built-in resources whose keys begin with their group, as those of custom resources do."""
+"""The built-in resources whose storage keys begin with their group, like the keys of custom resources."""
 
 _CONFLICTS: Final = (
     ("plural", "PluralConflict"),
@@ -72,7 +72,7 @@ _CONFLICTS: Final = (
     ("kind", "KindConflict"),
     ("list_kind", "ListKindConflict"),
 )
-"""The names that must be free in the group, and the reason of the condition if they are not."""
+"""Each name field that must be unique within the API group, with the condition reason for a conflict."""
 _KINDS: Final = ("kind", "list_kind")
 
 
@@ -85,12 +85,14 @@ def deletion_failed(error: str) -> Condition:
 
 
 def overlaps_built_in(definition: CustomResourceDefinition) -> bool:
-    """Whether the keys of its objects are those of a built-in resource."""
+    """Returns whether the CRD's storage keys would collide with those of a built-in resource."""
     return definition.metadata.name in _BUILT_IN
 
 
 def is_being_cleaned_up(definition: CustomResourceDefinition) -> bool:
-    """Whether its objects are to be deleted. The finalizer alone does not say so: a copied definition may have it."""
+    """Returns whether the CRD's custom resources should be deleted. The finalizer alone is not enough,
+    because a copied CRD may have it.
+    """
     meta = definition.metadata
     return meta.deletion_timestamp is not None and CLEANUP_FINALIZER in meta.finalizers
 
@@ -98,7 +100,9 @@ def is_being_cleaned_up(definition: CustomResourceDefinition) -> bool:
 def with_condition(
     status: CustomResourceDefinitionStatus, condition: Condition, now: float
 ) -> CustomResourceDefinitionStatus:
-    """The status with this condition; the same one if it has it already. ``now``: wall seconds."""
+    """Returns the status with the condition set, or the same object if nothing changes. ``now`` is Unix
+    time.
+    """
     conditions = set_condition(status.conditions, condition, from_seconds(now))
     return status if conditions is status.conditions else replace(status, conditions=conditions)
 
@@ -106,10 +110,11 @@ def with_condition(
 def next_status(
     definition: CustomResourceDefinition, group: Iterable[CustomResourceDefinition], now: float
 ) -> CustomResourceDefinitionStatus:
-    """The status with the names that are free, and its conditions; the same one if nothing changes.
+    """Returns the CRD's status with updated accepted names and conditions, or the same object if nothing
+    changes.
 
-    ``group`` has all definitions of the group. Names that they have got can't be taken. Upstream does not except
-    the definition itself: its new short name can't be its singular name.
+    ``group`` holds all CRDs of the API group, whose accepted names are taken. As upstream, that includes this
+    CRD, so a new short name can't equal its singular name.
     """
     status = definition.status
     wanted, accepted = definition.spec.names, status.accepted_names
@@ -126,7 +131,7 @@ def next_status(
     if has_condition(status.conditions, ESTABLISHED):
         return status
     if not has_condition(status.conditions, NAMES_ACCEPTED):
-        if find_condition(status.conditions, NAMES_ACCEPTED) is None:  # a client has removed it
+        if find_condition(status.conditions, NAMES_ACCEPTED) is None:  # a client removed the condition
             return status
         return with_condition(status, _NOT_ACCEPTED, now)
     is_usable = not ca_bundle_complaint(conversion_ca_bundle(definition))
@@ -136,14 +141,15 @@ def next_status(
 def with_structure(
     definition: CustomResourceDefinition, status: CustomResourceDefinitionStatus, now: float
 ) -> CustomResourceDefinitionStatus:
-    """The status with the condition NonStructuralSchema if a schema is not structural, and otherwise without it.
+    """Returns the status with the NonStructuralSchema condition added or removed, depending on the CRD's
+    schemas.
 
-    The API server accepts no such definition, but one may have been stored by an older server.
+    The API server rejects CRDs with non-structural schemas, but an older server may have stored one.
     """
     field = Field().child("spec")
     if definition.spec.preserve_unknown_fields:
         field.child("preserveUnknownFields").invalid(True, "must be false")
-    from kube.api.apiextensions.structural import validate_structural  # noqa: PLC0415  # only with a definition
+    from kube.api.apiextensions.structural import validate_structural  # noqa: PLC0415  # only needed for CRDs
 
     for at, version in field.child("versions").each(definition.spec.versions):
         if version.schema is not None and version.schema.open_api_v3_schema is not None:
@@ -156,7 +162,9 @@ def with_structure(
 
 
 def conversion_ca_bundle(definition: CustomResourceDefinition) -> bytes:
-    """Returns the CA bundle that verifies the conversion webhook. It is empty if the definition has no bundle."""
+    """Returns the CA bundle that verifies the CRD's conversion webhook, or empty bytes if there is no
+    bundle.
+    """
     conversion = definition.spec.conversion
     webhook = None if conversion is None else conversion.webhook
     config = None if webhook is None else webhook.client_config
@@ -168,7 +176,9 @@ def _negotiate(
     accepted: CustomResourceDefinitionNames,
     taken: Iterable[CustomResourceDefinitionNames],
 ) -> tuple[CustomResourceDefinitionNames, Condition]:
-    """The names that the definition gets, and the condition, which names the last conflict."""
+    """Returns the names that the CRD is granted, and a NamesAccepted condition that reports the last
+    conflict.
+    """
     resources: set[str] = set()
     kinds: set[str] = set()
     for names in taken:
@@ -187,8 +197,8 @@ def _negotiate(
 
 
 def _complaints(wanted: str | tuple[str, ...], held: str | tuple[str, ...], taken: set[str]) -> Iterator[str]:
-    """Yields an error for each wanted name that another definition has. ``held`` are the names that this
-    definition already has.
+    """Yields an error for each wanted name that is taken by another CRD. ``held`` are the names that this CRD
+    already has.
     """
     wanted, held = ((names,) if isinstance(names, str) else names for names in (wanted, held))
     for name in wanted:

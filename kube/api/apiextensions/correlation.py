@@ -1,4 +1,4 @@
-"""Finds the old value that belongs to a part of a changed object.
+"""Matches each part of an updated object with its old value, for validation ratcheting and transition rules.
 
 Source of the semantics: k8s.io/apiserver/pkg/cel/common (equality.go, maplist.go).
 """
@@ -14,7 +14,7 @@ from kube.base.cost import spend
 from kube.base.on_demand import cached_property
 
 NEVER_KEPT: Final = ("kind", "apiVersion")
-"""The fields of a whole object that must be valid also if they have not changed."""
+"""The top-level fields that are never ratcheted: they must be valid even if unchanged."""
 
 
 def element_key(element: JsonTree, schema: JSONSchemaProps) -> bytes:
@@ -24,21 +24,23 @@ def element_key(element: JsonTree, schema: JSONSchemaProps) -> bytes:
 
 
 def elements_by_key(elements: JsonTree, schema: JSONSchemaProps) -> dict[bytes, JsonTree]:
-    """Returns an empty dict for lists of other types than map. Of elements with the same key, the first counts."""
+    """Indexes a list of type map by key, keeping the first of any duplicates. Returns an empty dict for other
+    list types.
+    """
     if schema.x_kubernetes_list_type != "map" or not isinstance(elements, list):
         return {}
     return {element_key(element, schema): element for element in reversed(elements)}
 
 
 def is_unchanged(new: JsonTree, old: JsonTree, schema: Schema | None) -> bool:
-    """Whether an update may keep the value although it is invalid.
+    """Returns whether a value is unchanged, in which case ratcheting allows it to remain invalid.
 
-    The order of a list of type map does not count. An object with a field that has no schema counts as changed, and so
-    does every whole object, for the fields of its metadata.
+    The order of a list of type map is ignored. An object with a field that has no schema counts as changed;
+    this includes the root object, because of its metadata.
     """
     if schema is None:
         return False
-    if schema.is_closed and is_same(new, old):  # saves 3 % of the patches of apiserver/custom
+    if schema.is_closed and is_same(new, old):  # a 3 % speedup for patches in the apiserver/custom benchmark
         return True
     if type(new) is dict and type(old) is dict:
         spend(PART * len(new))

@@ -1,4 +1,4 @@
-"""Represents custom resources by Structs, which have typed metadata. All other fields are plain JSON trees.
+"""Represents custom resources as Structs with typed metadata. All other fields are plain JSON trees.
 
 The objects of a kind may have any fields besides ``metadata``. Each set of field names has a Struct of its own, so
 that msgspec encodes custom resources as it does built-in ones, and ``msgspec.structs.replace`` works on them. The cache
@@ -23,17 +23,18 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import DecodeError, encode
 
 TYPED: Final = ("kind", "apiVersion", "metadata")
-"""The fields that every object has. The other ones are its body."""
+"""The fields that every object has. All other fields are called its body."""
 
 _WIRE: Final = {"api_version": "apiVersion"}
 _NEEDS_ESCAPE: Final = re.compile(r'["\\\x00-\x1f]')
-"""msgspec allows no such character in the name of a Struct's field."""
+"""Matches the characters that msgspec does not allow in a Struct's field name."""
 
 
 class CustomObject(ApiStruct, frozen=True, kw_only=True, rename=_WIRE):
-    """The base of all custom resources, and the type of one without a body.
+    """The base class of all custom resources. An object with only kind, apiVersion and metadata has exactly
+    this type.
 
-    ``spec`` and ``status`` are None if the object has none, so that a caller can wait for its first status.
+    ``spec`` and ``status`` are None if they are absent, so that a caller can wait for the first status.
     """
 
     spec: ClassVar[Any] = None
@@ -44,7 +45,7 @@ class CustomObject(ApiStruct, frozen=True, kw_only=True, rename=_WIRE):
     metadata: ObjectMeta = shared(ObjectMeta)
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """The subclasses are made at run time, so pickle can't find them by name."""
+        """Supports pickling, which can't look up the dynamically created subclasses by name."""
         return custom_object, (self.kind, self.api_version, self.metadata, body_of(self))
 
 
@@ -52,7 +53,9 @@ add_hints((CustomObject,))
 
 
 def _attribute(name: str, position: int) -> str:
-    """The attribute of a field: its name if Python allows that."""
+    """Returns the Python attribute name for a field: its own name if usable, otherwise one based on its
+    position.
+    """
     usable = (
         name.isidentifier() and not iskeyword(name) and not name.startswith("_") and name != "api_version"
     )
@@ -60,11 +63,13 @@ def _attribute(name: str, position: int) -> str:
 
 
 _STRUCTS: Final[WeakValueDictionary[tuple[str, ...], type[CustomObject]]] = WeakValueDictionary()
-"""A class stays while it has objects, because objects of two classes are never equal."""
+"""A cache of Struct classes by field names. A class must stay cached while it has instances, because
+instances of different classes are never equal.
+"""
 
 
 def _struct(names: tuple[str, ...]) -> type[CustomObject]:
-    """The Struct of the objects whose body has exactly these fields. Raises DecodeError."""
+    """Returns the Struct class for objects whose body has exactly these fields. Raises DecodeError."""
     if not names:
         return CustomObject
     if (known := _STRUCTS.get(names)) is not None:
@@ -90,7 +95,7 @@ def _struct(names: tuple[str, ...]) -> type[CustomObject]:
 
 
 def custom_object(kind: str, api_version: str, metadata: ObjectMeta, body: Mapping[str, Any]) -> CustomObject:
-    """An object with these fields. They are encoded in the order of their names."""
+    """Builds a custom object. The fields of ``body`` are encoded in sorted order."""
     names = tuple(sorted(body))
     cls = _struct(names)
     values = dict(zip(cls.__struct_fields__[len(TYPED) :], map(body.get, names), strict=True))
@@ -113,5 +118,7 @@ def tree_of(obj: CustomObject) -> dict[str, Any]:
 
 
 def checked_tree(obj: CustomObject) -> dict[str, Any]:
-    """The tree for validation. It lacks the managed fields, which no schema or rule can see and which may be long."""
+    """Returns the JSON tree to validate. It omits managedFields, which can be large and is invisible to
+    schemas and rules.
+    """
     return tree_of(with_metadata(obj, "managed_fields", ()))

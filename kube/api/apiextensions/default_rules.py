@@ -1,4 +1,4 @@
-"""Checks that the defaults in the schema of a definition are valid values.
+"""Validates the default values in a CRD's schema.
 
 Source of the semantics: apiextensions-apiserver's pkg/apiserver/schema/defaulting (validation.go).
 """
@@ -19,13 +19,17 @@ from kube.apimachinery.meta.struct import NO_RAW
 _ANY_OBJECT: Final = {"apiVersion": "validation/v1", "kind": "Validation"}
 
 _Steps = tuple[str | None, ...]
-"""The way from an object to a part of its kind, apiVersion or metadata; empty for other values. None enters a list."""
+"""The path from an object to a value inside its kind, apiVersion or metadata, or empty for other values. None
+stands for a list element.
+"""
 
 
 def validate_defaults(
     schema: JSONSchemaProps, field: Field, steps: _Steps = (), *, is_root: bool = False
 ) -> None:
-    """Upstream does not look at the defaults of map entries."""
+    """Validates the schema's defaults recursively. As upstream, defaults under additionalProperties are not
+    checked.
+    """
     is_object = is_root or schema.x_kubernetes_embedded_resource
     if is_object:
         steps = ()
@@ -53,7 +57,7 @@ def _validate_default(schema: Schema, field: Field, steps: _Steps) -> None:
 
 
 def _metadata_errors(schema: Schema, field: Field, steps: _Steps) -> list[FieldError]:
-    """The error of an object that has nothing but this default."""
+    """Validates a metadata default by placing it in an otherwise empty object."""
     tree = schema.own_default
     for step in reversed(steps):
         tree = [tree] if step is None else {step: tree}
@@ -70,8 +74,8 @@ def _value_errors(schema: Schema, field: Field) -> Iterable[FieldError]:
 
 
 def _rule_errors(schema: Schema, field: Field) -> Iterable[FieldError]:
-    """A default must obey the rules when it replaces itself, and when it is new."""
-    from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # the compiler, which loads in 100 ms
+    """Evaluates the CEL rules on a default, both as an unchanged value and as a new value."""
+    from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # importing CEL takes 100 ms
 
     place, value = Field(field.name, field.parent), schema.own_default
     if rules := RuleValidator.of(schema.source, is_root=schema.is_embedded):

@@ -1,4 +1,5 @@
-"""Objects inside of custom resources (``x-kubernetes-embedded-resource``) have a kind, an apiVersion and metadata.
+"""Validates the kind, apiVersion and metadata of objects embedded in custom resources
+(``x-kubernetes-embedded-resource``).
 
 Source of the semantics: apiextensions-apiserver's pkg/apiserver/schema/objectmeta.
 """
@@ -21,14 +22,14 @@ from kube.apimachinery.serializer import STRICT, DecodeError, decode, decode_str
 from kube.base.cost import spend
 
 _WALKS: Final = 30
-"""The units of `kube.base.cost` for one field of a schema."""
+"""The cost of processing one schema field, in `kube.base.cost` units."""
 
 
 def embeds_objects(schema: JSONSchemaProps) -> bool:
-    """Whether a value of the schema can have objects inside.
+    """Returns whether the schema contains an embedded resource.
 
-    This is the first of several walks through the schema for the first object of its kind. It counts the work of
-    all, so that the first object of a schema with thousands of fields is checked outside of the event loop.
+    A kind's first object triggers several schema traversals, starting with this one. It charges the cost of
+    all of them, so that a schema with thousands of fields is processed off the event loop.
     """
     spend(_WALKS)
     parts = (*schema.properties.values(), schema.items, schema.additional_properties)
@@ -40,14 +41,14 @@ def embeds_objects(schema: JSONSchemaProps) -> bool:
 
 
 def embedded_errors(value: JsonTree, schema: Schema | None, path: Path | None = None) -> Iterator[FieldError]:
-    """The errors of all objects inside a whole object, whose own metadata is validated elsewhere."""
+    """Yields the errors of all embedded objects. The root object's metadata is validated elsewhere."""
     for part, part_schema, at in containers(value, schema, path):
         if at is not None and part_schema.is_embedded and isinstance(part, dict):
             yield from object_errors(part, at)
 
 
 def settle_embedded(value: JsonTree, schema: Schema | None, path: Path | None = None) -> Iterator[str]:
-    """Gives embedded metadata in a request its types, in place, and yields the paths of its unknown fields.
+    """Normalizes the metadata of embedded objects in place, and yields the paths of unknown metadata fields.
 
     Raises DecodeError.
     """

@@ -1,4 +1,4 @@
-"""Paths that a definition uses to name a field of its objects: `.spec.size`, `.metadata.labels['a']`.
+"""Parses the field paths used in CRDs, such as `.spec.size` and `.metadata.labels['a']`.
 
 Source of the semantics: ValidFieldPath of apiextensions-apiserver's pkg/apiserver/schema/cel.
 """
@@ -17,7 +17,9 @@ _ESCAPED: Final = dict(zip("abfnrtv'\\", "\a\b\f\n\r\t\v'\\", strict=True))
 def resolve(
     text: str, schema: JSONSchemaProps, *, brackets: bool = True
 ) -> tuple[Path, JSONSchemaProps | None]:
-    """The path, and the schema of its field. Raises ValueError. ``brackets``: whether ``['name']`` is allowed."""
+    """Returns the parsed path and the schema of its field. ``brackets`` allows the ``['name']`` syntax.
+    Raises ValueError.
+    """
     tokens = _TOKEN.findall(text)
     path, part, at = Path(""), schema, 0
     while at < len(tokens):
@@ -45,7 +47,7 @@ def resolve(
 
 
 def _quoted(tokens: list[str], at: int) -> str:
-    """The name in brackets."""
+    """Returns the unescaped name from a ``['name']`` segment. Raises ValueError."""
     if at >= len(tokens):
         raise ValueError("unexpected end of JSON path")
     token = tokens[at]

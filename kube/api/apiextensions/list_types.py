@@ -1,4 +1,4 @@
-"""Lists of the types set and map may not repeat an element or its keys.
+"""Checks that lists of type set have unique elements, and lists of type map unique keys.
 
 Source of the semantics: apiextensions-apiserver's pkg/apiserver/schema/listtype.
 """
@@ -35,7 +35,7 @@ def _repeated_keys(value: list[Any], keys: tuple[str, ...], path: Path) -> Itera
 
 
 def _repeated(values: Iterable[JsonTree], shown: list[Any], path: Path) -> Iterator[FieldError]:
-    """One error for each value that occurs again, at its second place."""
+    """Yields one error per duplicated value, at the index of its second occurrence."""
     times: dict[bytes, int] = {}
     for index, value in enumerate(values):
         key = encode(value)

@@ -1,4 +1,4 @@
-"""The objects of one version of a custom resource: how they are decoded, completed and converted."""
+"""Decodes, prunes, defaults and converts the objects of one version of a custom resource."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, Final
@@ -36,7 +36,9 @@ _GO_MAP: Final = "map[string]interface {}"
 
 
 class CustomObjects(Objects):
-    """Objects without a Struct of their own. A strategic merge patch needs one, and is refused."""
+    """The ``Objects`` implementation for custom resources. Strategic merge patches are rejected, because they
+    need a typed Struct.
+    """
 
     patch_schema = None
     must_name_kind = True
@@ -51,8 +53,8 @@ class CustomObjects(Objects):
         is_converted_by_webhook: bool = False,
         schemas: Mapping[str, JSONSchemaProps | None] = EMPTY_MAP,
     ) -> None:
-        """``api_versions`` are those of the whole definition, by default only this one. ``schemas`` has
-        their schemas.
+        """``api_versions`` lists all versions of the CRD, by default only this one. ``schemas`` maps each
+        version to its schema.
         """
         super().__init__(CustomObject)
         self._api_versions = api_versions or (api_version,)
@@ -64,7 +66,7 @@ class CustomObjects(Objects):
 
     @cached_property
     def schema(self) -> Schema:
-        """The schema of a whole object."""
+        """The root schema for this version."""
         return self._schemas[self.api_version]
 
     @cached_property
@@ -87,7 +89,7 @@ class CustomObjects(Objects):
 
     @cached_property
     def embeds(self) -> bool:
-        """Whether the objects can have other objects inside."""
+        """Whether the schema contains an embedded resource."""
         return self.source is not None and embeds_objects(self.source)
 
     @cached_property
@@ -105,17 +107,19 @@ class CustomObjects(Objects):
         return super().misfit(obj)
 
     def _can_read(self, api_version: str) -> bool:
-        """Objects stay in the version that they were written in until they change."""
+        """Returns whether the CRD has this version. Objects stay in the version they were written in until
+        they are updated.
+        """
         return api_version in self._api_versions
 
     def convert(self, obj: Any) -> Any:
-        """The object in this version, without the fields that only the other one has. Upstream sets no
-        defaults here.
+        """Converts the object to this version and prunes fields that this version lacks. As upstream, no
+        defaults are applied.
         """
         return self.prune(replace(obj, api_version=self.api_version))
 
     def prune(self, obj: Any) -> Any:
-        """The object without unknown fields and forbidden nulls."""
+        """Returns the object without unknown fields and without nulls in non-nullable fields."""
         return _completed(obj, self._pruning)
 
     @cached_property
@@ -131,7 +135,7 @@ class CustomObjects(Objects):
         mode: str = IGNORE,
         *,
         encoded: bool = False,
-        converts: bool = False,  # noqa: ARG002  # untyped objects stay as they are
+        converts: bool = False,  # noqa: ARG002  # custom objects need no conversion
     ) -> Decoded[Any]:
         decoded = self._decode(data, mode, encoded=encoded)
         tree = body_of(decoded.object)
@@ -143,7 +147,7 @@ class CustomObjects(Objects):
         return Decoded(decoded.object, (*decoded.problems, *problems))
 
     def _decode(self, data: bytes, mode: str, *, encoded: bool = False) -> Decoded[Any]:
-        """The object with all its fields."""
+        """Decodes an object without pruning unknown fields."""
         decoded = decode_tree(data, mode, encoded=encoded)
         tree = decoded.object
         if not isinstance(tree, dict):
@@ -155,9 +159,10 @@ class CustomObjects(Objects):
         return Decoded(obj, (*decoded.problems, *_within_metadata(metadata.problems)))
 
     def default(self, obj: Any) -> Any:
-        """The object without unknown fields, and with the defaults of its schema.
+        """Returns the object with unknown fields pruned and schema defaults applied.
 
-        One that is stored in another version stays in it, because this version may lack some of its fields.
+        An object stored in another version uses that version's schema, because this version may lack some of
+        its fields.
         """
         return _completed(obj, self._schemas.get(obj.api_version, self.schema))
 
@@ -193,7 +198,9 @@ class CustomObjects(Objects):
         return None
 
     def changes(self, old: Any, new: Any) -> bytes:
-        """A webhook's conversion of a field may depend on all others."""
+        """Encodes the difference between two objects. With a conversion webhook it encodes both in full,
+        because any field may affect the others.
+        """
         return encode((old, new)) if self.is_converted_by_webhook else b"".join(self.differing(old, new))
 
     def differing(self, old: Any, new: Any) -> tuple[bytes, bytes]:
@@ -213,7 +220,9 @@ def _completed(obj: CustomObject, schema: Schema) -> CustomObject:
 
 
 def _within_metadata(problems: tuple[str, ...]) -> Iterator[str]:
-    """Unknown fields of the metadata, with their whole paths. Repeated ones are known from the whole object."""
+    """Yields the unknown-field problems, prefixed with ``metadata.``. Duplicate fields are already reported
+    for the whole object.
+    """
     for problem in problems:
         kind, _, path = problem.partition(' field "')
         if kind == "unknown":
@@ -221,7 +230,7 @@ def _within_metadata(problems: tuple[str, ...]) -> Iterator[str]:
 
 
 def _text(tree: dict[str, JsonTree], name: str) -> str:
-    """Takes a text out of the object; null is an empty one. Raises DecodeError."""
+    """Removes and returns a string field, treating null as an empty string. Raises DecodeError."""
     value = tree.pop(name, None)
     if value is None:
         return ""

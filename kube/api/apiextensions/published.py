@@ -17,7 +17,9 @@ _NOT_IN_V2: Final = ("allOf", "anyOf", "oneOf", "not", "default", "externalDocs"
 
 
 def published_schema(version: CustomResourceDefinitionVersion, builder: SchemaBuilder) -> Schema:
-    """The schema of an object. ``builder`` writes the definitions that it refers to."""
+    """Returns the OpenAPI schema of a CRD version. ``builder`` collects the OpenAPI definitions that it
+    references.
+    """
     source = None if version.schema is None else version.schema.open_api_v3_schema
     found: Schema = {"type": "object"}
     if source is not None and (builder.v3 or not source.x_kubernetes_preserve_unknown_fields):
@@ -31,7 +33,7 @@ def published_schema(version: CustomResourceDefinitionVersion, builder: SchemaBu
 
 
 def _publish(schema: Schema, builder: SchemaBuilder) -> None:
-    """Rewrite the schema and those of the values inside, from the outside in."""
+    """Rewrites a schema and its nested schemas in place for publication, top-down."""
     _unfold(schema)
     if not builder.v3:
         _to_v2(schema)
@@ -59,7 +61,7 @@ def _unfold(schema: Schema) -> None:
 
 
 def _to_v2(schema: Schema) -> None:
-    """Remove what older clients would misunderstand."""
+    """Removes the schema keywords that OpenAPI v2 clients would misinterpret."""
     gone: list[str] = [name for name in _NOT_IN_V2 if name in schema]
     if schema.get("nullable"):
         gone += ("type", "nullable", "items", "properties")

@@ -1,4 +1,4 @@
-"""The rows of the resource table that a definition adds, one for each served version."""
+"""Builds the resource table entries for a CRD, one for each served version."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -22,14 +22,14 @@ from kube.apimachinery.serializer import encode
 from kube.apimachinery.version import version_priority
 
 _VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update", "watch")
-"""In the order in which discovery gives them."""
+"""The supported verbs, in the order in which discovery lists them."""
 _VERBS_AT_THE_END = ("delete", "deletecollection", "get", "list", "watch")
-"""While the definition is being deleted."""
+"""The verbs that discovery lists while the CRD is being deleted."""
 _READ_WRITE = ("get", "patch", "update")
 
 
 class CustomStatus(Subresource, frozen=True, kw_only=True):
-    """The subresource ``status``, whose bodies are whole objects."""
+    """The ``status`` subresource of a custom resource. Its request bodies are complete objects."""
 
     own_objects: CustomObjects
 
@@ -43,20 +43,18 @@ class CustomStatus(Subresource, frozen=True, kw_only=True):
 
 
 class CustomResource(Resource, frozen=True, kw_only=True):
-    """The row of a custom resource."""
+    """The resource table entry for one version of a custom resource."""
 
     own_objects: CustomObjects
     definition: CustomResourceDefinitionVersion
     revision: str
-    """Changes with the definition."""
+    """An identifier that changes whenever the CRD's UID or generation changes."""
     home_version: str
-    """Names the version in which objects are stored. The row of every other version has a storage that
-    converts them.
-    """
+    """The CRD's storage version. Other versions are converted to and from it."""
     is_terminating: bool = False
-    """Whether the definition is being deleted."""
+    """Whether the CRD is being deleted."""
     is_announced: bool = True
-    """Whether discovery names the resource, as it does for established definitions."""
+    """Whether the resource is listed in discovery, which is the case once its CRD is established."""
 
     @property
     def announced_verbs(self) -> tuple[str, ...]:
@@ -94,8 +92,8 @@ class CustomResource(Resource, frozen=True, kw_only=True):
 
 
 def is_served(definition: CustomResourceDefinition) -> bool:
-    """Whether the API server has accepted the names of the definition, now or earlier, and its objects have
-    keys of their own.
+    """Returns whether the CRD's names were ever accepted and its storage keys don't collide with a built-in
+    resource.
     """
     is_accepted = is_true(definition, "NamesAccepted") or is_true(definition, "Established")
     return is_accepted and not overlaps_built_in(definition)
@@ -110,7 +108,7 @@ def schema_of(version: CustomResourceDefinitionVersion) -> JSONSchemaProps | Non
 
 
 def stored_row(definition: CustomResourceDefinition) -> CustomResource:
-    """The row of the storage version, which need not be served."""
+    """Returns the resource for the CRD's storage version, which need not be served."""
     return _row(definition, storage_version(definition))
 
 
@@ -160,7 +158,7 @@ def _row(definition: CustomResourceDefinition, version: CustomResourceDefinition
 
 
 def _deprecation(definition: CustomResourceDefinition, version: CustomResourceDefinitionVersion) -> str:
-    """The warning for requests of a deprecated version; empty for others."""
+    """Returns the deprecation warning for a version, or an empty string if it is not deprecated."""
     if not version.deprecated:
         return ""
     if version.deprecation_warning is not None:

@@ -1,4 +1,4 @@
-"""Checks the validation rules of a definition: their texts, their types and their estimated costs.
+"""Checks a CRD's CEL validation rules: their fields, their types and their estimated costs.
 
 Semantics: validation.go and cel_validation.go in apiextensions-apiserver's pkg/apis/apiextensions/validation.
 """
@@ -26,13 +26,14 @@ MOST_PER_SCHEMA: Final = 100_000_000
 _REASONS: Final = ("FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired")
 _LINE_BREAK: Final = re.compile("[\n\r]")
 _SHOWN: Final = 4
-"""Errors about the total name only the most expensive rules."""
+"""The number of most expensive rules that are reported when the total cost exceeds the limit."""
 
 
 def validate_rules(schema: JSONSchemaProps, field: Field, ruled: set[int], faulty: set[int]) -> None:
     """Check all rules in the schema of a version.
 
-    ``ruled`` has the identities of the schemas to look at. Rules in those of ``faulty`` are not compiled.
+    Only schemas whose ``id()`` is in ``ruled`` are visited. Rules are not compiled for schemas whose ``id()``
+    is in ``faulty``.
     """
     findings = _Findings(ruled, faulty)
     declared = None if id(schema) in faulty else type_of(schema, is_root=True)
@@ -49,7 +50,9 @@ def validate_rules(schema: JSONSchemaProps, field: Field, ruled: set[int], fault
 
 @dataclass
 class _Findings:
-    """Errors about expressions, which follow all errors about texts, and the sum of the estimated costs."""
+    """Accumulates the total estimated cost and the compilation errors, which are reported after all other
+    rule errors.
+    """
 
     ruled: set[int]
     faulty: set[int]
@@ -60,19 +63,21 @@ class _Findings:
 
 @dataclass(frozen=True)
 class _Place:
-    """A schema, and the limits and types that follow from the schemas around it."""
+    """A position in a CRD schema, with the cardinality and CEL type that follow from its parent schemas."""
 
     schema: JSONSchemaProps
     field: Field
     findings: _Findings
     declared: Type | None
     count: int | None = 1
-    """The most values that an object can have here, None without a limit."""
+    """The maximum number of values that one object can have at this position, or None if unbounded."""
     unrelated: Field | None = None
-    """The list whose elements can't be compared with old ones."""
+    """The outermost enclosing list whose elements can't be correlated with old elements, if any."""
 
     def validate(self) -> bool:
-        """Whether the texts of all rules are valid. Rules are only compiled if those of the parts are."""
+        """Validates the rules here and in nested schemas, and returns whether all are well-formed. Rules are
+        compiled only if the nested ones are well-formed.
+        """
         results = [part.validate() for part in self._parts()]
         rules = self.schema.x_kubernetes_validations
         at = self.field.child("x-kubernetes-validations")
@@ -94,7 +99,7 @@ class _Place:
             reason = "unable to convert structural schema to CEL declarations"
             field.internal_error(ValueError(f"internal error: {error}: {reason}"))
             return
-        # Without limits for the lists and maps around it, a value can be as often in an object as fits into a request.
+        # If the enclosing lists and maps are unbounded, assume as many values as fit into one request.
         count = MAX_REQUEST // (declared.min_size + 1) if self.count is None else self.count
         for place, source in field.each(self.schema.x_kubernetes_validations):
             self._validate_rule(Rule(source, declared, unknown_functions(field.features)), place, count)

@@ -1,4 +1,4 @@
-"""Checks custom resources by the validation rules of their definition.
+"""Validates custom resources against the CEL rules of their CRD.
 
 Semantics: validation.go in apiextensions-apiserver's pkg/apiserver/schema/cel.
 """
@@ -26,26 +26,26 @@ from kube.cel.types import Type
 from kube.cel.values import NONE, Optional
 
 BUDGET: Final = 10_000_000
-"""The most that all rules together may cost for one object."""
+"""The total cost limit for evaluating all rules on one object."""
 
 _LONGEST_MESSAGE: Final = 5 * 1024
 _EXHAUSTED: Final = "due to running out of cost budget, no further validation rules will be run"
 
 
 class RuleValidator:
-    """The rules of one version. They are compiled when they are first needed."""
+    """Evaluates the CEL rules of one CRD version, compiling them on first use."""
 
     def __init__(self, schema: JSONSchemaProps, *, is_root: bool = True) -> None:
-        """`is_root` is False for the schema of a part, whose default is to be checked."""
+        """Pass `is_root=False` for a nested schema, for example to validate its default."""
         self._root = _Node(schema, type_of(schema, is_root=is_root))
 
     @classmethod
     def of(cls, schema: JSONSchemaProps, *, is_root: bool = True) -> Self | None:
-        """Returns None if the schema has no rules."""
+        """Returns a validator for the schema, or None if the schema has no rules."""
         return cls(schema, is_root=is_root) if has_rules(schema) else None
 
     def validate(self, new: JsonTree, old: JsonTree, field: Field, budget: int = BUDGET) -> None:
-        """Report the rules that an object breaks. The object must fit its schema.
+        """Reports the rules that an object violates. The object must already conform to its schema.
 
         `old` is None for a new object. An error in a part that hasn't changed is only a warning.
         """
@@ -55,7 +55,7 @@ class RuleValidator:
 
 
 class _StoppedError(Exception):
-    """The budget is spent, which has been reported."""
+    """Aborts validation after an exhausted cost budget has been reported."""
 
 
 @dataclass
@@ -63,24 +63,26 @@ class _Budget:
     left: int
 
     def spend(self, cost: int) -> bool:
-        """Whether the budget is sufficient."""
+        """Deducts ``cost`` and returns whether the budget covered it."""
         self.left -= cost
         return self.left >= 0
 
 
 @dataclass(slots=True)
 class _Place:
-    """A value, and the old one that it can be compared with, None without one."""
+    """A value being validated, with its correlated old value, or None if there is no old value."""
 
     field: Field
     new: JsonTree
     old: JsonTree
     around: _Place | None
     schema: JSONSchemaProps | None
-    """None for a value that always counts as changed."""
+    """The value's schema, or None if the value always counts as changed."""
 
     def is_unchanged(self) -> bool:
-        """Whether the value has not changed. Without an old value, the nearest value around it that has one counts."""
+        """Returns whether the value is unchanged. If it has no old value, the nearest ancestor that has one
+        is compared.
+        """
         place: _Place | None = self
         while place and place.old is None:
             place = place.around
@@ -90,7 +92,7 @@ class _Place:
 
 
 class _Node:
-    """The rules of a schema, and those inside it."""
+    """The compiled rules of a schema and its nested schemas."""
 
     def __init__(self, schema: JSONSchemaProps, declared: Type | None) -> None:
         self.schema = schema
@@ -105,7 +107,9 @@ class _Node:
 
     @cached_property
     def fields(self) -> Mapping[str, _Node]:
-        """The rules of the fields. Upstream checks none inside of a field that expressions can't use."""
+        """The rule nodes of the schema's properties. As upstream, properties that have no CEL type are
+        skipped.
+        """
         known = self.declared.fields if self.declared else {}
         nodes = {}
         for name, part in self.schema.properties.items():
@@ -152,7 +156,7 @@ class _Node:
 
 
 class _Evaluation:
-    """The rules of one schema for one value."""
+    """Evaluates one schema's rules on one value."""
 
     def __init__(self, node: _Node, place: _Place, budget: _Budget) -> None:
         self.node = node
@@ -160,7 +164,7 @@ class _Evaluation:
         self.budget = budget
         self.values = {"self": place.new, "oldSelf": place.old}
         at = place.field
-        # Upstream has no path for the whole object.
+        # Upstream prints the root object's path as "<nil>".
         self.field = at if at.name != "" else Field("<nil>", None, at.errors, at.warnings, at.features)
 
     def run(self) -> None:
@@ -238,7 +242,9 @@ class _Evaluation:
             raise _StoppedError
 
     def _message(self, rule: Rule) -> str:
-        """Returns the text of the message expression, or "" if it has no usable one. Raises _StoppedError."""
+        """Returns the result of the rule's messageExpression, or an empty string if it is missing or
+        unusable. Raises _StoppedError.
+        """
         try:
             program = rule.message_program
         except RuleError:
@@ -274,4 +280,4 @@ _REPORTS: Final[dict[str, Callable[[Field, object, str], None]]] = {
     "FieldValueForbidden": lambda field, _, detail: field.forbidden(detail),
     "FieldValueRequired": lambda field, _, detail: field.required(detail),
 }
-"""How a rule's reason is reported."""
+"""Maps a rule's `reason` to the function that reports the corresponding field error."""

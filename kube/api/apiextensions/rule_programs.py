@@ -22,7 +22,7 @@ _SELF_TYPE: Final = "selfType"
 
 
 def type_of(schema: JSONSchemaProps, *, is_root: bool = False) -> Type | None:
-    """Returns the type of `self` in the rules of a schema. Its parts have the types of the schemas inside."""
+    """Returns the CEL type of `self` in a schema's rules, including the types of its nested schemas."""
     return declared_type(schema, _SELF_TYPE, is_resource=is_root or schema.x_kubernetes_embedded_resource)
 
 
@@ -45,7 +45,7 @@ class Rule:
     source: ValidationRule
     declared: Type
     without: tuple[str, ...] = ()
-    """The functions that it may not call."""
+    """The CEL functions that the rule may not call."""
 
     @cached_property
     def program(self) -> Program:
@@ -71,7 +71,7 @@ class Rule:
         return names(self.program.tree, "oldSelf")
 
     def cost(self, program: Program) -> int:
-        """Returns the highest cost that is estimated for one evaluation."""
+        """Returns the estimated worst-case cost of one evaluation."""
         return estimate(program.tree, self.declared).most
 
     def _compile(self, source: str, subject: str) -> Program:

@@ -1,4 +1,4 @@
-"""The fields of a custom resource that its subresource ``scale`` reads must have the right types.
+"""Validates the custom resource fields that the ``scale`` subresource reads.
 
 Source of the semantics: apiextensions-apiserver's pkg/registry/customresource/validator.go.
 """
@@ -27,7 +27,9 @@ _GO_TYPES: Final = {
 def scale_errors(
     tree: Mapping[str, JsonTree], paths: CustomResourceSubresourceScale, *, with_spec: bool = True
 ) -> Iterator[FieldError]:
-    """The errors of an object's fields for ``scale``. The spec's is not asked for with a status."""
+    """Yields the errors in an object's scale fields. Pass ``with_spec=False`` for status updates, to skip the
+    spec's replicas.
+    """
     if with_spec:
         yield from _replicas_errors(tree, paths.spec_replicas_path)
     yield from _replicas_errors(tree, paths.status_replicas_path)
@@ -38,7 +40,9 @@ def scale_errors(
 
 
 def scale_value(tree: Mapping[str, JsonTree], path: str | None, absent: Any) -> Any:
-    """The value at a path, which must have the type of ``absent``. Raises ApiError (500)."""
+    """Returns the value at ``path``, or ``absent`` if it is missing. Raises ApiError (500) if its type
+    differs from that of ``absent``.
+    """
     value, error = _find(tree, path, absent) if path else (absent, "")
     if error:
         raise ApiError(500, "", error)
@@ -56,7 +60,9 @@ def _replicas_errors(tree: Mapping[str, JsonTree], path: str) -> Iterator[FieldE
 
 
 def _find(tree: JsonTree, path: str, absent: Any) -> tuple[Any, str]:
-    """The value, or the complaint about its type."""
+    """Returns the value at ``path`` (or ``absent``) and an error message, which is empty unless a type is
+    wrong.
+    """
     steps = path.removeprefix(".").split(".")
     for index, step in enumerate(steps):
         if tree is None:

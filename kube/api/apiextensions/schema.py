@@ -1,7 +1,7 @@
-"""The schema of one value in a custom resource, prepared for completing and validating objects.
+"""The schema of a value in a custom resource, preprocessed for pruning, defaulting and validation.
 
-Schemas of published definitions have thousands of parts, most of which no object uses. Each part is therefore
-prepared when a value needs it. Upstream: apiextensions-apiserver's pkg/apiserver/schema (Structural).
+Real CRDs have thousands of subschemas, most of which no object uses, so each is preprocessed lazily.
+Upstream: apiextensions-apiserver's pkg/apiserver/schema (Structural).
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -22,13 +22,13 @@ _NUMBER_FORMATS: Final = {"integer": ("int32", "int64"), "number": ("float", "do
 
 
 class Schema:
-    """The fields of ``JSONSchemaProps`` as validation reads them. ``source`` has the other ones."""
+    """A preprocessed view of a ``JSONSchemaProps`` for validation. ``source`` is the original."""
 
     def __init__(
         self, source: JSONSchemaProps, *, is_embedded: bool = False, is_in_metadata: bool = False
     ) -> None:
-        """``is_embedded``: the value is an object with kind, apiVersion and metadata. ``is_in_metadata``: it is a part
-        of those three, which are never pruned by the schema.
+        """``is_embedded`` marks an object with kind, apiVersion and metadata. ``is_in_metadata`` marks a
+        value inside those three fields, which are never pruned.
         """
         self.source = source
         self.is_embedded = is_embedded or source.x_kubernetes_embedded_resource
@@ -40,7 +40,7 @@ class Schema:
         else:
             self.types = (source.type,) if source.type else ()
         self.is_open = source.additional_properties is not None
-        """Whether a field may have any name. Additional ones may be allowed without a schema."""
+        """Whether the schema sets additionalProperties, so that fields may have any name."""
 
     @cached_property
     def fields(self) -> Mapping[str, "Schema"]:
@@ -69,7 +69,7 @@ class Schema:
 
     @cached_property
     def keeps_null(self) -> bool:
-        """Whether completion leaves a null here. Otherwise it sets the default, or removes the field."""
+        """Whether a null value is kept. Otherwise it is replaced by the default, or the field is removed."""
         return self.nullable
 
     @cached_property
@@ -94,7 +94,7 @@ class Schema:
 
     @cached_property
     def is_closed(self) -> bool:
-        """Whether every part of a pruned value has a schema."""
+        """Whether every nested value that survives pruning has a schema."""
         return not (self.is_embedded or self.is_in_metadata or _keeps_undeclared(self.source))
 
     @cached_property
@@ -119,7 +119,7 @@ class Schema:
 
     @cached_property
     def pattern(self) -> Regexp | str:
-        """The compiled pattern, or why it is invalid, which a stored CRD's may be."""
+        """The compiled pattern, or an error message if a stored CRD has an invalid pattern."""
         try:
             return compile_regexp(self.source.pattern)
         except RegexpError as error:
@@ -127,7 +127,7 @@ class Schema:
 
     @cached_property
     def format(self) -> str:
-        """The format if it is known for the type, else nothing."""
+        """The format name if it is supported for this type, otherwise an empty string."""
         name = self.source.format
         kind = self.types[0] if len(self.types) == 1 else ""
         if kind in ("", "string"):
@@ -136,14 +136,14 @@ class Schema:
 
     @cached_property
     def has_format(self) -> Callable[[str], bool] | None:
-        """The check of a text's format."""
+        """A function that checks a string against the format, or None if there is no such check."""
         return FORMATS.get(self.format.replace("-", "")) if self.format else None
 
 
 def _keeps_undeclared(source: object) -> bool:
     """Whether a schema, or one inside it, allows fields that have no schema."""
     if not isinstance(source, JSONSchemaProps):
-        return isinstance(source, bool)  # additionalProperties
+        return isinstance(source, bool)  # a boolean additionalProperties
     if source.x_kubernetes_preserve_unknown_fields or source.x_kubernetes_embedded_resource:
         return True
     parts = (source.items, source.additional_properties, *source.properties.values())
@@ -153,8 +153,8 @@ def _keeps_undeclared(source: object) -> bool:
 def containers(
     value: JsonTree, schema: Schema | None, path: Path | None = None
 ) -> Iterator[tuple[dict[str, Any] | list[Any], Schema, Path | None]]:
-    """Yields every JSON object and list in the value, each with its schema and its path. An outer one comes before its
-    parts. ``path`` is None if the value is a whole custom resource.
+    """Yields every JSON object and list in the value with its schema and path, parents first. ``path`` is
+    None for the root of a custom resource.
     """
     if schema is None or not isinstance(value, dict | list):
         return
@@ -172,7 +172,7 @@ def containers(
 
 
 class PruningSchema(Schema):
-    """Completes a converted object, which gets no defaults."""
+    """A schema for pruning a converted object without applying defaults."""
 
     defaulted = ()
 
@@ -182,7 +182,9 @@ class PruningSchema(Schema):
 
 
 class MergedSchema(Schema):
-    """Completes the result of an apply or of mutating admission. Forbidden nulls stay, and validation refuses them."""
+    """A schema for the result of server-side apply or mutating admission. Invalid nulls are kept, so that
+    validation rejects them.
+    """
 
     @cached_property
     def keeps_null(self) -> bool:

@@ -1,4 +1,4 @@
-"""Checks that the schema of a definition has only what is allowed there.
+"""Validates the OpenAPI schema of a CRD.
 
 Source of the semantics: apiextensions-apiserver's pkg/apis/apiextensions/validation (validation.go).
 """
@@ -45,8 +45,8 @@ _AT_ROOT: Final = (
 def validate_schema(
     schema: JSONSchemaProps, field: Field, *, has_status: bool, tolerated: Container[tuple[str, str]] = ()
 ) -> None:
-    """``has_status``: the definition has the subresource status. ``tolerated`` has the paths and details of errors
-    that are not reported.
+    """Validates a CRD version's schema. ``has_status`` is whether it has the status subresource. Errors whose
+    (path, detail) is in ``tolerated`` are suppressed.
     """
     start = len(field.errors)
 
@@ -72,7 +72,7 @@ def validate_schema(
     _validate(schema, field, faulty, _ROOT)
     if ruled := _ruled_parts(schema):
         load("kube.api.apiextensions.rule_definitions")
-        from kube.api.apiextensions.rule_definitions import validate_rules  # noqa: PLC0415  # the compiler, which loads in 100 ms
+        from kube.api.apiextensions.rule_definitions import validate_rules  # noqa: PLC0415  # importing CEL takes 100 ms
 
         validate_rules(schema, field, ruled, faulty if is_typed else ruled)
     if not is_faulty_since(start) and _names_a_dialect(schema):
@@ -91,7 +91,9 @@ def _names_a_dialect(schema: JSONSchemaProps) -> bool:
 
 
 def _ruled_parts(schema: JSONSchemaProps) -> set[int]:
-    """The identities of the schemas with rules at any depth. Most parts of published schemas have none."""
+    """Returns the ``id()`` of every subschema that contains CEL rules at any depth. In real CRDs, most
+    subschemas have no rules.
+    """
     ruled: set[int] = set()
 
     def find(part: JSONSchemaProps) -> bool:
@@ -110,13 +112,13 @@ def _ruled_parts(schema: JSONSchemaProps) -> set[int]:
 
 
 class _Place(NamedTuple):
-    """The place of a schema within the whole one."""
+    """The position of a subschema within the root schema."""
 
     is_root: bool = False
     is_in_metadata: bool = False
-    """Whether it describes the type or metadata of an object."""
+    """Whether the subschema describes an object's kind, apiVersion or metadata."""
     why_no_default: str = ""
-    """Why it may have no default; empty if it may have one."""
+    """The reason why a default is forbidden here, or empty if a default is allowed."""
 
     def entries(self) -> _Place:
         if not self.is_in_metadata:
@@ -124,7 +126,7 @@ class _Place(NamedTuple):
         return self._replace(why_no_default="inside additionalProperties applying to object metadata")
 
     def field(self, name: str, schema: JSONSchemaProps) -> _Place:
-        """The place of a property of ``schema``, which is here."""
+        """Returns the position of the property ``name`` of ``schema``."""
         if name in TYPED and (self.is_root or schema.x_kubernetes_embedded_resource):
             return _Place(False, True, f"in top-level {name}" if self.is_root else self.why_no_default)
         return _INSIDE if self.is_root else self
@@ -135,7 +137,9 @@ _INSIDE: Final = _Place()
 
 
 def _validate(schema: JSONSchemaProps, field: Field, faulty: set[int], place: _Place) -> None:
-    """``faulty`` gets the identities of the schemas that have errors, or that contain some."""
+    """Validates a schema recursively, adding the ``id()`` of each subschema that contains errors to
+    ``faulty``.
+    """
     before = len(field.errors)
     field.child("type").choice(schema.type or None, _TYPES, named=False)
     if place.why_no_default and schema.default is not NO_RAW:
@@ -173,7 +177,9 @@ def _validate(schema: JSONSchemaProps, field: Field, faulty: set[int], place: _P
 def _inner(
     schema: JSONSchemaProps, field: Field, place: _Place
 ) -> Iterator[tuple[JSONSchemaProps, Field, _Place]]:
-    """All schemas inside of a schema, those of restrictions included, in upstream's order."""
+    """Yields the direct subschemas, including those under not, allOf, oneOf and anyOf, in upstream's
+    order.
+    """
     inside = _INSIDE if place.is_root else place
     if isinstance(schema.additional_properties, JSONSchemaProps):
         yield schema.additional_properties, field.child("additionalProperties"), place.entries()

@@ -1,4 +1,5 @@
-"""Definitions need structural schemas: the type of every value is known without looking into anyOf, not and the like.
+"""Checks that a CRD's schema is structural: every value's type is known without looking into allOf, anyOf,
+oneOf or not.
 
 Source of the semantics: apiextensions-apiserver's pkg/apiserver/schema (validation.go, complete.go).
 """
@@ -34,14 +35,16 @@ _NOT_WITHIN: Final = {
         "x_kubernetes_int_or_string",
     ),
 }
-"""The attributes that schemas inside of allOf, anyOf, oneOf and not may not have, by the word in the message."""
+"""The attributes forbidden inside allOf, anyOf, oneOf and not, keyed by the word used in the error
+message.
+"""
 
 _CHECK: Final = 150
-"""The time that all checks of a definition need for one part of its schema, in the units of `kube.base.cost`."""
+"""The cost of all CRD checks on one subschema, in `kube.base.cost` units."""
 
 
 def validate_structural(schema: JSONSchemaProps, field: Field) -> bool:
-    """Report all errors, sorted by their texts. Returns whether the schema is structural."""
+    """Reports all errors, sorted by message, and returns whether the schema is structural."""
     before = len(field.errors)
     _validate(schema, "root", field)
     _validate_completeness(schema, schema, field, field)
@@ -50,7 +53,7 @@ def validate_structural(schema: JSONSchemaProps, field: Field) -> bool:
 
 
 def _validate(schema: JSONSchemaProps, level: Level, field: Field) -> None:
-    """A schema that holds for a value whatever else does."""
+    """Validates a schema that is not nested in allOf, anyOf, oneOf or not."""
     spend(_CHECK)
     if schema.type == "array" and schema.items is None:
         field.child("items").required("must be specified")
@@ -98,7 +101,7 @@ def _validate_type(schema: JSONSchemaProps, level: Level, field: Field) -> None:
 
 
 def _validate_type_meta(schema: JSONSchemaProps, level: Level, field: Field) -> None:
-    """The fields that every object has may be declared, but not otherwise than they are."""
+    """Checks that kind, apiVersion and metadata, if declared, have their standard types."""
     for name in ("kind", "apiVersion"):
         part = schema.properties.get(name)
         if part is not None and part.type != "string":
@@ -118,7 +121,9 @@ def _validate_type_meta(schema: JSONSchemaProps, level: Level, field: Field) -> 
 
 
 def _validate_value(schema: JSONSchemaProps, field: Field, *, may_say_int_or_string: bool = False) -> None:
-    """Validates the parts that only restrict values. With ``x-kubernetes-int-or-string``, ``anyOf`` may repeat it."""
+    """Validates allOf, anyOf, oneOf, not and pattern. An ``anyOf`` of integer and string is allowed, to match
+    ``x-kubernetes-int-or-string``.
+    """
     if schema.any_of and not (may_say_int_or_string and schema.any_of == _INT_OR_STRING):
         field.child("anyOf").validate_each(schema.any_of, _validate_nested)
     for i, (at, part) in enumerate(field.child("allOf").each(schema.all_of)):
@@ -136,7 +141,7 @@ def _validate_value(schema: JSONSchemaProps, field: Field, *, may_say_int_or_str
 
 
 def _validate_nested(schema: JSONSchemaProps, field: Field, *, may_say_int_or_string: bool = False) -> None:
-    """A schema inside of allOf, anyOf, oneOf or not."""
+    """Validates a schema nested in allOf, anyOf, oneOf or not."""
     _validate_value(schema, field, may_say_int_or_string=may_say_int_or_string)
     if isinstance(schema.items, JSONSchemaProps):
         _validate_nested(schema.items, field.child("items"))

@@ -1,7 +1,7 @@
 """Validates values by their schema, with the messages of upstream's validator and in its order.
 
-An update may keep values that were invalid before (ratcheting, KEP-4008): the errors of an unchanged value are
-dropped. Source of the semantics: k8s.io/kube-openapi/pkg/validation/validate, and apiextensions-apiserver's
+An update may keep values that were already invalid (ratcheting, KEP-4008): errors in unchanged values are
+dropped. The behavior follows k8s.io/kube-openapi/pkg/validation/validate and apiextensions-apiserver's
 pkg/apiserver/validation (ratcheting.go).
 """
 
@@ -21,7 +21,7 @@ from kube.base.cost import spend
 _INT32: Final = range(-(2**31), 2**31)
 _INT64: Final = range(-(2**63), 2**63)
 _BEYOND_FLOAT32: Final = 2**128 - 2**103
-"""The least number that is rounded to infinity."""
+"""The smallest number that rounds to infinity as a float32."""
 _KINDS: Final[Mapping[type, str]] = {
     str: "string",
     bool: "boolean",
@@ -31,13 +31,13 @@ _KINDS: Final[Mapping[type, str]] = {
     dict: "object",
 }
 _FORMATS: Final = {"integer": "int64", "number": "float64"}
-"""The formats that upstream gives to numbers, which errors name."""
+"""The format that upstream's error messages use for each numeric type."""
 
 
 class Errors(dict[str, field.FieldError]):
-    """The errors of an object. The key is upstream's message, because equal messages are reported once.
+    """The validation errors of an object, keyed by message so that duplicates are reported once.
 
-    ``root`` is the field that paths start from; nothing for a whole object.
+    ``root`` is the prefix of all field paths, and is empty for a whole object.
     """
 
     def __init__(self, root: str = "") -> None:
@@ -59,7 +59,7 @@ class Errors(dict[str, field.FieldError]):
             self[message] = field.FieldError(type_, str(self.place(path)), value, message)
 
     def add_general(self, message: str) -> None:
-        """An error for which upstream names no field."""
+        """Adds an error that has no field path."""
         self.add("", message, "")
 
     def merge(self, others: "Errors") -> None:
@@ -67,7 +67,9 @@ class Errors(dict[str, field.FieldError]):
             self.setdefault(key, error)
 
     def merge_best(self, failures: Iterable[tuple[int, "Errors"]]) -> int:
-        """Add the errors of the alternative that has passed most checks, and return their number."""
+        """Adds the errors of the alternative that passed the most checks, and returns its number of passed
+        checks.
+        """
         count, errors = max(failures, key=itemgetter(0))
         self.merge(errors)
         return count
@@ -76,7 +78,7 @@ class Errors(dict[str, field.FieldError]):
 def validate(
     value: JsonTree, schema: Schema, path: str, errors: Errors, old: Correlation | None = None
 ) -> int:
-    """Report the errors of a value. The result counts the checks that it has passed, as upstream does.
+    """Adds a value's errors to ``errors``. Returns the number of checks passed, counted as upstream does.
 
     If all of several alternatives fail, the errors of the one with the highest count are reported.
     """
@@ -129,7 +131,7 @@ def _check_type(value: JsonTree, schema: Schema, path: str, errors: Errors) -> i
 
 
 def _check_enum(value: JsonTree, schema: Schema, path: str, errors: Errors) -> None:
-    """Upstream never finds null among the allowed values."""
+    """Checks a value against the schema's enum. As upstream, null never matches."""
     allowed = schema.enum
     if not allowed or (value is not None and any(is_same(value, each) for each in allowed)):
         return
@@ -153,7 +155,9 @@ def _check_text(value: str, schema: Schema, path: str, errors: Errors) -> int:
 
 
 def _mismatch(value: str, schema: Schema) -> str:
-    """The pattern for the message if the value does not match it; empty if it does."""
+    """Returns the pattern to show in the error if the value does not match, or an empty string if it
+    matches.
+    """
     pattern = schema.pattern
     if isinstance(pattern, str):
         return f"{schema.source.pattern}, but pattern is invalid: {pattern}"
@@ -199,7 +203,9 @@ def _is_out_of_range(value: float, schema: Schema) -> bool:
 
 
 def _is_multiple(value: float, factor: float) -> bool:
-    """Upstream allows a relative error of 1e-9 between fractions."""
+    """Returns whether ``value`` is a multiple of ``factor``. As upstream, floats may have a relative error of
+    1e-9.
+    """
     if isinstance(value, int):
         return value % factor == 0
     times = 1 / factor * value if factor < 1 else value / factor
@@ -248,7 +254,9 @@ def _check_object(
 
 
 def _check_composition(value: JsonTree, schema: Schema, path: str, errors: Errors) -> int:
-    """Nothing is ratcheted inside of an alternative: an unchanged field would satisfy every one, and fail ``not``."""
+    """Checks allOf, anyOf, oneOf and not. Ratcheting is disabled here, because an unchanged field would
+    satisfy every alternative and fail ``not``.
+    """
 
     def judge(alternatives: Iterable[Schema]) -> Iterator[tuple[int, Errors]]:
         for alternative in alternatives:

@@ -1,7 +1,7 @@
-"""The rules for the versions of a definition: schemas, subresources, printer columns and selectable fields.
+"""Validates the versions of a CRD: schemas, subresources, printer columns and selectable fields.
 
-What all versions have in common is reported as a field of the spec, because upstream's internal type has it there.
-Source of the semantics: apiextensions-apiserver's pkg/apis/apiextensions/validation (validation.go), and
+Errors in settings shared by all versions are reported on the spec, where upstream's internal type keeps them.
+The behavior follows apiextensions-apiserver's pkg/apis/apiextensions/validation (validation.go) and
 v1/conversion.go.
 """
 
@@ -56,7 +56,7 @@ def validate_versions(versions: Versions, field: Field, known: Versions) -> None
 def validate_shared(versions: Versions, field: Field, known: Versions) -> None:
     """Check the schema, columns and subresources that all versions share. ``field`` is the path of the spec."""
     shared = _shared(versions)
-    # The subresource status of one version restricts the schema of all.
+    # If any version has the status subresource, its restrictions apply to the shared schema.
     first = max(versions, key=_has_status, default=_EMPTY)
     has_schema = "schema" in shared and first.schema is not None
     if first.selectable_fields and "selectable_fields" in shared and not has_schema:
@@ -68,7 +68,7 @@ def validate_shared(versions: Versions, field: Field, known: Versions) -> None:
 
 
 def _shown(versions: Versions, shared: set[str]) -> Versions:
-    """The versions without what they share, as messages show them."""
+    """Returns the versions with their shared attributes cleared, as error messages display them."""
     none = {attribute: getattr(_EMPTY, attribute) for attribute in shared}
     return tuple(replace(version, **none) for version in versions)
 
@@ -84,8 +84,8 @@ def _shared(versions: Versions) -> set[str]:
 
 
 def _validate_schema(version: Version, field: Field, known: Versions) -> None:
-    """A schema that an update does not change is not validated again. One that it changes may keep the errors that an
-    earlier release has accepted.
+    """Validates a version's schema, unless an update leaves it unchanged. Errors that the old schema already
+    had are tolerated.
     """
     if any(version.schema == old.schema and _has_status(version) <= _has_status(old) for old in known):
         return
@@ -212,4 +212,6 @@ _PARTS: Final[Mapping[str, tuple[str, str, Callable[[Version, Field, Versions], 
     ),
     "selectable_fields": ("selectableFields", "selectableFields", _validate_selectable_fields),
 }
-"""The parts of a version by attribute: the name in a version, the name in the spec, and the rules."""
+"""Maps each version attribute to its field name in a version, its field name in the spec, and its
+validator.
+"""

@@ -1,5 +1,5 @@
-"""Conversion between the versions of a kind that are stored as one: a table in ``convert``, and one module
-for each kind.
+"""Conversions between API versions of a kind that share storage. ``convert`` has the dispatch table, and each
+kind has its own module.
 
 Versions that only differ in their names need no conversion.
 """

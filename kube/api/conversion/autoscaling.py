@@ -1,4 +1,5 @@
-"""Horizontal pod autoscalers of autoscaling/v1, which has annotations for newer fields.
+"""Converts HorizontalPodAutoscalers between autoscaling/v2 and v1, which stores the newer fields in
+annotations.
 
 Source of the semantics: pkg/apis/autoscaling/v1/conversion.go; KEP-117.
 """
@@ -56,7 +57,7 @@ def from_v1(hpa: v1.HorizontalPodAutoscaler) -> v2.HorizontalPodAutoscaler:
     )
     if spec.target_cpu_utilization_percentage is not None:
         metrics = (*metrics, _cpu(spec.target_cpu_utilization_percentage))
-    if not metrics:  # the default of v1, which is applied where the annotation's metrics are known
+    if not metrics:  # apply v1's default only now that the annotated metrics are known
         metrics = (_cpu(CPU_UTILIZATION),)
     if not current and status.current_cpu_utilization_percentage is not None:
         used = v2.MetricValueStatus(average_utilization=status.current_cpu_utilization_percentage)
@@ -130,7 +131,7 @@ def _annotations(hpa: v2.HorizontalPodAutoscaler) -> Mapping[str, str]:
 
 
 def _read(annotations: Mapping[str, str], name: str, cls: Any, absent: Any) -> Any:
-    """The value of an annotation, or ``absent`` if there is none or it cannot be read."""
+    """Decodes a JSON annotation as ``cls``. Returns ``absent`` if the annotation is missing or malformed."""
     text = annotations.get(name)
     if not text:
         return absent
@@ -142,7 +143,9 @@ def _read(annotations: Mapping[str, str], name: str, cls: Any, absent: Any) -> A
 
 
 def _renamed(value: Any, first: Callable[[str], str]) -> Any:
-    """Upstream writes the behavior with the field names of the internal type, which begin with capitals."""
+    """Applies ``first`` to the first letter of every key. Upstream's behavior annotation uses capitalized Go
+    field names.
+    """
     if isinstance(value, dict):
         return {
             first(name[:1]) + name[1:]: _renamed(each, first)

@@ -39,7 +39,7 @@ _SPEC: Final[Mapping[str, Mapping[str, str]]] = {
         "targetAverageValue": "target.averageValue",
     },
 }
-"""The fields of each source of a metric in v1, with their paths in v2."""
+"""For each metric source, maps its v1 field names to their paths in v2."""
 
 _STATUS: Final = {
     source: {

@@ -13,11 +13,11 @@ CONVERSIONS: Final[Mapping[tuple[type, type], Callable[[Any], Any]]] = {
     (core_v1.Event, events_v1.Event): to_events_v1,
     (events_v1.Event, core_v1.Event): from_events_v1,
 }
-"""The functions that convert the first type to the second."""
+"""Maps each (source type, target type) pair to its conversion function."""
 
 
 def convert(obj: Any, cls: type) -> Any:
-    """``obj`` as ``cls``. Raises LookupError if there is no conversion."""
+    """Converts ``obj`` to the type ``cls``. Raises LookupError if there is no conversion."""
     if type(obj) is cls:
         return obj
     function = CONVERSIONS.get((type(obj), cls))

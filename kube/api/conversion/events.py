@@ -1,4 +1,4 @@
-"""Events of ``events.k8s.io/v1`` and of the core group, which are the same objects under other names.
+"""Converts Events between the core group and ``events.k8s.io/v1``, which differ only in field names.
 
 Source of the semantics: pkg/apis/events/v1/conversion.go; KEP-383.
 """
@@ -19,7 +19,9 @@ _NAMES: Final = {
     "involved_object": "regarding",
     "message": "note",
 }
-"""The attributes of a core event, with their names in events.k8s.io. The series has a type of its own in each."""
+"""Maps the attributes of a core Event to their names in events.k8s.io. ``series`` is converted separately,
+because its type differs.
+"""
 
 
 def to_events_v1(event: core_v1.Event) -> events_v1.Event:

@@ -1,10 +1,10 @@
 """Defaults: the values that the API server stores for absent fields, kind by kind.
 
-There is one module for each group version, with the name of its types' module and a table ``DEFAULTS`` of
-type to function. ``fields`` makes these functions from tables of field and value.
+Each group version has a module, named like its types module, whose ``DEFAULTS`` maps types to defaulting
+functions. ``fields`` builds these functions from field names and values.
 
-The functions are pure and return the very object that they were given when nothing is missing. The registry
-sets what depends on the state of the cluster, such as a service's cluster IP.
+The functions are pure, and return the same object if nothing is missing. Values that depend on cluster state,
+such as a Service's cluster IP, are set by the registry.
 """
 
 from collections.abc import Callable
@@ -18,7 +18,7 @@ T = TypeVar("T")
 
 @cache
 def defaulter(cls: type) -> Callable[[Any], Any] | None:
-    """The function that defaults objects of ``cls``, or None if they have no defaults."""
+    """Returns the defaulting function for ``cls``, or None if the type has no defaults."""
     module = f"{__name__}.{cls.__module__.rpartition('.')[2]}"
     if find_spec(module) is None:
         return None
@@ -27,7 +27,7 @@ def defaulter(cls: type) -> Callable[[Any], Any] | None:
 
 
 def default(obj: T) -> T:
-    """``obj`` with its defaults, or ``obj`` itself if nothing was missing. Idempotent."""
+    """Returns ``obj`` with defaults applied, or the same object if nothing was missing. Idempotent."""
     cls: type = type(obj)
     function = defaulter(cls)
     made: T = obj if function is None else function(obj)

@@ -13,7 +13,7 @@ from kube.api.types import admissionregistration_v1 as admission
 from kube.apimachinery.meta.v1 import LabelSelector
 
 WEBHOOK_TIMEOUT: Final = 10
-"""Seconds."""
+"""The default webhook timeout, in seconds."""
 _EVERYTHING: Final = LabelSelector()
 _RULE: Final = fields(scope="*")
 _WEBHOOK: Final = {

@@ -1,6 +1,7 @@
 """Defaults of Deployments, ReplicaSets, StatefulSets and DaemonSets.
 
-Source of the semantics: pkg/apis/apps/v1/defaults.go; KEP-961 (StatefulSet maxUnavailable), KEP-1847 (claim retention).
+Source of the semantics: pkg/apis/apps/v1/defaults.go; KEP-961 (StatefulSet maxUnavailable), KEP-1847 (PVC
+retention).
 """
 
 from __future__ import annotations
@@ -24,7 +25,9 @@ _RETAIN: Final = apps_v1.StatefulSetPersistentVolumeClaimRetentionPolicy(
 
 
 def _strategy(empty: Any, **defaults: Any) -> Default:
-    """A strategy without a type is a rolling update, and ``defaults`` are those of its parameters."""
+    """Returns a defaulter for an update strategy. The type defaults to RollingUpdate, and ``defaults`` apply
+    to its parameters.
+    """
     complete = fields(**defaults)
 
     def default(strategy: Any) -> Any:
@@ -42,7 +45,9 @@ _SET_STRATEGY: Final = _strategy(apps_v1.RollingUpdateStatefulSetStrategy(), par
 
 
 def _stateful_set_strategy(strategy: apps_v1.StatefulSetUpdateStrategy) -> Any:
-    """The parameters of a rolling update are only added together with the type."""
+    """Defaults a StatefulSet's update strategy. ``rollingUpdate`` is only created if the type was defaulted
+    too.
+    """
     return strategy if strategy.type and strategy.rolling_update is None else _SET_STRATEGY(strategy)
 
 
@@ -50,7 +55,9 @@ TEMPLATE_GENERATION: Final = "deprecated.daemonset.template.generation"
 
 
 def _template_generation(meta: ObjectMeta) -> ObjectMeta:
-    """The annotation stands for a field of old API versions, which Go always encodes."""
+    """Adds the template generation annotation, which replaces a field that old API versions always
+    encoded.
+    """
     if TEMPLATE_GENERATION in meta.annotations:
         return meta
     return replace(meta, annotations={**meta.annotations, TEMPLATE_GENERATION: "0"})

@@ -12,7 +12,7 @@ from kube.api.defaults.fields import Default, fields
 from kube.api.types.authentication_v1 import TokenRequest
 
 TOKEN_LIFETIME: Final = 3600
-"""Seconds."""
+"""The default token lifetime, in seconds."""
 
 DEFAULTS: Final[Mapping[type, Default]] = {
     TokenRequest: fields(spec=fields(expiration_seconds=TOKEN_LIFETIME))

@@ -1,4 +1,5 @@
-"""Defaults of HorizontalPodAutoscalers: one metric, and a complete behavior where a part of it is given.
+"""Defaults of HorizontalPodAutoscalers: a CPU metric, and the missing parts of a partially specified
+behavior.
 
 Source of the semantics: pkg/apis/autoscaling/v2/defaults.go, KEP-853 (behavior).
 """
@@ -12,7 +13,7 @@ from kube.api.defaults.fields import Default, fields
 from kube.api.types import autoscaling_v2 as v2
 
 CPU_UTILIZATION: Final = 80
-"""The percentage of the requested CPU."""
+"""The default target utilization, as a percentage of the requested CPU."""
 PERIOD: Final = 15
 
 _TARGET: Final = v2.MetricTarget(type="Utilization", average_utilization=CPU_UTILIZATION)

@@ -1,8 +1,8 @@
 """Defaults of Jobs and CronJobs.
 
-The job template of a CronJob gets the defaults of its parts only. Those of a Job follow when the Job is created from
-it. Source of the semantics: pkg/apis/batch/v1/defaults.go; KEP-3329 (pod failure policy), KEP-3850 (backoff per index),
-KEP-3939 (pod replacement policy).
+A CronJob's job template only gets the defaults of its pod template and pod failure policy; the rest are
+applied when a Job is created. Source of the semantics: pkg/apis/batch/v1/defaults.go; KEP-3329 (pod failure
+policy), KEP-3850 (backoff per index), KEP-3939 (pod replacement policy).
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from kube.api.types.batch_v1 import CronJob, Job, JobSpec
 
 BACKOFF_LIMIT: Final = 6
 UNLIMITED: Final = 2**31 - 1
-"""The backoff limit of a job whose indexes have limits of their own."""
+"""The default backoffLimit of a Job that sets backoffLimitPerIndex."""
 
 _FAILURE_POLICY: Final = fields(rules=fields(on_pod_conditions=fields(status="True")))
 _PARTS: Final = {"template": default_pod_template_spec, "pod_failure_policy": _FAILURE_POLICY}
@@ -36,7 +36,7 @@ def default_job(job: Job) -> Job:
 
 
 def _default_spec(spec: JobSpec) -> Any:
-    """Some defaults depend on other fields."""
+    """Applies a Job spec's defaults, including those that depend on other fields."""
     changes: dict[str, Any] = {}
     if spec.parallelism is None and spec.completions is None:
         changes["completions"] = 1

@@ -39,7 +39,9 @@ _PROBES_AND_HOOKS: Final = fields(
 
 
 def default_container(container: AnyContainer) -> AnyContainer:
-    """Every write of a pod or template comes here, and a table of all fields would take twice as long."""
+    """Applies a container's defaults. This runs on every pod write, so it is hand-coded; ``fields`` would
+    take twice as long.
+    """
     changes: dict[str, Any] = {}
     if not container.image_pull_policy:
         changes["image_pull_policy"] = default_pull_policy(container.image)

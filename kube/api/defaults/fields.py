@@ -1,9 +1,9 @@
-"""Defaults as tables of field and value.
+"""Builds defaulting functions from field names and default values.
 
-``fields(replicas=1, template=default_pod_template_spec)`` makes a function that completes a struct. It gives a plain
-value to an attribute that is absent, which means that it has the value of an empty struct. A function in the table
-completes the attribute if it is there, and each of its elements if it is a list. A struct does both: it replaces an
-absent one, and gives its attributes to one that lacks them.
+``fields(replicas=1, template=default_pod_template_spec)`` returns a function that applies defaults to a
+struct. A plain value is assigned if the attribute is unset, that is, equal to its value in an empty struct. A
+function is applied to the attribute if it is set, or to each element of a list. A struct value replaces an
+unset attribute, or fills in the unset fields of a set one.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ from msgspec.structs import asdict, replace
 from kube.base.cost import spend
 
 _ITEM_WORK: Final = 20
-"""The units of `kube.base.cost` that the defaults of an item take, without those of its own items."""
+"""The cost of defaulting one list item, excluding nested items, in `kube.base.cost` units."""
 
 Default = Callable[[Any], Any]
-"""Returns the very object that it was given when nothing is missing."""
+"""A defaulting function. It returns the same object if nothing is missing."""
 
 
 def fields(**defaults: Any) -> Default:
@@ -52,14 +52,14 @@ def fields(**defaults: Any) -> Default:
 
 
 def _parts(default: Struct) -> Default:
-    """Gives the attributes of ``default`` to a struct that lacks them."""
+    """Returns a defaulter that fills in a struct's unset attributes from ``default``."""
     empty = default.__class__()
     parts = ((name, value) for name, value in asdict(default).items() if value != getattr(empty, name))
     return fields(**dict(parts))
 
 
 def default_each(items: tuple[Any, ...], default: Default) -> tuple[Any, ...]:
-    """The items with their defaults, or the very tuple if none changes."""
+    """Applies ``default`` to each item. Returns the same tuple if nothing changes."""
     spend(_ITEM_WORK * len(items))
     for i, item in enumerate(items):
         filled = default(item)

@@ -49,14 +49,18 @@ def _complete_spec(spec: v1.PodSpec) -> v1.PodSpec:
 
 @once_for_equals
 def _of_template(spec: v1.PodSpec) -> v1.PodSpec | None:
-    """The complete spec of a pod without a node. Many such pods have equal specs. None if nothing was missing."""
+    """Returns the defaulted spec of an unbound pod, or None if nothing was missing. Cached, because many such
+    pods have equal specs.
+    """
     complete = _complete_spec(spec)
     return None if complete is spec else complete
 
 
 @once_for_equals
 def _is_complete(spec: v1.PodSpec) -> bool:
-    """Whether nothing is missing. Kubelets write statuses all the time, with the specs that they have read."""
+    """Returns whether the spec already has all defaults. Cached, because kubelets constantly write statuses
+    with unchanged specs.
+    """
     return _complete_spec(spec) is spec
 
 
@@ -66,7 +70,7 @@ def default_pod_template_spec(template: v1.PodTemplateSpec) -> v1.PodTemplateSpe
 
 
 def default_pod_spec(spec: v1.PodSpec) -> v1.PodSpec:
-    """The defaults of a pod's spec and of every template's."""
+    """Applies the spec defaults that pods and pod templates have in common."""
     changes: dict[str, Any] = {}
     if not spec.dns_policy:
         changes["dns_policy"] = "ClusterFirst"
@@ -148,7 +152,8 @@ def _default_host_port(port: v1.ContainerPort) -> v1.ContainerPort:
 
 
 def default_pod_level_resources(spec: v1.PodSpec) -> v1.PodSpec:
-    """Completes pod-level requests and limits from each other and from the containers' (KEP-2837).
+    """Derives missing pod-level requests and limits from each other and from the containers' resources
+    (KEP-2837).
 
     Unlike the other defaults, these are set once, after admission has added its containers to a new pod.
     """
@@ -172,7 +177,7 @@ def default_pod_level_resources(spec: v1.PodSpec) -> v1.PodSpec:
 
 
 def _sync_pod_ips(status: v1.PodStatus) -> v1.PodStatus:
-    """``podIP`` is the first of ``podIPs``, and replaces a different first one."""
+    """Keeps ``podIP`` and ``podIPs[0]`` consistent. If they conflict, ``podIP`` wins."""
     ip, ips = status.pod_ip, status.pod_ips
     if ip and (not ips or ips[0].ip != ip):
         return replace(status, pod_ips=(v1.PodIP(ip=ip),))

@@ -20,8 +20,8 @@ def _in_thousandths(quantity: Quantity) -> Quantity:
 
 
 def default_resource_list(quantities: Mapping[str, Quantity]) -> Mapping[str, Quantity]:
-    """The rounded list, or the list itself if nothing changes."""
+    """Rounds the quantities up to thousandths. Returns the same mapping if nothing changes."""
     for quantity in quantities.values():
-        if _in_thousandths(quantity) != quantity:  # equal texts may be different objects
+        if _in_thousandths(quantity) != quantity:  # equal strings may be different objects
             return {name: _in_thousandths(each) for name, each in quantities.items()}
     return quantities

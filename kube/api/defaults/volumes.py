@@ -1,4 +1,4 @@
-"""Defaults of volumes and claim specs.
+"""Defaults of volumes and PVC specs.
 
 Source of the semantics: pkg/apis/core/v1/defaults.go and the ``+default`` markers of core/v1.
 """
@@ -44,7 +44,9 @@ _PROJECTION: Final = fields(
 
 
 def _default_projection(projection: v1.VolumeProjection) -> Any:
-    """Nearly every pod has such a volume, mostly complete, so this looks before it uses the table."""
+    """Applies a projection's defaults. Nearly every pod has one that is already complete, so that case is
+    checked first.
+    """
     token, downward = projection.service_account_token, projection.downward_api
     if token is not None and token.expiration_seconds is None:
         return _PROJECTION(projection)
@@ -78,7 +80,7 @@ _ALL_SOURCES: Final = tuple(name for name in v1.Volume.__struct_fields__ if name
 
 
 def default_volume(volume: v1.Volume) -> v1.Volume:
-    """A volume has one source. Validation rejects volumes with several."""
+    """Applies the defaults of the volume's source. Validation rejects volumes with more than one source."""
     if volume.empty_dir is not None or volume.persistent_volume_claim is not None:
         return volume
     for name in _COMMON:

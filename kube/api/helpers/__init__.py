@@ -1,4 +1,5 @@
 """Functions that read objects: readiness, requests, quality of service, taints.
 
-Each module has the name of what it reads. ``defaults`` changes objects, and ``validation`` checks them.
+Each module is named after the objects that it reads. For changing or checking objects, see ``defaults`` and
+``validation``.
 """

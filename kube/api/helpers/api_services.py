@@ -1,4 +1,4 @@
-"""APIServices."""
+"""Helpers for reading the status of APIServices."""
 
 from kube.api.types.apiregistration_v1 import APIService
 from kube.apimachinery.meta.accessor import find_condition, has_condition
@@ -9,6 +9,8 @@ def is_available(service: APIService) -> bool:
 
 
 def is_only_simulated(service: APIService) -> bool:
-    """Whether the extension server's pods are simulated and no program answers for them. Such a server has no objects."""
+    """Returns whether the extension server's pods are simulated, with no program behind them. Such a server
+    has no objects.
+    """
     found = find_condition(service.status.conditions, "Available")
     return found is not None and "no program answers" in found.message

@@ -1,4 +1,4 @@
-"""Bootstrap tokens, with which new nodes join a cluster: Secrets in `kube-system` of a type of their own."""
+"""Bootstrap tokens: Secrets of a special type in `kube-system`, which new nodes use to join a cluster."""
 
 from typing import Final
 
@@ -7,11 +7,11 @@ from kube.apimachinery.time import Time, TimeError, to_seconds
 TYPE: Final = "bootstrap.kubernetes.io/token"
 NAMESPACE: Final = "kube-system"
 NAME_PREFIX: Final = "bootstrap-token-"
-"""The name of the Secret is this and the id of the token."""
+"""A bootstrap token Secret is named with this prefix followed by the token ID."""
 
 
 def expires_at(expiration: str) -> float:
-    """Returns the time in seconds since the epoch: infinity for an empty text, 0 for one that is no time."""
+    """Returns the expiration as Unix time: infinity for an empty string, and 0 for an invalid timestamp."""
     if not expiration:
         return float("inf")
     try:

@@ -1,6 +1,6 @@
-"""The schedules of CronJobs, with five fields, as descriptors or as ``@every``, and their next times.
+"""Parses CronJob schedules (five fields, descriptors and ``@every``) and computes their next run times.
 
-Source of the semantics: github.com/robfig/cron/v3 (ParseStandard, SpecSchedule.Next). Errors use its words.
+The behavior and error messages follow github.com/robfig/cron/v3 (ParseStandard, SpecSchedule.Next).
 """
 
 from __future__ import annotations
@@ -14,18 +14,18 @@ from msgspec import Struct
 from kube.apimachinery.time import TimeError, duration_nanoseconds
 
 _YEARS_AHEAD: Final = 5
-"""The years that are searched for the next time. February 30 never comes."""
+"""How many years ahead to search for the next run, since a date such as February 30 never occurs."""
 
 
 class CronError(ValueError):
-    """A malformed schedule. The message names the fault."""
+    """Raised for a malformed cron schedule."""
 
 
 class _Bounds(Struct, frozen=True):
     least: int
     most: int
     names: tuple[str, ...] = ()
-    """The names of the values from ``least`` on."""
+    """Symbolic names for the values, starting at ``least``."""
 
 
 _MONTHS: Final = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
@@ -57,7 +57,7 @@ class FieldValues(Struct, frozen=True):
 
 
 class SpecSchedule(Struct, frozen=True):
-    """Due at every minute that matches all five fields in the time zone ``zone``."""
+    """A schedule that fires at every minute that matches all five cron fields in the time zone ``zone``."""
 
     minute: FieldValues
     hour: FieldValues
@@ -69,7 +69,7 @@ class SpecSchedule(Struct, frozen=True):
     def next(self, after: datetime) -> datetime | None:
         """The next time after ``after``, or None if the schedule has no time in the next five years.
 
-        ``after`` and the result have a time zone; the result is in UTC.
+        ``after`` must be timezone-aware. The result is in UTC.
         """
         local = after.astimezone(self.zone)
         limit = local.year + _YEARS_AHEAD
@@ -91,11 +91,13 @@ class SpecSchedule(Struct, frozen=True):
                 return moment
 
     def _midnight(self, year: int, month: int, day: int) -> datetime:
-        """The start of a day, or the first moment after it where the clock skips midnight."""
+        """Returns the start of a local day in UTC, even if a DST change skips midnight."""
         return datetime(year, month, day, tzinfo=self.zone).astimezone(UTC)
 
     def _day_matches(self, local: datetime) -> bool:
-        """Both days must match if either is a star. Otherwise one match is enough."""
+        """Checks the day of month and day of week. Both must match if either is a wildcard; otherwise one
+        match is enough.
+        """
         of_month = local.day in self.day_of_month.values
         of_week = local.isoweekday() % 7 in self.day_of_week.values
         if self.day_of_month.any or self.day_of_week.any:
@@ -104,7 +106,7 @@ class SpecSchedule(Struct, frozen=True):
 
 
 class ConstantDelaySchedule(Struct, frozen=True):
-    """Due ``delay`` after the last time. The delay is in whole seconds, and at least one."""
+    """A schedule that fires at a fixed interval. ``delay`` is a whole number of seconds, at least 1."""
 
     delay: timedelta
 
@@ -116,7 +118,7 @@ Schedule = SpecSchedule | ConstantDelaySchedule
 
 
 def location(name: str) -> tzinfo:
-    """A zone of the IANA database. Raises CronError."""
+    """Returns the IANA time zone with this name. Raises CronError."""
     if name in ("", "UTC"):
         return UTC
 
@@ -127,7 +129,7 @@ def location(name: str) -> tzinfo:
 
 
 def parse(text: str, zone: tzinfo = UTC) -> Schedule:
-    """A schedule in the zone of the text (``TZ=`` or ``CRON_TZ=``), or else in ``zone``. Raises CronError."""
+    """Parses a cron schedule. A ``TZ=`` or ``CRON_TZ=`` prefix overrides ``zone``. Raises CronError."""
     if not text:
         raise CronError("empty spec string")
     if text.startswith(("TZ=", "CRON_TZ=")):

@@ -1,4 +1,4 @@
-"""The volumes of Kubernetes' own plugins that CSI drivers serve now. Source of the facts: k8s.io/csi-translation-lib."""
+"""The in-tree volume plugins that were migrated to CSI drivers, as listed in k8s.io/csi-translation-lib."""
 
 from operator import attrgetter
 from typing import Any, Final
@@ -7,7 +7,7 @@ from msgspec import Struct
 
 
 class MigratedPlugin(Struct, frozen=True):
-    """``source`` is the field of a volume that the plugin served."""
+    """An in-tree plugin and the CSI driver that replaces it. ``source`` is the plugin's field in a volume."""
 
     name: str
     driver: str
@@ -30,7 +30,7 @@ _NONE: Final = (None,) * len(MIGRATED)
 
 
 def migrated_plugin(volume: Any) -> MigratedPlugin | None:
-    """The plugin for this volume of a pod, or for this spec of a PersistentVolume."""
+    """Returns the migrated plugin for a pod's volume or a PersistentVolume's spec, or None."""
     found = _SOURCES(volume)
     if found == _NONE:
         return None

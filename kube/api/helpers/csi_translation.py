@@ -1,4 +1,4 @@
-"""Translates the volumes of Kubernetes' own plugins to those of the CSI drivers that serve them now.
+"""Translates in-tree volumes to the CSI volumes that replace them.
 
 Source of the facts: k8s.io/csi-translation-lib/plugins.
 """
@@ -20,7 +20,7 @@ _ACCOUNT: Final = re.compile("azure-storage-account-(.+)-secret")
 _PORTWORX_SECRET: Final = ("openstorage.io/auth-secret-name", "openstorage.io/auth-secret-namespace")
 
 _Fields = dict[str, Any] | None
-"""Those of the CSI source, without the driver. None if the driver can't serve the volume."""
+"""The fields of a CSI volume source except ``driver``, or None if the driver does not support the volume."""
 
 
 def _aws(disk: Any, _: v1.PersistentVolume) -> _Fields:
@@ -63,7 +63,9 @@ def _cinder(disk: Any, _: v1.PersistentVolume) -> _Fields:
 
 
 def _gce(disk: Any, volume: v1.PersistentVolume) -> _Fields:
-    """A disk in several zones is named by their region, which is the zones' name without the last part."""
+    """Translates a GCE disk. A disk in several zones is identified by their region, the zone name without its
+    last segment.
+    """
     labels = volume.metadata.labels
     zones = (labels.get(_OLD_ZONE_LABEL) or labels.get(ZONE_LABEL) or _UNSPECIFIED).split("__")
     place = f"zones/{zones[0]}" if len(zones) == 1 else f"regions/{zones[0].rpartition('-')[0]}"
@@ -99,7 +101,9 @@ _TRANSLATIONS: Final[Mapping[str, Callable[[Any, v1.PersistentVolume], _Fields]]
 
 
 def _csi_source(volume: Any, context: v1.PersistentVolume) -> v1.CSIPersistentVolumeSource | None:
-    """``volume`` is that of a pod or the spec of a PersistentVolume."""
+    """Returns the CSI source for a pod's volume or a PersistentVolume's spec, or None if it can't be
+    translated.
+    """
     plugin = migrated_plugin(volume)
     if plugin is None:
         return None
@@ -112,7 +116,9 @@ def _csi_source(volume: Any, context: v1.PersistentVolume) -> v1.CSIPersistentVo
 
 
 def translated(volume: v1.PersistentVolume) -> v1.PersistentVolume:
-    """The volume with a CSI source in place of its old one. A volume that no driver has taken over is returned itself."""
+    """Returns the volume with its in-tree source replaced by a CSI source, or unchanged if it is not
+    migrated.
+    """
     source = _csi_source(volume.spec, volume)
     if source is None:
         return volume
@@ -126,7 +132,9 @@ def translated(volume: v1.PersistentVolume) -> v1.PersistentVolume:
 
 
 def of_inline(volume: v1.Volume, namespace: str) -> v1.PersistentVolume | None:
-    """A disk that a pod names itself, as the PersistentVolume that it would be, without a uid. None for other volumes."""
+    """Translates a pod's inline in-tree volume to a CSI PersistentVolume without a UID. Returns None for
+    other volumes.
+    """
     plugin = migrated_plugin(volume)
     context = v1.PersistentVolume(metadata=ObjectMeta(name=volume.name, namespace=namespace))
     source = None if plugin is None else _csi_source(volume, context)

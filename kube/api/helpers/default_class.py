@@ -1,4 +1,4 @@
-"""The default StorageClass and IngressClass of a cluster, which annotations mark."""
+"""Finds a cluster's default StorageClass or IngressClass by its annotation."""
 
 from collections.abc import Iterable, Sequence
 from typing import Final
@@ -11,7 +11,7 @@ DEFAULT_STORAGE_CLASS: Final = (
 )
 DEFAULT_INGRESS_CLASS: Final = ("ingressclass.kubernetes.io/is-default-class",)
 INGRESS_CLASS_ANNOTATION: Final = "kubernetes.io/ingress.class"
-"""The class of an old Ingress, which has no ``ingressClassName``."""
+"""The legacy annotation for the class of an Ingress without ``ingressClassName``."""
 
 
 def is_default(metadata: ObjectMeta, annotations: Sequence[str]) -> bool:
@@ -19,7 +19,7 @@ def is_default(metadata: ObjectMeta, annotations: Sequence[str]) -> bool:
 
 
 def default_class(classes: Iterable[ObjectMeta], annotations: Sequence[str]) -> str:
-    """The name of the newest default class, or "". Of classes with the same age, the first by name counts."""
+    """Returns the name of the newest default class, or an empty string. Ties are broken by name."""
     defaults = sorted((each for each in classes if is_default(each, annotations)), key=lambda each: each.name)
     newest = max(defaults, key=lambda each: each.creation_timestamp or "", default=None)
     return "" if newest is None else newest.name

@@ -1,4 +1,6 @@
-"""The claims of a pod for devices. Source of the semantics: k8s.io/dynamic-resource-allocation/resourceclaim."""
+"""Helpers for the ResourceClaims of pods. The behavior follows
+k8s.io/dynamic-resource-allocation/resourceclaim.
+"""
 
 from typing import Final
 
@@ -16,17 +18,19 @@ from kube.apimachinery.meta.accessor import controller_of, is_controlled_by
 GANGS: Final = "scheduling.k8s.io"
 """The API group of PodGroups."""
 FINALIZER: Final = "resource.kubernetes.io/delete-protection"
-"""An allocated claim has it, so that it is deallocated before it goes."""
+"""The finalizer on an allocated ResourceClaim, which ensures that it is deallocated before it is deleted."""
 MOST_USERS: Final = 256
-"""A claim can't be reserved for more pods."""
+"""The maximum number of consumers that a ResourceClaim can be reserved for."""
 
 
 class NoClaimError(Exception):
-    """The text is that of Kubernetes."""
+    """Raised if a ResourceClaim does not exist yet or has the wrong owner. The messages match upstream's."""
 
 
 def claim_name(user: Pod | PodGroup, claim: PodResourceClaim | PodGroupResourceClaim) -> str | None:
-    """The name of the ResourceClaim, or None if the user needs none. Raises NoClaimError if it is not made yet."""
+    """Returns the ResourceClaim's name, or None if no claim is needed. Raises NoClaimError if it has not been
+    created yet.
+    """
     if claim.resource_claim_name is not None:
         return claim.resource_claim_name
     for status in user.status.resource_claim_statuses:
@@ -38,7 +42,7 @@ def claim_name(user: Pod | PodGroup, claim: PodResourceClaim | PodGroupResourceC
 
 
 def check_owner(user: Pod | PodGroup, claim: ResourceClaim) -> None:
-    """Raises NoClaimError for a claim with the right name that was not made for the user, or for the pod's group."""
+    """Raises NoClaimError unless the ResourceClaim is owned by ``user`` or by the pod's PodGroup."""
     if is_controlled_by(claim, user) or (isinstance(user, Pod) and _is_for_group_of(user, claim)):
         return
     theirs = f"{claim.metadata.namespace}/{claim.metadata.name}"
@@ -50,7 +54,9 @@ def check_owner(user: Pod | PodGroup, claim: ResourceClaim) -> None:
 
 
 def _is_for_group_of(pod: Pod, claim: ResourceClaim) -> bool:
-    """A pod doesn't know the uid of its group."""
+    """Returns whether the pod's PodGroup owns the ResourceClaim. It compares names, because a pod doesn't
+    have its group's UID.
+    """
     owner = controller_of(claim.metadata)
     return (
         owner is not None
@@ -75,7 +81,9 @@ def is_group(consumer: ResourceClaimConsumerReference) -> bool:
 
 
 def shares(group: PodGroup, claim: PodResourceClaim) -> bool:
-    """Whether a pod with this entry uses the claim of its group, which has the same entry."""
+    """Returns whether the PodGroup has an identical claim entry, in which case the pod shares the group's
+    ResourceClaim.
+    """
     wanted = claim.name, claim.resource_claim_name, claim.resource_claim_template_name
     return any(
         wanted == (each.name, each.resource_claim_name, each.resource_claim_template_name)
@@ -84,7 +92,9 @@ def shares(group: PodGroup, claim: PodResourceClaim) -> bool:
 
 
 def consumer(pod: Pod, group: PodGroup | None, claim: ResourceClaim) -> ResourceClaimConsumerReference:
-    """The user that the claim is reserved for: the pod, or its PodGroup if the pods of the group share the claim."""
+    """Returns the consumer to reserve the ResourceClaim for: the PodGroup if its pods share the claim,
+    otherwise the pod.
+    """
     made = {each.name: each.resource_claim_name for each in pod.status.resource_claim_statuses}
     if group is not None and any(
         claim.metadata.name == (each.resource_claim_name or made.get(each.name)) and shares(group, each)

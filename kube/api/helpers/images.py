@@ -28,7 +28,9 @@ _IDENTIFIER: Final = re.compile("[a-f0-9]{64}")
 
 
 class ImageName(NamedTuple):
-    """``repository`` is whole (``docker.io/library/nginx``); ``tag`` and ``digest`` are "" where absent."""
+    """A parsed image reference. ``repository`` is fully qualified (``docker.io/library/nginx``); ``tag`` and
+    ``digest`` may be empty.
+    """
 
     repository: str
     tag: str
@@ -37,7 +39,9 @@ class ImageName(NamedTuple):
 
 @memoize(256)
 def parse_image_name(image: str) -> ImageName | None:
-    """The parts of a reference with their defaults, or None if it is malformed. A digest needs no tag."""
+    """Parses and normalizes an image reference, or returns None if it is malformed. The tag defaults to
+    ``latest`` unless there is a digest.
+    """
     if _IDENTIFIER.fullmatch(image):
         return None
     domain, slash, rest = image.partition("/")

@@ -1,14 +1,14 @@
-"""Which program runs a Job."""
+"""Determines which controller manages a Job."""
 
 from typing import Final
 
 from kube.api.types.batch_v1 import Job
 
 JOB_CONTROLLER: Final = "kubernetes.io/job-controller"
-"""In ``spec.managedBy``, the built-in controller."""
+"""The ``spec.managedBy`` value for the built-in Job controller."""
 
 
 def external_manager(job: Job) -> str:
-    """The name of the program that runs the Job instead of the built-in controller, or ""."""
+    """Returns the name of the external controller that manages the Job, or an empty string."""
     manager = job.spec.managed_by or ""
     return "" if manager == JOB_CONTROLLER else manager

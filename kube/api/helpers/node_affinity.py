@@ -1,4 +1,4 @@
-"""Whether a node has the labels and the name that a pod requires of it.
+"""Matches nodes against a pod's node selector and required node affinity.
 
 Semantics: k8s.io/component-helpers/scheduling/corev1/nodeaffinity.
 """
@@ -22,7 +22,9 @@ def _integer(text: str | None) -> int | None:
 
 
 def _compared(value: str | None, values: Values) -> int | None:
-    """The sign of the difference, if both are integers."""
+    """Compares a label value with the requirement's single value as integers. Returns -1, 0 or 1, or None if
+    either is not an integer.
+    """
     left, right = _integer(value), _integer(values[0]) if len(values) == 1 else None
     if left is None or right is None:
         return None
@@ -37,7 +39,7 @@ OPERATORS: Final[Mapping[str, Callable[[str | None, Values], bool]]] = {
     "Gt": lambda value, values: _compared(value, values) == 1,
     "Lt": lambda value, values: _compared(value, values) == -1,
 }
-"""Each takes the value of the label, None where it is absent, and the requirement's values."""
+"""Maps each operator to a predicate on the label's value (None if absent) and the requirement's values."""
 
 
 def matches_node(spec: PodSpec, node: Node) -> bool:

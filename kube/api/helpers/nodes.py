@@ -22,22 +22,24 @@ ZONE_LABEL: Final = "topology.kubernetes.io/zone"
 TTL_ANNOTATION: Final = "node.alpha.kubernetes.io/ttl"
 """For how many seconds the kubelet may use a Secret or ConfigMap before it reads it again."""
 ATTACH_DETACH_ANNOTATION: Final = "volumes.kubernetes.io/controller-managed-attach-detach"
-"""A kubelet that leaves it to the controller attachdetach to attach volumes gives its node this annotation."""
+"""The Node annotation by which a kubelet delegates volume attachment to the attach/detach controller."""
 REGION_LABEL: Final = "topology.kubernetes.io/region"
 KUBELET_PORT: Final = 10250
-"""The port of a kubelet's server, unless it says otherwise."""
+"""The default port of a kubelet's server."""
 _ROLE_PREFIX: Final = "node-role.kubernetes.io/"
 _ROLE_LABEL: Final = "kubernetes.io/role"
 
 
 def topology_labels(node: Node) -> dict[str, str]:
-    """The labels of the node that its pods get when they are bound (KEP-4742)."""
+    """Returns the node's topology labels that are copied to pods when they are bound (KEP-4742)."""
     labels = node.metadata.labels
     return {label: labels[label] for label in (REGION_LABEL, ZONE_LABEL) if label in labels}
 
 
 def is_simulated(node: Node) -> bool:
-    """Whether the node runs no containers: it has this project's simulated runtime, or is one of KWOK's."""
+    """Returns whether the node uses this project's simulated runtime or KWOK, and so runs no real
+    containers.
+    """
     return node.status.node_info.container_runtime_version.startswith(("simulated://", "kwok"))
 
 
@@ -51,7 +53,7 @@ def addresses(node: Node, address_type: str) -> tuple[str, ...]:
 
 
 def roles(node: Node) -> tuple[str, ...]:
-    """The roles that the labels name, sorted."""
+    """Returns the node's roles from its labels, sorted."""
     found = set()
     for key, value in node.metadata.labels.items():
         if key.startswith(_ROLE_PREFIX) and len(key) > len(_ROLE_PREFIX):
@@ -62,6 +64,6 @@ def roles(node: Node) -> tuple[str, ...]:
 
 
 def zone_key(labels: Mapping[str, str]) -> str:
-    """Region and zone as one key, or "" for a node that has neither."""
+    """Returns a key that combines the region and zone labels, or an empty string if both are missing."""
     region, zone = labels.get(REGION_LABEL, ""), labels.get(ZONE_LABEL, "")
     return f"{region}:\x00:{zone}" if region or zone else ""

@@ -36,7 +36,7 @@ _COST: Final = re.compile("-[0-9]+|[1-9][0-9]*|0", re.ASCII)
 
 
 def with_condition(status: v1.PodStatus, condition: v1.PodCondition, now: Time) -> v1.PodStatus:
-    """The status with the condition (``set_condition``), or the status itself if nothing changes."""
+    """Returns the status with the condition set, or the same object if nothing changes."""
     conditions = set_condition(status.conditions, condition, now)
     return status if conditions is status.conditions else replace(status, conditions=conditions)
 
@@ -71,17 +71,17 @@ def is_pod_terminal(pod: v1.Pod) -> bool:
 
 
 def is_pod_terminating(pod: v1.Pod) -> bool:
-    """Whether the pod is being deleted and has not ended yet."""
+    """Returns whether the pod is being deleted and is not yet in a terminal phase."""
     return pod.metadata.deletion_timestamp is not None and not is_pod_terminal(pod)
 
 
 def is_pod_active(pod: v1.Pod) -> bool:
-    """Whether a controller counts the pod: neither ended nor being deleted."""
+    """Returns whether the pod is neither in a terminal phase nor being deleted."""
     return not is_pod_terminal(pod) and pod.metadata.deletion_timestamp is None
 
 
 def active_pods(pods: Iterable[v1.Pod]) -> list[v1.Pod]:
-    """The pods that are active. There may be thousands, so this calls no function for each."""
+    """Returns the active pods. The check is inlined, because there may be thousands."""
     return [
         pod
         for pod in pods
@@ -100,7 +100,9 @@ def is_static_pod(pod: v1.Pod) -> bool:
 
 
 def deletion_cost(annotations: Mapping[str, str]) -> int | None:
-    """The cost that decides which pods a ReplicaSet deletes first (KEP-2255). None if it is malformed."""
+    """Returns the pod deletion cost, which orders ReplicaSet scale-down (KEP-2255), or None if it is
+    malformed.
+    """
     text = annotations.get(DELETION_COST_ANNOTATION)
     if text is None:
         return 0
@@ -110,7 +112,7 @@ def deletion_cost(annotations: Mapping[str, str]) -> int | None:
 
 
 def containers(spec: v1.PodSpec) -> Iterator[tuple[str, int, v1.Container | v1.EphemeralContainer]]:
-    """Every container with the wire name of its list and its index, in upstream's order of visiting."""
+    """Yields (list field name, index, container) for every container, in upstream's visiting order."""
     for i, container in enumerate(spec.init_containers):
         yield "initContainers", i, container
     for i, container in enumerate(spec.containers):
@@ -120,7 +122,7 @@ def containers(spec: v1.PodSpec) -> Iterator[tuple[str, int, v1.Container | v1.E
 
 
 def host_ports(spec: v1.PodSpec) -> list[v1.ContainerPort]:
-    """The ports of the node that the containers and sidecars of the pod bind."""
+    """Returns the ports of the pod's containers and sidecars that set a hostPort."""
     return [port for container in _long_running(spec) for port in container.ports if port.host_port > 0]
 
 
@@ -129,7 +131,7 @@ def _long_running(spec: v1.PodSpec) -> tuple[v1.Container, ...]:
 
 
 def find_port(pod: v1.Pod, port: int | str, protocol: str = "TCP") -> int | None:
-    """The number of a target port. A name is looked up in the containers and sidecars."""
+    """Resolves a target port to a number. A named port is looked up in the containers and sidecars."""
     if isinstance(port, int):
         return port
     for container in _long_running(pod.spec):
@@ -140,7 +142,7 @@ def find_port(pod: v1.Pod, port: int | str, protocol: str = "TCP") -> int | None
 
 
 def group_key(pod: v1.Pod) -> str | None:
-    """``namespace/name`` of the PodGroup that the pod is scheduled with, or None if it has none."""
+    """Returns the ``namespace/name`` of the pod's PodGroup, or None if the pod is not in a group."""
     group = pod.spec.scheduling_group
     if group is None or not group.pod_group_name:
         return None

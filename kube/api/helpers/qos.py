@@ -18,11 +18,11 @@ BURSTABLE: Final = "Burstable"
 BEST_EFFORT: Final = "BestEffort"
 
 _CONTAINER_WORK: Final = 20
-"""The units of `kube.base.cost` that a container takes."""
+"""The cost of processing one container, in `kube.base.cost` units."""
 
 
 def pod_qos(pod: Pod) -> str:
-    """The class in the status, or else the class that follows from the spec."""
+    """Returns the QoS class from the pod's status, or computes it from the spec if it is unset."""
     return pod.status.qos_class or compute_pod_qos(pod.spec)
 
 
@@ -37,11 +37,11 @@ def compute_pod_qos(spec: PodSpec) -> str:
 
 
 _Compute = tuple[Quantity | None, Quantity | None]
-"""CPU and memory."""
+"""A pair of CPU and memory quantities."""
 
 
 def _compute(requirements: ResourceRequirements) -> tuple[_Compute, _Compute]:
-    """The requests and limits that decide the class."""
+    """Returns the CPU and memory requests and limits, which determine the QoS class."""
     requests, limits = requirements.requests, requirements.limits
     return (requests.get("cpu"), requests.get("memory")), (limits.get("cpu"), limits.get("memory"))
 
@@ -61,7 +61,7 @@ def _classify(requirements: tuple[tuple[_Compute, _Compute], ...]) -> str:
 
 
 def _add_compute(total: dict[int, int], quantities: _Compute) -> int:
-    """Adds the quantities above zero, and returns their number."""
+    """Adds the positive quantities to ``total``, and returns how many there were."""
     found = 0
     for which, quantity in enumerate(quantities):
         if quantity is not None and (value := parse_quantity(quantity)) > 0:

@@ -70,7 +70,7 @@ def volume_claims_of(pod: Pod) -> Iterator[str]:
 
 
 def resource_claims_of(pod: Pod) -> Iterator[str]:
-    """The claims that exist already."""
+    """Yields the names of the pod's ResourceClaims, skipping those not yet generated from a template."""
     made = {status.name: status.resource_claim_name for status in pod.status.resource_claim_statuses}
     for claim in pod.spec.resource_claims:
         name = claim.resource_claim_name or made.get(claim.name)
@@ -82,7 +82,7 @@ def resource_claims_of(pod: Pod) -> Iterator[str]:
 
 
 def secrets_of_volume(volume: PersistentVolume) -> Iterator[tuple[str, str]]:
-    """The namespaces and names of the secrets that a node needs for the volume."""
+    """Yields the namespace and name of each Secret that a node needs for the volume."""
     spec = volume.spec
     home = spec.claim_ref.namespace if spec.claim_ref is not None else ""
     if spec.azure_file is not None:
@@ -97,7 +97,9 @@ def secrets_of_volume(volume: PersistentVolume) -> Iterator[tuple[str, str]]:
 
 
 def reference_in(pod: Pod) -> str:
-    """Returns a kind of object that the pod refers to, worded for the error message, or an empty text."""
+    """Returns the type of an API object that the pod references, worded for an error message, or an empty
+    string.
+    """
     spec = pod.spec
     if spec.service_account_name:
         return "serviceaccounts"

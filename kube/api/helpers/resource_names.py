@@ -19,9 +19,9 @@ PODS: Final = "pods"
 HUGE_PAGES_PREFIX: Final = "hugepages-"
 REQUESTS_PREFIX: Final = "requests."
 DEVICE_CLASS_PREFIX: Final = "deviceclass.resource.kubernetes.io/"
-"""A resource with this prefix is a device of the class that follows."""
+"""The prefix of resource names that request a device from the DeviceClass named after it."""
 OF_EXTENDED_RESOURCE: Final = "resource.kubernetes.io/extended-resource-claim"
-"""The annotation of a claim that the scheduler has made for the extended resources of a pod."""
+"""The annotation on a ResourceClaim that the scheduler created for a pod's extended resources."""
 
 COUNTED_OBJECTS: Final = frozenset(
     {
@@ -61,25 +61,27 @@ def is_quota_huge_page(name: str) -> bool:
 
 
 def is_native(name: str) -> bool:
-    """Native resources have no domain, or one under kubernetes.io."""
+    """Returns whether the resource name has no domain or is under kubernetes.io."""
     return "/" not in name or "kubernetes.io/" in name
 
 
 @memoize(_CACHE_SIZE)
 def is_extended(name: str) -> bool:
-    """Extended resources have another domain and whole amounts. Their limit equals the request."""
+    """Returns whether this is an extended resource, that is, a valid name outside of kubernetes.io. Its
+    amounts are integers, and its limit equals its request.
+    """
     if is_native(name) or name.startswith(REQUESTS_PREFIX):
         return False
     return not names.label_key(f"{REQUESTS_PREFIX}{name}")
 
 
 def is_device(name: str) -> bool:
-    """Whether a node may offer the resource as devices, which it does not count."""
+    """Returns whether the resource may be provided by DRA devices instead of a node's allocatable amounts."""
     return name.startswith(DEVICE_CLASS_PREFIX) or is_extended(name)
 
 
 def is_integer(name: str) -> bool:
-    """Whether amounts must be whole."""
+    """Returns whether quantities of the resource must be integers."""
     return name in COUNTED_OBJECTS or is_extended(name)
 
 

@@ -1,4 +1,4 @@
-"""What a pod asks for and may use: requests and limits over its containers, sidecars, init containers and overhead.
+"""Computes a pod's total requests and limits from its containers, sidecars, init containers and overhead.
 
 Amounts are integers in nano-units (``quantity.parse_quantity``), so that sums are exact: 1 CPU is ``10**9``, one
 byte is ``10**9``. Source of the semantics: k8s.io/component-helpers/resource, KEP-753 (sidecars), KEP-1287 (resize
@@ -26,7 +26,9 @@ def amounts(quantities: Quantities) -> Amounts:
 
 
 def quantities(values: Mapping[str, int]) -> dict[str, Quantity]:
-    """Amounts as quantities, bytes with binary suffixes and the rest with decimal ones."""
+    """Converts nano-unit amounts to quantities, with binary suffixes for byte resources and decimal suffixes
+    otherwise.
+    """
     result = {}
     for name, value in values.items():
         style = Format.BINARY_SI if name in _BYTES or is_huge_page(name) else Format.DECIMAL_SI
@@ -51,7 +53,9 @@ def is_restartable_init_container(container: v1.Container) -> bool:
 
 
 def aggregate(spec: v1.PodSpec, of: Callable[[v1.Container], Quantities]) -> Amounts:
-    """The sum over the containers and sidecars, or what the init phase peaks at, whichever is more (KEP-753)."""
+    """Returns, per resource, the larger of the sum over containers and sidecars and the peak during
+    initialization (KEP-753).
+    """
     total: Amounts = {}
     for container in spec.containers:
         used = amounts(of(container))
@@ -120,9 +124,9 @@ def pod_requests(
 ) -> Amounts:
     """The amounts that scheduling and admission count for a pod.
 
-    ``use_status`` counts a resize that is under way at its larger side (what the spec asks, what the node has
-    allocated or applied). ``non_missing`` stands in for what a container does not request (the scheduler's
-    default for scoring).
+    With ``use_status``, a resize in progress counts as the maximum of the desired, allocated and actual
+    requests. ``non_missing`` gives defaults for requests that a container omits, as used in scheduler
+    scoring.
     """
     total = _container_requests(pod, use_status, non_missing or {})
     if pod.status.node_allocatable_resource_claim_statuses:
@@ -170,9 +174,9 @@ def _filled(of: Reader, non_missing: Mapping[str, int]) -> Reader:
 
 
 def pod_limits(pod: v1.Pod) -> Amounts:
-    """What a pod may use. A resource that no container limits is absent: unlimited.
+    """Returns the pod's total limits. A resource that no container limits is omitted, meaning unlimited.
 
-    A resize that is under way counts at its larger side.
+    A resize in progress counts as the maximum of the desired and actual limits.
     """
     spec, statuses, infeasible = pod.spec, _statuses(pod), _is_resize_infeasible(pod)
 
@@ -207,7 +211,7 @@ def _is_resize_infeasible(pod: v1.Pod) -> bool:
 
 
 def _claimed(statuses: Iterable[v1.NodeAllocatableResourceClaimStatus]) -> Amounts:
-    """What dynamic resource claims take of the node's allocatable resources."""
+    """Returns the node allocatable resources consumed by a pod's ResourceClaims."""
     total: Amounts = {}
     for status in statuses:
         for mapping in status.mapping:
@@ -222,12 +226,14 @@ def _claimed(statuses: Iterable[v1.NodeAllocatableResourceClaimStatus]) -> Amoun
 
 
 def all_containers_have_limit(spec: v1.PodSpec, name: str) -> bool:
-    """Whether every container and sidecar limits the resource, and so every init container."""
+    """Returns whether every container and init container, including sidecars, has a limit for the
+    resource.
+    """
     return all(name in container.resources.limits for container in (*spec.containers, *spec.init_containers))
 
 
 def missing_pod_limits(spec: v1.PodSpec) -> Amounts:
-    """The pod-level limits that follow from the containers' (KEP-2837)."""
+    """Returns the pod-level limits that can be derived from the containers' limits (KEP-2837)."""
     return {
         name: value
         for name, value in container_limits(spec).items()

@@ -1,4 +1,4 @@
-"""Whether a container that has ended is started again.
+"""Decides whether a container is restarted after it exits.
 
 Source of the semantics: pkg/api/v1/pod/util.go; KEP-5307 (rules of a container), KEP-5532 (restarts of the whole pod).
 """
@@ -23,7 +23,7 @@ def restart_action(container: Container, exit_code: int) -> str:
 
 
 def should_restart(container: Container, spec: PodSpec, exit_code: int) -> bool:
-    """The container's rules and policy decide, or else the policy of the pod."""
+    """Returns whether to restart the container, by its own rules and policy, or else by the pod's policy."""
     if container.restart_policy_rules and restart_action(container, exit_code):
         return True
     policy = container.restart_policy or spec.restart_policy
@@ -31,7 +31,7 @@ def should_restart(container: Container, spec: PodSpec, exit_code: int) -> bool:
 
 
 def could_restart_all(spec: PodSpec) -> bool:
-    """Whether the end of one container may restart all containers of the pod."""
+    """Returns whether any container has a rule that restarts all containers of the pod."""
     for container in (*spec.init_containers, *spec.containers):
         for rule in container.restart_policy_rules:
             if rule.action == RESTART_ALL_CONTAINERS:

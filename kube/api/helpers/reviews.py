@@ -1,4 +1,4 @@
-"""The resources with which clients ask who a user is, and what a user may do."""
+"""The review resources, which clients use for authentication and authorization checks."""
 
 from typing import Final
 
@@ -12,4 +12,6 @@ REVIEWS: Final = frozenset(
         ("authorization.k8s.io", "subjectaccessreviews"),
     )
 )
-"""Groups and plurals. No webhook or policy sees them, so that a broken one can't stop authentication or authorization."""
+"""The (group, plural) of each review resource. Webhooks and policies skip them, so that a broken one can't
+block authentication or authorization.
+"""

@@ -17,7 +17,7 @@ EXTERNAL_NAME: Final = "ExternalName"
 CLUSTER_IP_NONE: Final = "None"
 
 DEFAULT_CIDR: Final = "10.96.0.0/12"
-"""The range of the Services' addresses, as kubeadm chooses it."""
+"""The default Service CIDR, the same as kubeadm's."""
 RANGE_FINALIZER: Final = "networking.k8s.io/service-cidr-finalizer"
 """Keeps a ServiceCIDR while Services have addresses from it."""
 
@@ -36,7 +36,7 @@ def is_externally_accessible(service: Service) -> bool:
 
 
 def requests_only_local_traffic(service: Service) -> bool:
-    """Whether traffic from outside stays on the node that it reaches."""
+    """Returns whether external traffic is only routed to endpoints on the node that receives it."""
     return service.spec.type in (LOAD_BALANCER, NODE_PORT) and service.spec.external_traffic_policy == "Local"
 
 
@@ -50,5 +50,7 @@ def lacks_load_balancer(service: Service) -> bool:
 
 
 def needs_health_check(service: Service) -> bool:
-    """Whether the service has a port where load balancers ask each node if it has endpoints."""
+    """Returns whether the Service needs a health check node port, which load balancers probe for local
+    endpoints.
+    """
     return service.spec.type == LOAD_BALANCER and requests_only_local_traffic(service)

@@ -29,7 +29,7 @@ _INTEGER: Final = re.compile(r"-?[0-9]+", re.ASCII)
 
 
 def tolerates(toleration: Toleration, taint: Taint) -> bool:
-    """Whether a pod with the toleration may be where the taint is. An empty key or effect stands for any."""
+    """Returns whether the toleration matches the taint. An empty key or effect matches anything."""
     if toleration.effect and toleration.effect != taint.effect:
         return False
     if toleration.key and toleration.key != taint.key:
@@ -73,7 +73,9 @@ def without_taint(taints: Sequence[Taint], key: str, effect: str) -> tuple[Taint
 
 
 def add_toleration(tolerations: Sequence[Toleration], toleration: Toleration) -> tuple[Toleration, ...]:
-    """The tolerations with this one added, or in place of the one of the same key, operator, value and effect."""
+    """Returns the tolerations with ``toleration`` added, replacing any that has the same key, operator, value
+    and effect.
+    """
     for i, each in enumerate(tolerations):
         if _same_target(each, toleration):
             return (*tolerations[:i], toleration, *tolerations[i + 1 :])

@@ -1,4 +1,4 @@
-"""Persistent volumes and the claims that they can serve. Source of the semantics:
+"""Helpers for matching PersistentVolumes with PVCs. The behavior follows
 k8s.io/component-helpers/storage/volume.
 """
 
@@ -13,20 +13,22 @@ from kube.apimachinery.labels import from_label_selector
 from kube.apimachinery.quantity import parse_quantity
 
 STORAGE_CLASS: Final = "volume.beta.kubernetes.io/storage-class"
-"""An annotation that counts more than the field for the class."""
+"""The legacy storage class annotation, which takes precedence over ``storageClassName``."""
 BIND_COMPLETED: Final = "pv.kubernetes.io/bind-completed"
 BOUND_BY_CONTROLLER: Final = "pv.kubernetes.io/bound-by-controller"
-"""On a volume: its claim was chosen by the controller, not by its creator. On a claim: the same of its volume."""
+"""Marks a PersistentVolume or PVC that was bound by the controller, rather than pre-bound by its creator."""
 SELECTED_NODE: Final = "volume.kubernetes.io/selected-node"
-"""The scheduler asks for a new volume at this node."""
+"""The PVC annotation with which the scheduler requests that a volume be provisioned for a node."""
 STORAGE_PROVISIONER: Final = "volume.kubernetes.io/storage-provisioner"
 LEGACY_STORAGE_PROVISIONER: Final = "volume.beta.kubernetes.io/storage-provisioner"
 LOCAL_PATH: Final = "/var/local-path-provisioner"
-"""The folder in which the paths of provisioned volumes lie, as in kind. Real nodes keep their data elsewhere."""
+"""The parent directory in the paths of provisioned volumes, as in kind. Real nodes store the data
+elsewhere.
+"""
 PROVISIONED_BY: Final = "pv.kubernetes.io/provisioned-by"
 
 NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"
-"""The provisioner of classes whose volumes are all made by hand."""
+"""The provisioner name for StorageClasses whose volumes are created manually."""
 WAIT_FOR_FIRST_CONSUMER: Final = "WaitForFirstConsumer"
 
 PENDING: Final = "Pending"
@@ -45,7 +47,7 @@ _NO_STORAGE: Final = (None,) * 9
 
 
 def uses_storage(pod: Pod) -> bool:
-    """Whether the pod has a claim, or names a disk that is attached to its node."""
+    """Returns whether the pod uses a PVC or an attachable inline volume."""
     for volume in pod.spec.volumes:  # noqa: SIM110  # any() takes twice as long
         if _STORAGE(volume) != _NO_STORAGE:
             return True
@@ -53,7 +55,7 @@ def uses_storage(pod: Pod) -> bool:
 
 
 def claims_of(pod: Pod) -> Iterator[tuple[str, bool]]:
-    """The name of each claim that the pod uses, and whether the claim is made for the pod's own volume."""
+    """Yields the name of each PVC that the pod uses, and whether it belongs to an ephemeral volume."""
     for volume in pod.spec.volumes:
         if volume.persistent_volume_claim is not None:
             yield volume.persistent_volume_claim.claim_name, False
@@ -82,7 +84,7 @@ def is_fully_bound(claim: PersistentVolumeClaim) -> bool:
 
 
 def is_bound_to(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
-    """Whether the volume names this claim. A volume that a user made for a claim lacks the claim's uid."""
+    """Returns whether the volume's claimRef points to this PVC. A pre-bound volume may lack the PVC's UID."""
     reference, metadata = volume.spec.claim_ref, claim.metadata
     return (
         reference is not None
@@ -101,7 +103,9 @@ def _has_same_attributes(volume: PersistentVolume, claim: PersistentVolumeClaim)
 
 
 def mismatch(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str:
-    """Why the volume can't serve a claim that asks for it by name, or "" (checkVolumeSatisfyClaim)."""
+    """Returns why the volume can't satisfy the PVC, or an empty string (upstream's
+    checkVolumeSatisfyClaim).
+    """
     if volume.metadata.deletion_timestamp is not None:
         return f'the volume is marked for deletion "{volume.metadata.name}"'
     if capacity(volume) < request(claim):
@@ -118,7 +122,9 @@ def mismatch(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str:
 
 
 def is_candidate(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
-    """Whether a claim without a volume can get this one: it is free, or it was made for the claim."""
+    """Returns whether an unbound PVC can be bound to this volume, which must be available or pre-bound to
+    it.
+    """
     if is_bound_to(volume, claim):
         return (
             volume.metadata.deletion_timestamp is None
@@ -138,7 +144,7 @@ def is_candidate(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool
 
 
 def bound_volume(volume: PersistentVolume, claim: PersistentVolumeClaim) -> PersistentVolume:
-    """The volume with a reference to the claim; itself if it has one."""
+    """Returns the volume with its claimRef set to the PVC, or the same object if it is already set."""
     held, metadata = volume.spec.claim_ref, volume.metadata
     is_chosen = is_bound_to(volume, claim)
     if is_chosen and held is not None and held.uid:

@@ -1,7 +1,7 @@
-"""The schemas of types, in the dialect of either OpenAPI version.
+"""Builds OpenAPI v2 or v3 schemas for API types.
 
 In v3, a reference with siblings is wrapped in ``allOf``, and defaults and enums are included. In v2, the
-siblings stand beside ``$ref``, as swagger tools and kubectl expect it, and there are no defaults.
+siblings stay next to ``$ref``, as Swagger tools and kubectl expect, and there are no defaults.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -53,7 +53,7 @@ _NAMED: Final[Mapping[str, str]] = {
     "MicroTime": f"{META}.MicroTime",
 }
 _RAW: Final[Mapping[str, str]] = {"RawExtension": RAW_EXTENSION, "FieldsV1": FIELDS_V1, "JSON": _JSON}
-"""Types that are not encoded in JSON as they are declared, with the definitions that stand for them."""
+"""Maps Go types with a custom JSON encoding to the names of their OpenAPI definitions."""
 
 _ANY: Final = (
     _JSON,
@@ -73,7 +73,7 @@ _SPECIAL_V2: Final[Mapping[str, Schema]] = {
     QUANTITY: {"type": "string"},
     INT_OR_STRING: {"type": "string", "format": "int-or-string"},
 }
-"""Different definitions for v2, which has no ``oneOf``."""
+"""Overrides for OpenAPI v2, which has no ``oneOf``."""
 
 _ALWAYS: Final = frozenset(("scalar-always", "slice-always", "map-always", "pointer-or-null"))
 _ZERO_DEFAULTS: Final = frozenset(("scalar-always",))
@@ -90,10 +90,10 @@ CONVENTIONS: Final = "https://git.k8s.io/community/contributors/devel/sig-archit
 
 
 class SchemaBuilder:
-    """Writes definitions, and collects all definitions that they refer to.
+    """Builds OpenAPI definitions, collecting every definition that they reference.
 
-    ``group_versions`` are those of the served resources. Some types of meta/v1 are a kind in each of them
-    (``x-kubernetes-group-version-kind``).
+    ``group_versions`` are the served group versions. Some meta/v1 types are registered as a kind in each of
+    them (``x-kubernetes-group-version-kind``).
     """
 
     def __init__(
@@ -104,7 +104,7 @@ class SchemaBuilder:
         group_versions: Iterable[tuple[str, str]] = (),
         omitted: Collection[str] = (),
     ) -> None:
-        """``omitted`` are the fields that the server's version lacks."""
+        """``omitted`` are the fields that don't exist in the server's Kubernetes version."""
         self._omitted = omitted
         self.v3 = v3
         self._texts = texts
@@ -115,7 +115,9 @@ class SchemaBuilder:
         self._custom: dict[str, Schema] = {}
 
     def reference(self, key: TypeKey | str) -> Schema:
-        """A ``$ref`` to a type of the field table, or to a definition named in this module."""
+        """Returns a ``$ref`` to a type in the field table or a special definition, and marks it for
+        inclusion.
+        """
         if key not in self._seen:
             self._seen.add(key)
             self._pending.append(key)
@@ -123,7 +125,7 @@ class SchemaBuilder:
         return {"$ref": self._root + name}
 
     def define(self, name: str, body: Schema) -> Schema:
-        """Add a definition that is written elsewhere (custom resources); gives the reference to it."""
+        """Adds a prebuilt definition, such as a custom resource's schema, and returns a ``$ref`` to it."""
         self._custom[name] = body
         self._seen.add(name)
         return {"$ref": self._root + name}
@@ -141,11 +143,11 @@ class SchemaBuilder:
         return dict(sorted(found.items()))
 
     def object_meta(self) -> Schema:
-        """The property ``metadata`` of a custom resource."""
+        """Returns the schema for the ``metadata`` property of a custom resource."""
         return self._metadata("ObjectMeta", "Standard object's metadata", "metadata")
 
     def list_meta(self) -> Schema:
-        """The property ``metadata`` of a list of custom resources."""
+        """Returns the schema for the ``metadata`` property of a custom resource list."""
         return self._metadata("ListMeta", "Standard list metadata", "types-kinds")
 
     def _metadata(self, kind: str, text: str, section: str) -> Schema:
@@ -204,7 +206,9 @@ class SchemaBuilder:
         return self._siblings(_described(body, texts.of(field.json)))
 
     def _typed(self, field: Field, kind: GoType, wrappers: tuple[str, ...]) -> Schema:
-        """The schema of a Go type expression, from its outermost wrapper inwards."""
+        """Returns the schema of a Go type, processing its pointer, slice and map wrappers from the outside
+        in.
+        """
         if not wrappers:
             return self._named(field, kind)
         outer, rest = wrappers[0], wrappers[1:]
@@ -235,7 +239,7 @@ class SchemaBuilder:
         return body
 
     def _siblings(self, body: Schema) -> Schema:
-        """v3 forbids siblings of ``$ref``, so the reference moves into ``allOf``."""
+        """Wraps a ``$ref`` that has sibling keys in ``allOf``, as OpenAPI v3 requires."""
         if not self.v3 or "$ref" not in body or len(body) == 1:
             return body
         return {"allOf": [{"$ref": body.pop("$ref")}], **body}
@@ -274,7 +278,9 @@ def _annotations(field: Field) -> Schema:
 
 
 def _zero_default(kind: GoType, body: Schema) -> Schema:
-    """The zero value as default, unless the schema has an enum without it or a required field."""
+    """Returns a ``default`` entry with the type's zero value, or nothing for enums and for structs with
+    required fields.
+    """
     if kind.is_struct:
         fields = schema.fields_of(kind.package, kind.name)
         return {} if _required(f"{kind.package}.{kind.name}", fields) else {"default": {}}
@@ -282,7 +288,9 @@ def _zero_default(kind: GoType, body: Schema) -> Schema:
 
 
 def _default(field: Field, body: Schema) -> Schema:
-    """The declared default, or the zero value that Go always encodes."""
+    """Returns a ``default`` entry with the declared default, or with the zero value if Go always encodes the
+    field.
+    """
     if field.default and not field.default.startswith("ref("):
         return {"default": msgspec.json.decode(field.default)}
     if field.type.wrappers or not (field.type.is_struct or field.presence in _ZERO_DEFAULTS):

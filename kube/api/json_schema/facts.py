@@ -1,5 +1,5 @@
-"""Facts about schemas that are not in the field table: exceptions from the rule for required fields, types
-whose fields are applied as a whole, and unions.
+"""Schema information that the field table lacks: exceptions to the rule for required fields, atomic types,
+and unions.
 
 The rule: a field is required if Go encodes it even when it is zero, except for value structs.
 """
@@ -204,4 +204,6 @@ UNIONS: Final[dict[str, tuple[str, dict[str, str]]]] = {
     "scheduling/v1beta1.CompositePodGroupSchedulingPolicy": ("", {"basic": "Basic", "gang": "Gang"}),
     "scheduling/v1beta1.CompositeDisruptionMode": ("", {"all": "All", "single": "Single"}),
 }
-"""The discriminator, if there is one, and the value that belongs to each member."""
+"""Maps each union type to its discriminator field (possibly empty) and the discriminator value of each
+member.
+"""

@@ -1,4 +1,4 @@
-"""Names of definitions, as clients know them: ``io.k8s.api.core.v1.Pod``."""
+"""Builds OpenAPI definition names, such as ``io.k8s.api.core.v1.Pod``."""
 
 from typing import Final
 
@@ -12,18 +12,22 @@ TYPES_MODULE: Final = "kube.api.types."
 
 
 def definition_name(package: str, name: str) -> str:
-    """``core/v1`` and ``Pod`` are ``io.k8s.api.core.v1.Pod``."""
+    """Returns a built-in type's definition name: ``io.k8s.api.core.v1.Pod`` for ``core/v1`` and ``Pod``."""
     folder, _, version = package.partition("/")
     return f"{_PREFIXES.get(folder, f'io.k8s.api.{folder}')}.{version}.{name}"
 
 
 def custom_definition_name(group: str, version: str, kind: str) -> str:
-    """``example.com``, ``v1`` and ``Widget`` are ``com.example.v1.Widget``."""
+    """Returns a custom resource's definition name: ``com.example.v1.Widget`` for ``example.com``, ``v1`` and
+    ``Widget``.
+    """
     return ".".join([*reversed(group.split(".")), version, kind])
 
 
 def package_of(reference: str) -> str:
-    """The package of a resource's ``module:Name`` in the field table, or "" for custom resources."""
+    """Returns the field table package for a ``module:Name`` type reference, or an empty string for custom
+    resources.
+    """
     module = reference.partition(":")[0]
     if not module.startswith(TYPES_MODULE):
         return ""
@@ -32,7 +36,9 @@ def package_of(reference: str) -> str:
 
 
 def group_words(group: str) -> tuple[str, ...]:
-    """The words that stand for a group in operation ids and tags: ``rbac.authorization.k8s.io`` is two."""
+    """Splits an API group into words for operation IDs and tags: ``rbac.authorization.k8s.io`` gives ``rbac``
+    and ``authorization``.
+    """
     return tuple(group.removesuffix(".k8s.io").replace("-", ".").split(".")) if group else ("core",)
 
 
@@ -41,12 +47,14 @@ def upper_first(text: str) -> str:
 
 
 def operation_group(group: str, version: str) -> str:
-    """``CoreV1``, ``RbacAuthorizationV1``, ``AutoscalingV2``."""
+    """Returns the group version as it appears in operation IDs, such as ``CoreV1`` or
+    ``RbacAuthorizationV1``.
+    """
     return "".join(map(upper_first, (*group_words(group), version)))
 
 
 def tag(group: str, version: str) -> str:
-    """``core_v1``, ``rbacAuthorization_v1``."""
+    """Returns the OpenAPI tag for a group version, such as ``core_v1`` or ``rbacAuthorization_v1``."""
     first, *rest = group_words(group)
     name = first + "".join(map(upper_first, rest))
     return f"{name}_{version}" if version else name

@@ -1,5 +1,5 @@
-"""An OpenAPI document in the dialect of its builder: v2 (swagger), which older kubectl reads for validation, explain
-and dry run, or v3.
+"""Renders OpenAPI documents as v3 or as v2 (Swagger), which older kubectl uses for validation, explain and
+dry run.
 """
 
 from collections.abc import Iterable
@@ -20,7 +20,7 @@ _REASONS: Final = {200: "OK", 201: "Created", 202: "Accepted"}
 
 
 def document(version: str, items: Iterable[PathItem], builder: SchemaBuilder) -> dict[str, Any]:
-    """The document of some paths, with the definitions that they need."""
+    """Builds the OpenAPI document for the given paths, including the definitions that they reference."""
     paths = {item.path: _path(item, builder) for item in sorted(items, key=lambda item: item.path)}
     common = {
         "info": {"title": "Kubernetes", "version": version},

@@ -18,12 +18,14 @@ from kube.api.resources import Resource, ResourceTable
 from kube.base.version import minor_version
 
 V2_PROTOBUF_ACCEPTED: Final = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
-"""Media type by which clients ask for the v2 document in protobuf."""
+"""The media type with which clients request the v2 document as protobuf."""
 V2_PROTOBUF: Final = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
-"""The content type of the response. Clients cannot parse the type that they ask for, because it has an ``@``."""
+"""The content type of protobuf responses. It differs from the requested type, whose ``@`` clients can't
+parse.
+"""
 
 _FORMAT: Final = b"4"
-"""Must grow when the same table and texts give different documents, so that clients do not use cached ones."""
+"""Increment this whenever the generated documents change for the same input, to invalidate client caches."""
 
 
 class Document(Struct, frozen=True):
@@ -34,7 +36,7 @@ class Document(Struct, frozen=True):
 
 
 class OpenAPI:
-    """The documents of one resource table."""
+    """Builds and caches the OpenAPI documents for a resource table."""
 
     def __init__(
         self,
@@ -43,7 +45,7 @@ class OpenAPI:
         *,
         texts: Callable[[], Descriptions] = descriptions,
     ) -> None:
-        """``version`` is the server's, ``v1.37.0``."""
+        """``version`` is the server's version, such as ``v1.37.0``."""
         self._table = table
         self._version = version
         self._texts = texts
@@ -66,7 +68,7 @@ class OpenAPI:
         return self._v2["json"]
 
     def v2_protobuf(self) -> Document:
-        """``/openapi/v2`` in protobuf, for ``V2_PROTOBUF_ACCEPTED``."""
+        """Returns ``/openapi/v2`` as protobuf, for clients that accept ``V2_PROTOBUF_ACCEPTED``."""
         self._refresh()
         if "protobuf" not in self._v2:
             self._v2["protobuf"] = _document(gnostic.encode(self._v2_document()))
@@ -75,7 +77,8 @@ class OpenAPI:
     def v2(
         self, form: Literal["json", "protobuf"], others: Sequence[ForeignDocument] = ()
     ) -> Callable[[], Document]:
-        """Makes ``/openapi/v2``, which takes a second if there are many custom resources. Any thread may call it.
+        """Returns a function that builds ``/openapi/v2``. It may be called from any thread, since it can take
+        a second with many CRDs.
 
         ``others`` are the documents of extension servers.
         """
@@ -94,9 +97,9 @@ class OpenAPI:
         return make
 
     def v3_index(self, others: Mapping[str, str] = MappingProxyType({})) -> bytes:
-        """``/openapi/v3``: the URL of each document, with a hash of its content.
+        """Returns the ``/openapi/v3`` index, which lists each document's URL with a hash of its content.
 
-        ``others`` has the URLs of the documents that extension servers have.
+        ``others`` maps paths to the URLs of extension servers' documents.
         """
         paths = {
             path: {"serverRelativeURL": others.get(path) or f"/openapi/v3/{path}?hash={self._hash(path)}"}
@@ -105,7 +108,7 @@ class OpenAPI:
         return msgspec.json.encode({"paths": paths})
 
     def v3_paths(self) -> tuple[str, ...]:
-        """``api``, ``api/v1``, ``apis``, ``apis/apps``, ``apis/apps/v1``, ..., ``version``; sorted."""
+        """Returns the sorted paths of all v3 documents, such as ``api/v1``, ``apis/apps`` and ``version``."""
         found, known = {"apis", "version"}, {row.group_version for row in self._table}
         for group in self._table.groups():
             root = f"apis/{group.name}" if group.name else "api"
@@ -114,8 +117,8 @@ class OpenAPI:
         return tuple(sorted(found))
 
     def v3(self, path: str) -> Callable[[], Document] | None:
-        """Makes ``/openapi/v3/PATH``, which takes long if custom resources have thousands of fields. Any thread may
-        call it. None if there is no such document. Its etag is the hash in the index.
+        """Returns a function that builds ``/openapi/v3/PATH``, or None for an unknown path. It may be called
+        from any thread, since large CRDs make it slow. The document's ETag is its hash in the index.
         """
         self._refresh()
         items, rows, kept = self._items(path), self._rows(path), self._v3
@@ -157,7 +160,7 @@ class OpenAPI:
         return builder
 
     def _define(self, row: Resource, builder: SchemaBuilder) -> None:
-        """The definitions of a custom resource and of its list."""
+        """Adds the OpenAPI definitions for a custom resource and its list type."""
         name, list_name = map(str, resource_keys(row))
         kind = {"group": row.group, "kind": row.kind, "version": row.version}
         kinds = "x-kubernetes-group-version-kind"
@@ -198,7 +201,7 @@ class OpenAPI:
         return [discovery, *(item for row in rows for item in resource_paths(row))]
 
     def _hash(self, path: str) -> str:
-        """Hashes the input of a document, so that the index does not need the documents."""
+        """Hashes a document's inputs, so that the index can be served without building the documents."""
         digest = sha512(_FORMAT)
         for part in (path, self._version, self._texts().source):
             digest.update(msgspec.json.encode(part))

@@ -16,13 +16,13 @@ from kube.apimachinery.json.body_limits import check_content
 from kube.apimachinery.serializer import prepared
 
 _MACHINERY: Final = "io.k8s.apimachinery."
-"""Definitions whose names begin so are the same on every server."""
+"""The name prefix of the OpenAPI definitions that are identical on every server."""
 _REFERENCE: Final = "#/definitions/"
 _PARAMETER: Final = "#/parameters/"
 
 
 class ForeignDocument(msgspec.Struct, frozen=True):
-    """The v2 document of the extension server that has a group version."""
+    """The OpenAPI v2 document of the extension server that serves a group version."""
 
     group: str
     version: str
@@ -34,7 +34,7 @@ class ForeignDocument(msgspec.Struct, frozen=True):
         return sha512(self.etag.encode()).hexdigest().upper()
 
     def as_v3(self) -> bytes:
-        """The same as a v3 document."""
+        """Returns the document converted to OpenAPI v3."""
         part = usable([self]).get((self.group, self.version), {"paths": {}, "definitions": {}})
         info = {"title": "Kubernetes", "version": self.version}
         return msgspec.json.encode({"openapi": "3.0.0", "info": info, **in_v3(part)})
@@ -48,14 +48,14 @@ class _Swagger(msgspec.Struct, frozen=True):
 
 
 def usable(documents: Iterable[ForeignDocument]) -> dict[tuple[str, str], dict[str, Any]]:
-    """The paths and definitions of each group version. Documents that have another shape are left out."""
+    """Extracts the paths and definitions of each group version, skipping malformed documents."""
     found = {}
     for document in documents:
         try:
             check_content(document.body)
             whole = msgspec.json.decode(document.body, type=prepared(_Swagger))
             part = _part(whole, f"/apis/{document.group}/{document.version}/")
-            gnostic.encode(part)  # older clients ask for this form
+            gnostic.encode(part)  # check that it can be encoded for older clients
         except (
             ApiError,
             ArithmeticError,
@@ -72,7 +72,7 @@ def usable(documents: Iterable[ForeignDocument]) -> dict[tuple[str, str], dict[s
 
 
 def _part(whole: _Swagger, prefix: str) -> dict[str, Any]:
-    """The paths that begin with ``prefix``, and the definitions that they need."""
+    """Returns the paths that begin with ``prefix``, and the definitions that they reference."""
     paths = {
         path: _with_parameters(item, whole.parameters)
         for path, item in whole.paths.items()
@@ -89,7 +89,7 @@ def _part(whole: _Swagger, prefix: str) -> dict[str, Any]:
 
 
 def _with_parameters(item: Mapping[str, Any], shared: Mapping[str, Any]) -> dict[str, Any]:
-    """A path with its parameters, and those of its operations, in place of references to shared ones."""
+    """Returns a path item with references to shared parameters inlined, including in its operations."""
 
     def resolved(part: Mapping[str, Any]) -> dict[str, Any]:
         given = part.get("parameters", ())
@@ -114,7 +114,7 @@ def _references(tree: Any) -> Iterator[str]:
 
 
 def add(document: dict[str, Any], part: Mapping[str, Any]) -> None:
-    """Add what ``usable`` has found to a document. A definition whose name is taken by another one gets a new name."""
+    """Merges a result of ``usable`` into a document. Definitions whose names conflict are renamed."""
     definitions, names = document["definitions"], {}
     for name, definition in part["definitions"].items():
         if name in definitions and not name.startswith(_MACHINERY) and definitions[name] != definition:

@@ -1,8 +1,8 @@
 """The v2 document as gnostic's protobuf (``openapi.v2.Document``).
 
-Its media type is ``application/com.github.proto-openapi.spec.v2@v1.0+protobuf``; kubectl before 1.27 asks
-for it. Field numbers are those of gnostic's OpenAPIv2.proto. Arbitrary values travel as YAML text, for
-which JSON will do.
+Its media type is ``application/com.github.proto-openapi.spec.v2@v1.0+protobuf``, which kubectl before 1.27
+requests. Field numbers come from gnostic's OpenAPIv2.proto. Arbitrary values are YAML strings, written here
+as JSON, which is valid YAML.
 """
 
 from collections.abc import Callable, Mapping
@@ -13,7 +13,7 @@ import msgspec
 from kube.base.wire.protowire import bool_field, bytes_field, double_field, number_field, string_field
 
 Encoder = Callable[[int, Any], bytes]
-"""Writes one value as the field of the given number."""
+"""A function that encodes a value as the protobuf field with the given number."""
 
 MessageFields = Mapping[str, tuple[int, Encoder]]
 
@@ -35,12 +35,12 @@ def _any_field(field: int, value: Any) -> bytes:
 
 
 def _named(number: int, name: str, value: bytes) -> bytes:
-    """An entry of a map, which gnostic writes as a message of name and value."""
+    """Encodes a map entry, which gnostic represents as a message with a name and a value."""
     return bytes_field(number, string_field(1, name) + bytes_field(2, value))
 
 
 def _message(fields: MessageFields, extension: int, tree: Mapping[str, Any]) -> bytes:
-    """A message from a tree. Known keys have numbers, and ``x-`` keys are vendor extensions."""
+    """Encodes a JSON object as a protobuf message. ``x-`` keys go into the vendor extension field."""
     parts = []
     for key, value in tree.items():
         if key.startswith("x-"):
@@ -68,7 +68,9 @@ def _schemas_field(field: int, trees: Any) -> bytes:
 
 
 def _wrapped_schema(field: int, tree: Any) -> bytes:
-    """A schema as the first member of a choice (``AdditionalPropertiesItem``, ``SchemaItem``) or of a list."""
+    """Encodes a schema as field 1 of a wrapper message, such as ``AdditionalPropertiesItem`` or
+    ``SchemaItem``.
+    """
     return bytes_field(field, _schema_field(1, tree))
 
 
@@ -132,7 +134,7 @@ _PATH: Final[MessageFields] = {**_QUERY, "type": (5, string_field), "uniqueItems
 
 
 def _parameter(tree: Mapping[str, Any]) -> bytes:
-    """A ``ParametersItem`` of a body, query or path parameter."""
+    """Encodes a body, query or path parameter as a ``ParametersItem``."""
     if tree["in"] == "body":
         choice = bytes_field(1, _message(_BODY, 6, tree))
     elif tree["in"] == "query":
@@ -214,5 +216,5 @@ _DOCUMENT: Final[MessageFields] = {
 
 
 def encode(document: Mapping[str, Any]) -> bytes:
-    """The document of ``v2`` as protobuf. Raises KeyError for a key that it does not know."""
+    """Encodes an OpenAPI v2 document as protobuf. Raises KeyError for an unknown key."""
     return _message(_DOCUMENT, 16, document)

@@ -26,7 +26,7 @@ STRATEGIC: Final = "application/strategic-merge-patch+json"
 ANY_TYPES: Final = ("*/*",)
 LOG_TYPES: Final = ("text/plain", *JSON_TYPES)
 TEXT: Final = "string"
-"""Stands for a plain text where a schema is expected."""
+"""A placeholder schema key for plain text responses."""
 
 _STATUS: Final = ("meta/v1", "Status")
 _DELETE_OPTIONS: Final = ("meta/v1", "DeleteOptions")
@@ -40,7 +40,7 @@ class Parameter(Struct, frozen=True):
 
 
 class Operation(Struct, frozen=True, kw_only=True):
-    """One method of one path."""
+    """An OpenAPI operation: one HTTP method on one path."""
 
     method: str
     id: str
@@ -56,7 +56,7 @@ class Operation(Struct, frozen=True, kw_only=True):
     consumes: tuple[str, ...] = ()
     produces: tuple[str, ...] = JSON_TYPES
     responses: tuple[tuple[int, SchemaKey], ...]
-    """Status codes and schemas; 401 comes with every operation."""
+    """The status codes and their schemas. A 401 response is added to every operation."""
 
 
 class PathItem(Struct, frozen=True):
@@ -119,7 +119,7 @@ _ITEM_VERBS: Final = {
     "patch": ("patch", "patch", "patch"),
     "delete": ("delete", "delete", "delete"),
 }
-"""Verb: HTTP method, first word of the operation id, action."""
+"""Maps each API verb to its HTTP method, its operation ID prefix and its x-kubernetes-action."""
 
 _PARAMETER_TYPES: Final = {"string": "string", "bool": "boolean", "int32": "integer", "int64": "integer"}
 
@@ -133,7 +133,9 @@ def resource_keys(row: Resource) -> tuple[SchemaKey, SchemaKey]:
 
 
 def option_parameters(package: str, kind: str) -> tuple[Parameter, ...]:
-    """The query parameters for the fields of an options type (PodExecOptions), without times."""
+    """Returns the query parameters for the fields of an options type such as PodExecOptions, skipping
+    non-scalar fields such as timestamps.
+    """
     return tuple(
         Parameter(field.json, "query", _PARAMETER_TYPES[field.type.name])
         for field in sorted(schema.fields_of(package, kind), key=lambda field: field.json)
@@ -142,7 +144,7 @@ def option_parameters(package: str, kind: str) -> tuple[Parameter, ...]:
 
 
 class _Writer:
-    """Writes the paths of one resource."""
+    """Builds the OpenAPI paths of one resource."""
 
     def __init__(self, row: Resource) -> None:
         self._row = row
@@ -345,7 +347,7 @@ def _get(path: str, operation_id: str, tag_: str, description: str, key: SchemaK
 
 
 def group_version_path(group: str, version: str) -> PathItem:
-    """Discovery of one group version."""
+    """Returns the OpenAPI path item for a group version's discovery endpoint."""
     path = f"/apis/{group}/{version}/" if group else f"/api/{version}/"
     return _get(
         path,
@@ -357,7 +359,9 @@ def group_version_path(group: str, version: str) -> PathItem:
 
 
 def group_path(group: GroupInfo) -> PathItem:
-    """Discovery of one group; of the core group's versions for the group without a name."""
+    """Returns the OpenAPI path item for a group's discovery endpoint, which is ``/api/`` for the core
+    group.
+    """
     if not group.name:
         return _get(
             "/api/", "getCoreAPIVersions", "core", "Get the core versions.", ("meta/v1", "APIVersions")

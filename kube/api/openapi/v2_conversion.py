@@ -1,4 +1,4 @@
-"""Converts paths and definitions of OpenAPI v2 to v3, for extension servers that only have the former.
+"""Converts OpenAPI v2 paths and definitions to v3, for extension servers that only serve v2.
 
 Source of the semantics: kube-openapi's pkg/openapiconv.
 """
@@ -8,18 +8,18 @@ from typing import Any, Final
 
 _DEFINITION: Final = "#/definitions/"
 _OF_PARAMETERS: Final = ("name", "in", "description", "required")
-"""The fields of a parameter that are no part of its schema in v3."""
+"""The fields that stay on a parameter in v3. All other fields move into its schema."""
 _CHANGED: Final = ("consumes", "produces", "schemes", "parameters", "responses")
 
 
 def in_v3(part: Mapping[str, Any]) -> dict[str, Any]:
-    """``part`` has ``paths`` and ``definitions``."""
+    """Converts the ``paths`` and ``definitions`` of a v2 document to v3."""
     paths = {path: _path(item) for path, item in part["paths"].items()}
     return {"paths": paths, "components": {"schemas": _schema(part["definitions"])}}
 
 
 def _schema(tree: Any) -> Any:
-    """A schema, or a tree of schemas, with references to where v3 has them."""
+    """Rewrites every ``$ref`` in a tree to point to ``#/components/schemas/``."""
     if isinstance(tree, Mapping):
         return {
             key: f"#/components/schemas/{value.removeprefix(_DEFINITION)}"
@@ -47,7 +47,7 @@ def _parameter(parameter: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _operation(operation: Mapping[str, Any]) -> dict[str, Any]:
-    """Bodies have a schema for each media type."""
+    """Converts a v2 operation to v3, where request and response bodies have one schema per media type."""
 
     def content(schema: Any, types: str) -> dict[str, Any]:
         return {kind: {"schema": _schema(schema)} for kind in operation.get(types) or ("*/*",)}

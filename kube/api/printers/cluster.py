@@ -1,4 +1,4 @@
-"""Nodes, namespaces, configuration, events, quotas, leases and runtime classes."""
+"""Printers for nodes, namespaces, configuration, events, quotas, leases and runtime classes."""
 
 from typing import Any, Final
 

@@ -1,4 +1,4 @@
-"""Printers, which are lists of columns with their values, and the columns that many kinds share."""
+"""The building blocks of table printers, and the columns that many kinds share."""
 
 from collections.abc import Callable, Iterable, Mapping
 from operator import attrgetter
@@ -30,10 +30,10 @@ def _no_conditions(_: Any) -> tuple[TableRowCondition, ...]:
 class Printer(Struct, frozen=True):
     """The columns of a kind and how to fill them.
 
-    ``cells`` takes an object of the storage version and wall seconds since the epoch, and gives one cell
-    per column. ``conditions`` gives the row's conditions (a finished pod is Completed). Lists are shown sorted by
-    ``order`` where there is one. ``of_list`` takes the objects of a list, if its rows depend on each other, and gives
-    their printer.
+    ``cells`` takes an object in its storage version and the current Unix time, and returns one cell per
+    column. ``conditions`` returns the row's conditions (a finished pod is Completed). ``order`` is an
+    optional sort key for lists. ``of_list`` optionally builds a printer from all objects of a list, for rows
+    that depend on each other.
     """
 
     columns: tuple[TableColumnDefinition, ...]
@@ -46,7 +46,7 @@ class Printer(Struct, frozen=True):
 class Column(Struct, frozen=True):
     definition: TableColumnDefinition
     cell: Callable[[Any, float], Cell]
-    """Takes the object and wall seconds since the epoch."""
+    """Computes the cell from the object and the current Unix time."""
 
 
 Printers = Mapping[tuple[str, str], Printer]
@@ -56,7 +56,7 @@ Printers = Mapping[tuple[str, str], Printer]
 def definition(
     name: str, description: str, type_: str = "string", *, format_: str = "", wide: bool = False
 ) -> TableColumnDefinition:
-    """A wide column is shown by ``-o wide`` only."""
+    """Returns a column definition. A ``wide`` column is only shown with ``-o wide``."""
     return TableColumnDefinition(
         name=name, type=type_, format=format_, description=description, priority=1 if wide else 0
     )
@@ -75,14 +75,16 @@ def column(
     format_: str = "",
     wide: bool = False,
 ) -> Column:
-    """``value`` is a path of attributes, or a function of the object."""
+    """Returns a column whose cells come from ``value``, a dotted attribute path or a function of the
+    object.
+    """
     read = attrgetter(value) if isinstance(value, str) else value
     described = definition(name, description, type_, format_=format_, wide=wide)
     return Column(described, lambda obj, _: read(obj))
 
 
 def optional(path: str, absent: str = UNSET) -> Callable[[Any], str]:
-    """The text of an attribute that may be None."""
+    """Returns a function that formats the attribute at ``path``, or returns ``absent`` if it is None."""
     read = attrgetter(path)
 
     def value(obj: Any) -> str:
@@ -102,7 +104,7 @@ def whole(*columns: Column, order: Callable[[Any], tuple[int, str]] | None = Non
 
 
 def between(*columns: Column) -> Printer:
-    """A printer with the name before these columns and the age behind them."""
+    """Returns a printer with these columns between Name and Age."""
     return whole(NAME, *columns, AGE)
 
 
@@ -115,12 +117,12 @@ def age(obj: HasMetadata, now: float) -> str:
 
 
 def format_labels(labels: Mapping[str, str]) -> str:
-    """``a=b,c=d`` in order."""
+    """Formats labels as a sorted list: ``a=b,c=d``."""
     return ",".join(sorted(f"{key}={value}" for key, value in labels.items())) or NONE
 
 
 def abridged(texts: Iterable[str]) -> str:
-    """The first three texts and the number of the others: ``a,b,c + 2 more...``."""
+    """Joins the first three strings and counts the rest: ``a,b,c + 2 more...``."""
     every = list(texts)
     if len(every) > 3:
         return f"{','.join(every[:3])} + {len(every) - 3} more..."
@@ -130,11 +132,11 @@ def abridged(texts: Iterable[str]) -> str:
 _NAME: Final = "Name of the object, unique for its kind within its namespace."
 NAME: Final = column("Name", _NAME, "metadata.name", format_="name")
 PLAIN_NAME: Final = column("Name", _NAME, "metadata.name")
-"""Without the format that the first column of nearly every kind has."""
+"""A Name column without the usual ``name`` format."""
 
 
 def default_name(*annotations: str) -> Column:
-    """The name, with a mark if one of the annotations makes the object the default of its kind."""
+    """Returns a Name column that appends "(default)" if one of the annotations is "true"."""
 
     def value(obj: HasMetadata) -> str:
         marked = any(obj.metadata.annotations.get(annotation) == "true" for annotation in annotations)
@@ -152,6 +154,6 @@ CREATED_AT: Final = column(
 )
 
 DEFAULT: Final = whole(NAME, CREATED_AT)
-"""The printer for all kinds without one of their own."""
+"""The fallback printer for kinds that have no specific printer."""
 
 NAME_AND_AGE: Final = whole(NAME, AGE)

@@ -1,6 +1,7 @@
 """Durations in a short form: ``5m30s``, ``3d4h``, ``2y``.
 
-Semantics: ``HumanDuration`` of k8s.io/apimachinery/pkg/util/duration: two units while the first is small.
+It follows ``HumanDuration`` in k8s.io/apimachinery/pkg/util/duration, which adds a second unit while the
+first is small.
 """
 
 from typing import Final
@@ -20,11 +21,15 @@ _SCALE: Final = (
     (2 * YEAR, DAY, "d", 0, ""),
     (8 * YEAR, YEAR, "y", DAY, "d"),
 )
-"""For durations below this number of seconds: the unit, and the smaller unit that follows unless it is zero."""
+"""Each entry has an upper bound in seconds, the main unit and its suffix, and an optional smaller unit and
+its suffix.
+"""
 
 
 def human(seconds: float) -> str:
-    """A duration in at most two units. Up to two seconds below zero count as zero, because clocks differ."""
+    """Formats a duration with at most two units. Negative values above -2 seconds count as zero, to allow for
+    clock skew.
+    """
     whole = int(seconds)
     if whole < 0:
         return "<invalid>" if whole < -1 else "0s"

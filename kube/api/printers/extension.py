@@ -1,4 +1,4 @@
-"""Roles' bindings, certificates, admission, flow control and aggregation."""
+"""Printers for role bindings, certificates, admission, flow control and API aggregation."""
 
 from collections.abc import Callable
 from functools import reduce
@@ -27,7 +27,9 @@ from kube.apimachinery.meta.accessor import has_condition
 
 
 def _subjects(kind: str) -> Callable[[Any], str]:
-    """The subjects of this kind; service accounts with their namespaces."""
+    """Returns a function that lists a binding's subjects of this kind. Service accounts include their
+    namespace.
+    """
 
     def value(obj: Any) -> str:
         return ", ".join(
@@ -116,7 +118,7 @@ _SIGNER: Final = ("SignerName", "Who is to sign.")
 
 
 def _usage(resource: str) -> Column:
-    """What a node or all containers of a pod use of a resource."""
+    """Returns a column with a resource's usage by a node, or by all containers of a pod."""
 
     def value(obj: Any) -> str:
         parts = [obj] if obj.kind == "NodeMetrics" else obj.containers

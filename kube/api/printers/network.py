@@ -1,4 +1,4 @@
-"""Services, their endpoints, ingresses and policies."""
+"""Printers for Services, endpoints, Ingresses and NetworkPolicies."""
 
 from collections.abc import Iterable
 from typing import Final
@@ -25,7 +25,7 @@ from kube.apimachinery.netip import join_host_port
 
 
 def _ingress_points(points: Iterable[tuple[str, str]]) -> str:
-    """The IP address of each point of a load balancer, or else its host name."""
+    """Formats a load balancer's ingress points, using each one's IP address or else its hostname."""
     return ",".join(sorted({ip or hostname for ip, hostname in points if ip or hostname}))
 
 
@@ -64,7 +64,7 @@ def _slice_port(port: EndpointPort) -> str:
 
 
 def _hosts(obj: networking_v1.Ingress, limit: int = 3) -> str:
-    """The host names of the rules. Upstream counts every rule once it has seen enough hosts."""
+    """Formats the hosts of an Ingress. As upstream, the "more" count includes rules without a host."""
     rules = obj.spec.rules
     hosts: list[str] = []
     more = False

@@ -1,4 +1,4 @@
-"""The printer of pods, which sums up the states of the containers in one word."""
+"""The printer for pods, which summarizes the container states in the Status column."""
 
 from typing import Final
 
@@ -46,7 +46,7 @@ def _how_it_ended(ended: v1.ContainerStateTerminated) -> str:
 
 
 class _Summary:
-    """READY, STATUS and RESTARTS of one pod."""
+    """Computes the READY, STATUS and RESTARTS columns of a pod."""
 
     def __init__(self, pod: v1.Pod) -> None:
         self.pod = pod
@@ -72,7 +72,9 @@ class _Summary:
         self._delete()
 
     def _initialize(self, sidecars: set[str], sidecar_restarts: _Restarts) -> bool:
-        """Reads the init containers up to the first that has not finished. Returns whether there is one."""
+        """Processes the init containers up to the first unfinished one. Returns whether the pod is still
+        initializing.
+        """
         for index, status in enumerate(self.pod.status.init_container_statuses):
             self.restarts.add(status)
             sidecar = status.name in sidecars
@@ -169,4 +171,4 @@ POD: Final = Printer(
     _cells,
     _conditions,
 )
-"""The cells of a pod are made together, from one walk over its containers."""
+"""The pod printer. It computes all cells together, in one pass over the containers."""

@@ -20,7 +20,7 @@ _NAME_AND_AGE: Final = (
 
 @cache
 def printers() -> Printers:
-    """Every printer. Its modules, and the types that they print, are imported on first use."""
+    """Returns all printers by group and kind, importing their modules on first use."""
     every = {("", "Pod"): POD}
     for module in MODULES:
         every.update(import_module(f"kube.api.printers.{module}").PRINTERS)

@@ -1,4 +1,4 @@
-"""Volumes, claims, their classes and the CSI objects."""
+"""Printers for PersistentVolumes, PVCs, storage classes and CSI objects."""
 
 from collections.abc import Callable, Collection, Iterable
 from typing import Any, Final
@@ -35,7 +35,7 @@ def _access_modes(modes: Collection[str]) -> str:
 
 
 def _if_bound(value: Callable[[Any], str]) -> Callable[[Any], str]:
-    """Claims show the size and the access modes of their volume."""
+    """Wraps a cell function so that it returns an empty string for an unbound PVC."""
     return lambda obj: value(obj) if obj.spec.volume_name else ""
 
 
@@ -89,7 +89,9 @@ _OF_CLASS: Final = (
 
 
 def _list_of_classes(classes: Iterable[Any]) -> Printer:
-    """Marks the class that claims get by default, although several may have the annotation."""
+    """Returns a printer that marks only the effective default StorageClass, even if several have the
+    annotation.
+    """
     default = default_class((each.metadata for each in classes), DEFAULT_STORAGE_CLASS)
 
     def name(obj: Any, _: float) -> str:

@@ -1,4 +1,4 @@
-"""Deployments and the other controllers of pods, jobs, and the objects beside them."""
+"""Printers for Deployments, Jobs and other workloads, and related objects such as autoscalers."""
 
 from collections.abc import Callable
 from operator import attrgetter
@@ -29,7 +29,7 @@ from kube.apimachinery.time import to_seconds
 
 
 def _containers(template: Callable[[Any], Any], *, wide: bool = True) -> tuple[Column, Column]:
-    """The names and images of the containers in a pod template, which may be None."""
+    """Returns the Containers and Images columns. ``template`` returns an object's pod template, or None."""
 
     def listed(attribute: str) -> Callable[[Any], str]:
         def value(obj: Any) -> str:
@@ -78,7 +78,9 @@ _JOB_STATES: Final = (
     ("FailureTarget", "FailureTarget"),
     ("SuccessCriteriaMet", "SuccessCriteriaMet"),
 )
-"""The conditions in order of precedence, with their texts. "" stands for a deletion timestamp."""
+"""The Job condition types in order of precedence, with their status strings. The empty type stands for a
+deletion timestamp.
+"""
 
 
 def _job_state(obj: Job) -> str:
@@ -110,7 +112,9 @@ _METRIC_SOURCES: Final = {
     "Resource": ("resource", True, False),
     "ContainerResource": ("container_resource", True, False),
 }
-"""Metric type: the attribute, whether it is a named resource, whether it may be a total."""
+"""For each metric type: its attribute, whether it names a resource, and whether its target may be a total
+value.
+"""
 
 
 def _quantity(value: Quantity | None) -> str:

@@ -1,8 +1,8 @@
-"""Kubernetes' protobuf format, which clients in Go prefer, and its conversion from and to JSON.
+"""Kubernetes' protobuf format, which Go clients prefer, and its conversion to and from JSON.
 
-Source of the format: the page "Kubernetes API Concepts" (Protobuf encoding) and the generated.proto files of
-k8s.io/api. An object is four magic bytes and a `runtime.Unknown` that holds the object's message. The field table
-has the numbers of the fields. Custom resources have no such format.
+The format follows "Kubernetes API Concepts" (Protobuf encoding) and the generated.proto files of k8s.io/api.
+An object is four magic bytes followed by a `runtime.Unknown` that wraps its message. Field numbers come from
+the field table. Custom resources can't be encoded as protobuf.
 """
 
 from kube.api.protobuf.decoder import to_json as protobuf_to_json

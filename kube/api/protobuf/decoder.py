@@ -1,6 +1,6 @@
-"""Objects in Kubernetes' protobuf format, converted to JSON.
+"""Converts objects from Kubernetes' protobuf format to JSON.
 
-The readers of a type's fields are made once. Unknown fields are ignored.
+Field decoders are built once per type. Unknown fields are ignored.
 """
 
 from base64 import b64encode
@@ -20,11 +20,13 @@ from kube.base.wire.protowire import Value, WireError, fields, signed, varint_at
 
 _MAX_DEPTH: Final = 100
 _MAX_HELD: Final = 32 << 20
-"""The bytes of a message and of those around it, each of which is a copy."""
+"""The limit on the combined size of a message and its enclosing messages, each of which is held as a copy."""
 
 
 class _Walk:
-    """How far one object was read: the depth of the current message, and how many more fields there may be."""
+    """The limits tracked while decoding one object: nesting depth, bytes held, and remaining number of
+    fields.
+    """
 
     __slots__ = ("depth", "held", "room")
 
@@ -34,13 +36,15 @@ class _Walk:
 
 
 _Reader = Callable[[Value, _Walk], Any]
-"""Converts a value to JSON."""
+"""A function that converts a protobuf value to JSON."""
 _Store = Callable[[dict[str, Any], Value, _Walk], None]
-"""Adds the value of a field to the JSON object."""
+"""A function that decodes a field's value and stores it in the JSON object."""
 
 
 def to_json(data: bytes, max_fields: int = MAX_VALUES) -> bytes:
-    """The JSON of an object, with its kind and apiVersion. Raises DecodeError, and ApiError (413)."""
+    """Converts a protobuf object to JSON, including its kind and apiVersion. Raises DecodeError or ApiError
+    (413).
+    """
     try:
         return msgspec.json.encode(_object(data, _Walk(max_fields)))
     except WireError as error:
@@ -78,14 +82,14 @@ def _bytes(value: Value) -> bytes:
 
 
 def _number(value: Value) -> int:
-    """A signed number. Raises DecodeError."""
+    """Returns a varint as a signed integer. Raises DecodeError for another wire type."""
     if isinstance(value, bytes):
         raise DecodeError("proto: wrong wireType")
     return signed(value)
 
 
 def _struct(data: bytes, package: str, name: str, walk: _Walk) -> dict[str, Any]:
-    """The JSON object of a message, with the fields of embedded structs."""
+    """Decodes a message into a JSON object, inlining the fields of embedded structs."""
     size = len(data)
     if walk.depth > _MAX_DEPTH or walk.held > _MAX_HELD:
         raise DecodeError("exceeded max depth")
@@ -136,7 +140,7 @@ def _store(field: Field) -> _Store:
         found.setdefault(key, []).append(read(value, walk))
 
     def numbers(found: dict[str, Any], value: Value, walk: _Walk) -> None:
-        """One number, or a packed list of them."""
+        """Appends a single number or a packed list of numbers to a repeated field."""
         packed = found.setdefault(key, [])
         if isinstance(value, int):
             packed.append(read(value, walk))
@@ -203,13 +207,13 @@ def _int_or_string(value: Value, _: _Walk) -> int | str:
 
 
 def _raw(value: Value, walk: _Walk) -> Any:
-    """Embedded JSON, or an embedded object in the same format."""
+    """Decodes a raw extension, which holds either JSON or a nested protobuf object."""
     raw = _bytes(dict(fields(_bytes(value))).get(1, b""))
     if not raw:
         return None
     if raw.startswith(MAGIC):
         return _object(raw, walk)
-    return msgspec.Raw(msgspec.json.format(raw, indent=-1))  # this checks the syntax, and decodes nothing
+    return msgspec.Raw(msgspec.json.format(raw, indent=-1))  # validates the syntax without decoding
 
 
 def _float(value: Value, _: _Walk) -> float:
@@ -268,4 +272,4 @@ _SPECIAL: Final[dict[tuple[str, str], Callable[[bytes, _Walk], Any]]] = {
     ("apiextensions/v1", "JSONSchemaPropsOrBool"): _schema_or_bool,
     ("apiextensions/v1", "JSONSchemaPropsOrStringArray"): _schema_or_strings,
 }
-"""Types whose JSON differs from their message."""
+"""Decoders for the types whose JSON form differs from their protobuf message."""

@@ -1,4 +1,4 @@
-"""Objects in Kubernetes' protobuf format.
+"""Encodes objects in Kubernetes' protobuf format.
 
 A field with its zero value is left out of the message, unless it is a pointer. That decodes to the same object.
 """
@@ -18,33 +18,39 @@ _NO_CONTENT: Final = b"\x1a\x00\x22\x00"
 
 
 def message(obj: Any) -> bytes:
-    """An object without the envelope, as lists contain it."""
+    """Encodes an object's message without the envelope, as it appears inside a list."""
     return ENCODERS[obj.__class__](obj).encode(LATIN_1)
 
 
 def envelope(api_version: str, kind: str, raw: bytes) -> bytes:
-    """An object from its message."""
+    """Wraps an encoded message in the magic bytes and a `runtime.Unknown`."""
     return b"".join((_envelope_start(api_version, kind), varint(len(raw)), raw, _NO_CONTENT))
 
 
 def json_to_protobuf(data: bytes) -> bytes:
-    """An object with kind and apiVersion, in the format's envelope. Raises DecodeError."""
+    """Converts a JSON object with kind and apiVersion to protobuf, including the envelope. Raises
+    DecodeError.
+    """
     return envelope(*_from_json(data))
 
 
 def list_item(raw: bytes) -> bytes:
-    """An item's message as a part of its list. Items are field 2 of every list."""
+    """Wraps an encoded message as a list item. In every list type, items are field 2."""
     return b"\x12%b%b" % (varint(len(raw)), raw)
 
 
 def around_items(head: bytes, size: int) -> tuple[bytes, bytes]:
-    """The bytes before and after the items of a list, from the JSON of an empty one and the size of all items."""
+    """Returns the bytes that precede and follow a list's items. ``head`` is the JSON of the empty list, and
+    ``size`` the total size of the items.
+    """
     api_version, kind, raw = _from_json(head)
     return b"".join((_envelope_start(api_version, kind), varint(len(raw) + size), raw)), _NO_CONTENT
 
 
 def watch_event(type_: str, obj: bytes) -> bytes:
-    """A frame of a watch: the length in four bytes, and the event with the object in its envelope."""
+    """Encodes a watch frame: a four-byte length followed by the event. ``obj`` must already be in its
+    envelope.
+    """
     start, inner = _event_start(type_), varint(len(obj))
     size = 1 + len(inner) + len(obj)
     outer = varint(size)

@@ -9,8 +9,8 @@ For a LocalObjectReference it is::
             out += f"\x0a{V[len(value)]}{value}"
         return out
 
-These functions work on Latin-1 text, in which each character is a byte. An f-string then writes a field in one step, where
-bytes would need four.
+The generated functions build Latin-1 strings, in which each character is one byte. An f-string can then write
+a field in one step, where bytes would need four.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -29,11 +29,11 @@ _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _SECOND: Final = timedelta(seconds=1)
 _CACHED_VARINTS: Final = 4096
 _IN_EVERY_POD: Final = ("ProjectedVolumeSource", "Toleration")
-"""Admission gives nearly all pods the same values of these types."""
+"""The types whose encodings are cached, because admission gives nearly all pods identical values."""
 _WIRE_TYPES: Final = {"bool": VARINT, "int": VARINT, "int32": VARINT, "int64": VARINT, "float64": FIXED64}
 
 Encoder = Callable[[Any], str]
-"""Returns the message of a value, without its length."""
+"""A function that encodes a value as a message, without a length prefix."""
 
 
 class _Varints(dict[int, str]):
@@ -45,14 +45,16 @@ class _Varints(dict[int, str]):
 
 
 class _Encoders(dict[type[Any], Encoder]):
-    """Types contain themselves, and an object has few of those that it may have, so each is generated at its first use."""
+    """Maps types to their encoders, generating each on first use, because types are recursive and most are
+    never needed.
+    """
 
     def __missing__(self, cls: type[Any]) -> Encoder:
         attributes = dict(zip(cls.__struct_encode_fields__, cls.__struct_fields__, strict=True))
         lines = [*_message("out", package_of(cls), cls.__name__, attributes), "return out"]
         source = "\n".join(("def encode(obj):", *_indented(lines)))
         scope: dict[str, Any] = {"V": _V, "E": self, "utf_8": _utf_8, "double": _double, **_SPECIAL}
-        exec(compile(source, f"<protobuf {cls.__name__}>", "exec"), scope)  # noqa: S102  # only the table goes in
+        exec(compile(source, f"<protobuf {cls.__name__}>", "exec"), scope)  # noqa: S102  # generated from the field table only
         encoder: Encoder = scope["encode"]
         if cls.__name__ in _IN_EVERY_POD:
             encoder = once_for_equals(encoder)
@@ -61,7 +63,9 @@ class _Encoders(dict[type[Any], Encoder]):
 
 
 def _message(target: str, package: str, name: str, attributes: Mapping[str, str]) -> Iterator[str]:
-    """The statements that set the variable ``target`` to the message. ``attributes`` are keyed by JSON name."""
+    """Yields the source lines that encode the message into the variable ``target``. ``attributes`` maps JSON
+    names to attributes.
+    """
     yield f'{target} = ""'
     for field in sorted(message_of(package, name), key=lambda field: field.proto):
         if not field.proto:
@@ -71,7 +75,7 @@ def _message(target: str, package: str, name: str, attributes: Mapping[str, str]
             value = f"value := obj.{attributes[field.json]}"
             yield f"if ({value}) is not None:" if is_optional else f"if {value}:"
             yield from _indented(_field(target, field))
-        else:  # an embedded struct shares the attributes of the outer one, but has a message of its own
+        else:  # an embedded struct is flattened in Python but nested in protobuf
             inner = f"{target}_"
             yield from _message(inner, field.type.package, field.type.name, attributes)
             yield f"if {inner}: {_append_sized(target, field.proto, inner)}"
@@ -107,12 +111,14 @@ def _each(target: str, number: int, kind: GoType) -> list[str]:
 
 
 def _list_as_message(target: str, number: int, kind: GoType) -> list[str]:
-    """A list within a map, and one with a named type, is a message whose field 1 is repeated."""
+    """Returns the source lines that encode a list as a wrapper message with a repeated field 1. This applies
+    to named list types and lists inside maps.
+    """
     return ['items = ""', *_each("items", 1, kind), _append_sized(target, number, "items")]
 
 
 def _value(target: str, number: int, kind: GoType) -> list[str]:
-    """The statements that append the variable ``value`` to ``target``."""
+    """Returns the source lines that append the variable ``value`` to ``target``."""
     wire_type = BYTES if kind.is_struct else _WIRE_TYPES.get(kind.name, BYTES)
     if wire_type != BYTES:
         content = "V[value]" if wire_type == VARINT else "double(value)"
@@ -131,13 +137,15 @@ def _append_sized(target: str, number: int, variable: str) -> str:
 
 
 def _tag(number: int, wire_type: int) -> str:
-    """A tag as the text of an f-string, in which even an escaped brace would count as one."""
+    """Returns a field tag as f-string source. Brace bytes are doubled, because even a hex-escaped brace would
+    be interpreted.
+    """
     return "".join(
         2 * chr(byte) if byte in b"{}" else f"\\x{byte:02x}" for byte in field_tag(number, wire_type)
     )
 
 
-# ---- types whose attributes differ from their message
+# ---- encoders for types with a custom protobuf form
 
 
 def _utf_8(text: str) -> str:

@@ -1,4 +1,4 @@
-"""The protobuf message of each kind."""
+"""Looks up the protobuf message type for each kind."""
 
 from importlib import import_module
 from typing import Any, Final
@@ -8,7 +8,7 @@ from kube.api.schema import message_of
 from kube.base.cache import memoize
 
 MAGIC: Final = b"k8s\x00"
-"""The first bytes of every object."""
+"""The magic bytes at the start of every protobuf-encoded object."""
 
 _META: Final = "kube.apimachinery.meta.v1"
 _OF_EVERY_GROUP: Final = frozenset({"DeleteOptions", "WatchEvent"})
@@ -17,7 +17,7 @@ _OF_THE_MACHINERY: Final = frozenset({"Status", "APIVersions", "APIGroupList", "
 
 
 def message_type(api_version: str, kind: str) -> tuple[str, str]:
-    """The package and name of a kind's Go type, as the field table has them."""
+    """Returns the package and name of a kind's Go type in the field table."""
     group, slash, version = api_version.partition("/")
     group, version = (group, version) if slash else ("", group)
     if kind in _OF_EVERY_GROUP or (not group and kind in _OF_THE_MACHINERY) or group == "meta.k8s.io":
@@ -26,7 +26,7 @@ def message_type(api_version: str, kind: str) -> tuple[str, str]:
 
 
 def struct_of(api_version: str, kind: str) -> type[Any]:
-    """The Struct of a kind that has a message."""
+    """Returns the Struct class for a kind that supports protobuf."""
     package, name = message_type(api_version, kind)
     module = _META if package == "meta/v1" else f"kube.api.types.{package.replace('/', '_')}"
     found: type[Any] = getattr(import_module(module), name)
@@ -34,12 +34,12 @@ def struct_of(api_version: str, kind: str) -> type[Any]:
 
 
 def package_of(cls: type[Any]) -> str:
-    """The package under which the field table has a Struct."""
+    """Returns the field table package of a Struct class."""
     module = cls.__module__
     return "meta/v1" if module == _META else "/".join(module.rpartition(".")[2].rsplit("_", 1))
 
 
 @memoize(1024)
 def has_message(api_version: str, kind: str) -> bool:
-    """Whether objects of the kind can be encoded. Custom resources can't."""
+    """Returns whether the kind can be encoded as protobuf. Custom resources can't."""
     return bool(message_of(*message_type(api_version, kind)))

@@ -1,1 +1,1 @@
-"""What resource quotas count, for their admission plugin and their controller."""
+"""Computes ResourceQuota usage, for both the admission plugin and the controller."""

@@ -1,7 +1,7 @@
 """The usage of resource quotas by ResourceClaims. Source of the semantics: pkg/quota/v1/evaluator/core.
 
-A pod can ask for devices of a class by an extended resource instead of a claim. So the quota of such a resource counts
-the devices of claims too.
+A pod can request devices through an extended resource instead of a ResourceClaim, so the quota for such a
+resource also counts the devices in ResourceClaims.
 """
 
 from collections.abc import Iterable, Mapping
@@ -19,20 +19,22 @@ if TYPE_CHECKING:
 
 DEVICES: Final = ".deviceclass.resource.k8s.io/devices"
 _ALL: Final = 32
-"""The most devices of one claim, which count if it asks for all that fit."""
+"""The maximum number of devices per ResourceClaim, which is charged for allocationMode All."""
 _ONE: Final = 10**9
 
 
 class Extended(Struct, frozen=True):
-    """The data about extended resources that counting a claim needs."""
+    """The information about extended resources that is needed to compute a ResourceClaim's quota usage."""
 
     resources: Mapping[str, str] = {}
-    """The extended resource that each class names, or ""."""
+    """Maps each DeviceClass name to its extended resource name, or to an empty string."""
     charged: Amounts = {}
-    """What is already counted for the pod that the claim was made for."""
+    """The usage already charged to the pod that the ResourceClaim was created for."""
 
     def names(self) -> set[str]:
-        """The names that quotas have for the devices, besides those of the classes."""
+        """Returns the quota resource names (``requests.*``) under which devices count as extended
+        resources.
+        """
         return {name for pair in self.resources.items() for name in _names(*pair)}
 
 
@@ -49,7 +51,9 @@ def extended_resources(classes: Iterable["DeviceClass"]) -> dict[str, str]:
 
 
 def device_usage(claim: "ResourceClaim", extended: Extended) -> Amounts:
-    """The devices of each class that the claim may get at most."""
+    """Returns the maximum number of devices that the ResourceClaim can be allocated, by quota resource
+    name.
+    """
     used: Amounts = {}
     for request in claim.spec.devices.requests:
         wanted = request.first_available or ((request.exactly,) if request.exactly is not None else ())
@@ -69,7 +73,9 @@ def device_usage(claim: "ResourceClaim", extended: Extended) -> Amounts:
 
 
 def maker_of(claim: "ResourceClaim") -> str:
-    """The name of the pod for whose extended resources the claim was made, as its annotation says; otherwise ""."""
+    """Returns the name of the pod whose extended resources this ResourceClaim was created for, or an empty
+    string.
+    """
     if claim.metadata.annotations.get(OF_EXTENDED_RESOURCE) != "true":
         return ""
     owner = controller_of(claim.metadata)
@@ -77,8 +83,8 @@ def maker_of(claim: "ResourceClaim") -> str:
 
 
 def is_made_for(claim: "ResourceClaim", pod: "Pod", others: Iterable["ResourceClaim"]) -> bool:
-    """Whether the claim has the devices for the pod's extended resources. Each pod has only one such claim: the one that its
-    status names or, before that, the oldest one.
+    """Returns whether this is the pod's ResourceClaim for extended resources: the one named in the pod's
+    status or, until that is set, the oldest.
     """
     if not is_controlled_by(claim, pod):
         return False

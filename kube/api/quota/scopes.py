@@ -1,4 +1,4 @@
-"""The scopes of resource quotas, which select pods and claims.
+"""Matches pods and PVCs against ResourceQuota scopes.
 
 Source of the semantics: pkg/quota/v1/evaluator/core; the page "Resource Quotas".
 """
@@ -10,7 +10,7 @@ from kube.api.types import core_v1 as v1
 
 
 def in_scope(quota: v1.ResourceQuota, obj: Any) -> bool:
-    """Whether an object matches a quota's scopes, which only exist for pods and claims."""
+    """Returns whether an object matches all of a quota's scopes. Scopes only apply to pods and PVCs."""
     selectors = [
         v1.ScopedResourceSelectorRequirement(scope_name=scope, operator="Exists")
         for scope in quota.spec.scopes
@@ -36,7 +36,7 @@ def _matches(selector: v1.ScopedResourceSelectorRequirement, obj: Any) -> bool:
 
 
 def is_terminating(pod: v1.Pod) -> bool:
-    """Whether the pod ends by itself, after a time."""
+    """Returns whether the pod sets activeDeadlineSeconds, which puts it in the Terminating quota scope."""
     deadline = pod.spec.active_deadline_seconds
     return deadline is not None and deadline >= 0
 
@@ -49,7 +49,7 @@ def _matches_class(selector: v1.ScopedResourceSelectorRequirement, name: str) ->
 
 
 def _attributes_classes(claim: v1.PersistentVolumeClaim) -> list[str]:
-    """The class that the claim asks for, has, and is changing to."""
+    """Returns the PVC's requested, current and target VolumeAttributesClass names."""
     status = claim.status
     changing = status.modify_volume_status
     names = (

@@ -1,4 +1,4 @@
-"""The usage of resource quotas by objects, and values that objects must state for it.
+"""Computes the ResourceQuota usage of objects, and checks that pods set the values that a quota requires.
 
 Source of the semantics: pkg/quota/v1/evaluator/core, k8s.io/apiserver/pkg/quota/v1/generic; the page
 "Resource Quotas". Amounts are in nano-units.
@@ -50,7 +50,7 @@ _CLASS_SUFFIX: Final = ".storageclass.storage.k8s.io/"
 
 
 def count_name(resource: Resource) -> str:
-    """``count/deployments.apps``."""
+    """Returns the object count quota name for a resource, such as ``count/deployments.apps``."""
     return f"count/{resource.group_resource}"
 
 
@@ -59,7 +59,7 @@ def is_claim_for_devices(resource: Resource) -> bool:
 
 
 def usage(resource: Resource, obj: Any, now: float, extended: Extended = UNKNOWN) -> Amounts:
-    """The usage of one object at a time, by the names that quotas have for it."""
+    """Returns an object's quota usage at the time ``now``, by quota resource name."""
     used: Amounts = {count_name(resource): ONE}
     if not resource.group and resource.plural in _COUNTED_BY_NAME:
         used[resource.plural] = ONE
@@ -75,7 +75,7 @@ def usage(resource: Resource, obj: Any, now: float, extended: Extended = UNKNOWN
 
 
 def pod_usage(pod: v1.Pod, now: float) -> Amounts:
-    """Pods that have ended use nothing, nor do pods whose end is overdue."""
+    """Returns a pod's quota usage. Terminal pods and pods past their deletion grace period use nothing."""
     overdue = overdue_at(pod)
     if is_phase_terminal(pod.status.phase) or (overdue is not None and now > overdue):
         return {}
@@ -83,13 +83,17 @@ def pod_usage(pod: v1.Pod, now: float) -> Amounts:
 
 
 def overdue_at(pod: v1.Pod) -> float | None:
-    """The time from which a deleted pod that still exists, as on a lost node, does not count any more."""
+    """Returns the time after which a terminating pod, such as one on a lost node, stops counting against
+    quota.
+    """
     deleted, grace = pod.metadata.deletion_timestamp, pod.metadata.deletion_grace_period_seconds
     return None if deleted is None or grace is None else to_seconds(deleted) + grace
 
 
 def stated(obj: Any) -> Mapping[str, Quantity]:
-    """Sizes that an object states, by the names of quotas. The usage is printed in the same family of suffixes."""
+    """Returns the quantities in an object's spec by quota resource name, so that usage can be printed with
+    the same kind of suffix.
+    """
     if isinstance(obj, v1.Pod):
         containers = (*obj.spec.containers, *obj.spec.init_containers)
         held = [each.resources for each in containers]
@@ -134,7 +138,9 @@ def _service_usage(service: v1.Service) -> Amounts:
 
 
 def _claim_usage(claim: v1.PersistentVolumeClaim) -> Amounts:
-    """While a claim grows or shrinks, the larger of the wanted and the allocated size counts."""
+    """Returns a PVC's quota usage. During a resize, the larger of the requested and allocated sizes
+    counts.
+    """
     sizes = [
         -(-size // ONE) * ONE
         for held in (claim.spec.resources.requests, claim.status.allocated_resources)
@@ -153,7 +159,9 @@ def _storage_names(claim: v1.PersistentVolumeClaim) -> tuple[str, ...]:
 
 
 def printable(values: Amounts, like: Mapping[str, Quantity]) -> dict[str, Quantity]:
-    """Amounts as quantities, with the suffixes of the quantities in ``like``. Other ones get decimal suffixes."""
+    """Converts amounts to quantities, using the suffix style of the matching entry in ``like``, or else
+    decimal suffixes.
+    """
     return {
         name: from_nano(value, quantity_format(like[name]) if name in like else Format.DECIMAL_SI)
         for name, value in values.items()
@@ -161,7 +169,7 @@ def printable(values: Amounts, like: Mapping[str, Quantity]) -> dict[str, Quanti
 
 
 def concerned(resource: Resource, names: Collection[str], extended: Extended = UNKNOWN) -> list[str]:
-    """The names of a quota that are about objects of this resource, sorted."""
+    """Returns the quota resource names in ``names`` that apply to objects of this resource, sorted."""
     name_of = "" if resource.group else resource.plural
     if name_of == "pods":
         return sorted(
@@ -188,11 +196,13 @@ def concerned(resource: Resource, names: Collection[str], extended: Extended = U
     return sorted(name for name in own if name in names)
 
 
-# values that are required where a quota counts them
+# Requests and limits that a quota makes mandatory
 
 
 def missing(pod: v1.Pod, restricted: Iterable[str]) -> str:
-    """A message about containers that don't set a value which a quota counts; "" if all do, or the pod as a whole."""
+    """Returns an error naming the containers that lack a request or limit required by the quota, or an empty
+    string. Pod-level resources satisfy the requirement.
+    """
     if is_pod_level_resources_set(pod.spec):
         return ""
     required = _MUST_BE_SET.intersection(restricted)

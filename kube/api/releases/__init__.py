@@ -1,6 +1,6 @@
 """What differs between the Kubernetes versions that the API server can emulate.
 
-``releases.tsv`` is the table, and ``features`` answers the one question that other code asks: ``"WatchList" in features``
-for a gate, ``"1.35" in features`` for what a release changed without a gate. ``gated_fields`` and ``wording`` apply
-the changes that need no code of their own.
+``releases.tsv`` holds the data, and ``features`` is the query interface: ``"WatchList" in features`` tests a
+feature gate, and ``"1.35" in features`` an ungated change of that release. ``gated_fields`` and ``wording``
+apply the changes that are purely table-driven.
 """

@@ -1,4 +1,4 @@
-"""The table of releases, and the features that one API server has.
+"""Loads the table of releases and feature gates, and computes the features enabled on an API server.
 
 A row of ``releases.tsv`` is a feature gate, or a release with what it added. Its value in each version is ``on`` or ``off``
 (with ``!`` if it is locked), ``-`` before it exists, and ``gone`` after its removal. The last columns list the fields,
@@ -24,20 +24,22 @@ class Change(Struct, frozen=True):
     name: str
     history: tuple[str, ...]
     effect: str
-    """``release``; or for a gate ``api`` if both positions work, ``none`` if no client of the API server can see it,
-    ``locked``, and ``fixed`` if this server always behaves as with its latest default.
+    """``release`` for a release. For a feature gate: ``api`` if both settings are implemented, ``none`` if
+    API clients can't observe it, ``locked``, or ``fixed`` if this server always uses its latest default.
     """
     fields: tuple[str, ...] = ()
-    """As in ``core/v1.PodSpec.hostnameOverride``."""
+    """The API fields that depend on this feature, such as ``core/v1.PodSpec.hostnameOverride``."""
     resources: tuple[str, ...] = ()
-    """As ``--runtime-config`` names them, and also subresources."""
+    """The resources and subresources that depend on this feature, named as in ``--runtime-config``."""
     plugins: tuple[str, ...] = ()
 
     def state(self, version: str) -> str:
         return self.history[KUBERNETES_VERSIONS.index(version)]
 
     def default(self, version: str) -> bool:
-        """A gate that was removed keeps its last value."""
+        """Returns whether the feature is enabled by default in a version. A removed gate keeps its last
+        value.
+        """
         known = self.history[: KUBERNETES_VERSIONS.index(version) + 1]
         return [each for each in known if each != "gone"][-1].startswith("on")
 
@@ -55,7 +57,7 @@ CHANGES: Final = {change.name: change for change in _read()}
 
 
 class Features(frozenset[str]):
-    """The names of the gates that are on, and of the releases up to the server's version."""
+    """The set of enabled feature gates, plus the names of all releases up to the server's version."""
 
     __slots__ = ()
 
@@ -88,7 +90,9 @@ def features_of(
     gates: Mapping[str, bool] | None = None,
     runtime_config: Mapping[str, bool] | None = None,
 ) -> Features:
-    """``version`` is ``1.34``, or None for the latest. Raises ValueError for a gate that can't have its value."""
+    """Returns the features for a version such as ``1.34``, or the latest if None. Raises ValueError for an
+    unsupported gate setting.
+    """
     defaults, chosen = _defaults(version or LATEST.version), dict(gates or {})
     for name, is_on in chosen.items():
         _check_gate(name, defaults.version, is_on=is_on)
@@ -138,7 +142,7 @@ def _check_gate(name: str, version: str, *, is_on: bool) -> None:
 
 @memoize(16)
 def unknown_fields(version: str) -> frozenset[str]:
-    """The fields that only later versions have."""
+    """Returns the API fields that were introduced after this version."""
     return frozenset(
         name for change in CHANGES.values() if change.state(version) == "-" for name in change.fields
     )
@@ -148,7 +152,9 @@ _CEL_FUNCTIONS: Final = {
     "1.34": ("isSemver", "semver"),
     "1.35": ("@sortByAssociatedKeys", "distinct", "flatten", "lists.range", "reverse", "slice", "sort"),
 }
-"""By the first release that accepts them in new expressions, which is the one after the release that added them."""
+"""Maps each release to the CEL functions that it first accepts in new expressions, one release after they
+were added.
+"""
 
 
 def unknown_functions(features: Features) -> tuple[str, ...]:

@@ -1,4 +1,4 @@
-"""Drops the fields of features that are off. Source of the semantics: the dropDisabledFields functions of pkg/registry."""
+"""Drops the fields of disabled features, like the dropDisabledFields functions in pkg/registry."""
 
 from collections.abc import Callable, Collection, Iterator
 from functools import cache
@@ -20,7 +20,9 @@ _RECURSIVE: Final = "JSONSchemaProps"
 
 
 class _Step(Struct, frozen=True):
-    """A field that is looked for if it has no ``inner`` steps, or else one that leads to such fields."""
+    """A node in a tree of field paths. A leaf is a field to look for; other nodes lead to leaves through
+    ``inner``.
+    """
 
     name: str
     attribute: str
@@ -75,7 +77,7 @@ def _leaves(steps: tuple[_Step, ...]) -> Iterator[_Step]:
 
 
 def _found(obj: Any, steps: tuple[_Step, ...], path: str) -> Iterator[tuple[str, str]]:
-    """The name and the path of each wanted field that is set."""
+    """Yields the qualified name and the path of each leaf field that is set in ``obj``."""
     for step in steps:
         value, at = getattr(obj, step.attribute), f"{path}.{step.name.rpartition('.')[2]}"
         if value == step.default:
@@ -117,7 +119,9 @@ def _without(obj: Any, steps: tuple[_Step, ...], names: Collection[str]) -> Any:
 
 
 def _without_image_volumes(spec: Any) -> Any:
-    """Upstream drops the whole volume, and its mounts."""
+    """Removes image volumes and their mounts from a pod spec, as upstream does when the feature is
+    disabled.
+    """
     gone = {volume.name for volume in spec.volumes if volume.image is not None}
     containers = {
         attribute: tuple(
@@ -143,21 +147,21 @@ def _with_only_sidecars_restarting(spec: Any) -> Any:
 
 
 class Fields:
-    """Some fields, wherever they occur in the objects of one kind."""
+    """Finds or drops a given set of fields wherever they occur in objects of one kind."""
 
     def __init__(self, kind: type, wanted: Collection[str]) -> None:
         package = "/".join(kind.__module__.rpartition(".")[2].rsplit("_", 1))
         self._steps = _steps(package, kind.__name__, wanted, {})
-        # Every write asks, and few objects have such a field. So the test is compiled into one function.
+        # This check runs on every write and rarely matches, so it is compiled into a single function.
         scope: dict[str, Any] = {"defaults": {step.name: step.default for step in _leaves(self._steps)}}
-        exec("\n".join(("def occur_in(v0):", *_tests(self._steps, 0), " return False")), scope)  # noqa: S102  # made from the table
+        exec("\n".join(("def occur_in(v0):", *_tests(self._steps, 0), " return False")), scope)  # noqa: S102  # generated from the field table
         self.occur_in: Callable[[Any], bool] = scope["occur_in"]
 
     def paths(self, obj: Any) -> list[str]:
         return [path for _, path in _found(obj, self._steps, "")]
 
     def dropped(self, obj: Any, old: Any = None) -> Any:
-        """``obj`` without the fields, except those that ``old`` uses already."""
+        """Returns ``obj`` without these fields, except for any that ``old`` already uses."""
         kept = () if old is None else {name for name, _ in _found(old, self._steps, "")}
         return _without(obj, self._steps, {name for name, _ in _found(obj, self._steps, "")}.difference(kept))
 
@@ -165,19 +169,21 @@ class Fields:
 @memoize(512)
 def disabled(kind: type, features: Features) -> Fields:
     names = {name for change in features.lacking() for name in change.fields}
-    if "1.34" in features and "ContainerRestartRules" not in features:  # 1.33 refuses the field instead
+    if "1.34" in features and "ContainerRestartRules" not in features:  # 1.33 rejects the field instead
         names.add(_RESTART_POLICY)
     return Fields(kind, names)
 
 
 @cache
 def unknown(kind: type, version: str) -> Fields:
-    """The fields that a server of this version does not know."""
+    """Returns a matcher for the fields that don't exist in this Kubernetes version."""
     return Fields(kind, unknown_fields(version))
 
 
 def decoded_by(version: str, decoded: Decoded[Any]) -> Decoded[Any]:
-    """A built-in object as a server of this version decodes it."""
+    """Drops the fields that this Kubernetes version lacks from a decoded built-in object, and reports them as
+    unknown.
+    """
     fields = unknown(decoded.object.__class__, version)
     problems = (f"unknown field {quote(path)}" for path in fields.paths(decoded.object))
     return Decoded(fields.dropped(decoded.object), (*decoded.problems, *problems))

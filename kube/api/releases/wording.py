@@ -1,4 +1,4 @@
-"""Errors and warnings in the words of older releases. Validators write those of the latest one.
+"""Rewrites validation errors and warnings, which use the latest release's wording, to match older releases.
 
 Source: the differences between the validation packages of each release.
 """
@@ -46,7 +46,9 @@ _ERRORS: Final = (
     ("1.34", r"must be equal to or after `startTime`", "completionTime cannot be set before startTime"),
     ("1.34", r"must be empty for finished job", "uncountedTerminatedPods needs to be empty for finished job"),
 )  # fmt: skip
-"""The release or gate that changed a message, a pattern for ``field: message``, and the text before. Newest first."""
+"""Each entry has the release or gate that changed a message, a pattern for ``field: message``, and the older
+wording. Newest first.
+"""
 _WARNINGS: Final = (
     ("1.37", "is excluded from admission webhooks; this rule will have no effect"),
     ("1.37", "x-kubernetes-list-type: set for items of type"),
@@ -57,7 +59,7 @@ _WARNINGS: Final = (
     ("1.34", "is ignored for headless services"),
     ("1.34", "unrecognized format "),
 )
-"""The release that added a warning, and a part of its text."""
+"""Each entry has the release that added a warning, and a fragment of that warning."""
 _REASONS: Final = {"Invalid value": "FieldValueInvalid", "Required value": "FieldValueRequired", "Forbidden": "FieldValueForbidden"}  # fmt: skip
 _ODD_ADDRESS: Final = re.compile(r'(non-standard (?:IP address|CIDR value) "[^"]*") is invalid')
 _VALUE: Final = re.compile(
@@ -77,7 +79,9 @@ def known_warnings(warnings: list[str], features: Features) -> list[str]:
 
 
 def reworded(error: ApiError, features: Features, *, is_custom: bool) -> ApiError:
-    """An error of validation as the server's version words it. Other errors, also those of webhooks, stay as they are."""
+    """Rewrites a validation error in the wording of the server's version. Other errors, including webhook
+    errors, are unchanged.
+    """
     details = error.details
     if (
         error.code != 422
@@ -116,14 +120,16 @@ def _older(cause: StatusCause, features: Features, *, is_custom: bool) -> Status
         try:
             value, end = json.JSONDecoder().raw_decode(cause.message, label.end())
             shown = _go_syntax(value, is_untyped=is_custom and not cause.field.startswith("metadata"))
-        except (ValueError, RecursionError):  # a struct, or a value that was cut
+        except (ValueError, RecursionError):  # a struct or a truncated value
             return cause
         return replace(cause, message=f"{label[0]}{shown}{cause.message[end:]}")
     return cause
 
 
 def _go_syntax(value: Any, *, is_untyped: bool) -> str:
-    """Before 1.34, values were printed with ``%#v``. Raises ValueError for structs, whose text has Go's pointers."""
+    """Formats a value with Go's ``%#v`` syntax, as releases before 1.34 did. Raises ValueError for structs,
+    whose output would contain pointers.
+    """
     if value is None:
         return '"null"'
     if is_untyped:

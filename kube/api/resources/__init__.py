@@ -1,9 +1,9 @@
-"""The one table of API resources: what is served, under which names, with which verbs and subresources.
+"""The table of API resources: what is served, under which names, with which verbs and subresources.
 
-Discovery, OpenAPI, routing, storage keys, printing and the clients read this table. ``record`` is a row,
-``builtin`` holds the rows of Kubernetes, ``table`` is a cluster's table, which custom resources add rows to,
-``objects`` reads and completes the objects of a row, and ``selectable`` reads the values that field selectors
-compare.
+Discovery, OpenAPI, routing, storage keys, printing and the clients all read this table. ``record`` defines an
+entry, ``builtin`` lists the built-in resources, and ``table`` is a cluster's table, which CRDs extend.
+``objects`` decodes and defaults a resource's objects, and ``selectable`` reads the values for field
+selectors.
 """
 
 from kube.api.resources.builtin import BUILTIN, FOLDERS, GROUPS, OPTIONAL_VERSIONS, POD_GROUPS, Group

@@ -1,8 +1,7 @@
-"""The rows of Kubernetes 1.37: group versions with their priorities, and every resource that they serve.
+"""The built-in resources of Kubernetes 1.37, and their group versions with priorities.
 
-Names, short names, categories, verbs and the order of the groups are those of upstream's ``api/discovery``
-documents; key prefixes those of its default storage factory; field labels those of its field label
-conversions.
+Names, short names, categories, verbs and group order follow upstream's ``api/discovery`` documents. Key
+prefixes follow its default storage factory, and field labels its field label conversions.
 """
 
 from typing import Any, Final
@@ -24,10 +23,11 @@ EVENT_TTL: Final = 3600
 
 
 class Group(Struct, frozen=True):
-    """An API group: ``folder`` names its modules of types, ``priority`` orders groups, highest first.
+    """An API group. ``folder`` is the name prefix of its type modules, and ``priority`` orders groups,
+    highest first.
 
-    ``versions`` maps each version to its priority within the group. Versions in ``off_by_default`` are served
-    only when asked for (``--runtime-config``).
+    ``versions`` maps each version to its priority within the group. Versions in ``off_by_default`` must be
+    enabled with ``--runtime-config``.
     """
 
     name: str
@@ -61,24 +61,24 @@ GROUPS: Final = (
     Group("flowcontrol.apiserver.k8s.io", "flowcontrol", 16100, {"v1": 21}),
     Group("storagemigration.k8s.io", "storagemigration", 15800, {"v1": 15}),
 )
-"""In the order of discovery."""
+"""The built-in API groups, in discovery order."""
 PRIORITIES: Final = {
     (group.name, version): (group.priority, priority)
     for group in GROUPS
     for version, priority in group.versions.items()
 }
-"""The priorities of each group and version."""
+"""Maps each (group, version) to its group priority and version priority."""
 
 OPTIONAL_VERSIONS: Final = tuple(
     f"{group.name}/{version}" for group in GROUPS for version in group.off_by_default
 )
-"""The API versions that are served only when asked for."""
+"""The API versions that are disabled by default."""
 
 POD_GROUPS: Final = ("scheduling.k8s.io", "v1beta1", "podgroups")
-"""A cluster that serves this resource schedules gangs."""
+"""The PodGroup resource. Gang scheduling is enabled if the cluster serves it."""
 
 FOLDERS: Final = {group.name: group.folder for group in GROUPS}
-"""The names of groups to the folders of their types."""
+"""Maps each API group to the name prefix of its type modules."""
 
 
 def _module(group: str, version: str) -> str:
@@ -86,7 +86,9 @@ def _module(group: str, version: str) -> str:
 
 
 class _Sub(Struct, frozen=True, kw_only=True):
-    """A subresource before its parent's kind and group are known; an empty kind is the parent's."""
+    """A subresource template that is not yet attached to a resource. An empty ``kind`` means the parent's
+    kind.
+    """
 
     name: str
     verbs: tuple[str, ...] = READ_WRITE
@@ -99,7 +101,7 @@ class _Sub(Struct, frozen=True, kw_only=True):
 
 
 class _Labels(Struct, frozen=True):
-    """The field labels of a kind, and the error for any other label."""
+    """The field selector labels that a kind supports, and the error message for unsupported labels."""
 
     fields: tuple[SelectableField, ...]
     error: str
@@ -141,7 +143,7 @@ def _subresource(group: str, version: str, kind: str, sub: _Sub) -> Subresource:
 
 
 class _GroupVersion:
-    """Writes rows of one group version."""
+    """A factory for the resources of one group version."""
 
     def __init__(self, group: str, version: str) -> None:
         self.group = group
@@ -427,7 +429,7 @@ def _policy() -> tuple[Resource, ...]:
 
 
 def _nodes() -> tuple[Resource, ...]:
-    """Leases, runtime classes, devices and priorities, which nodes and the scheduler read."""
+    """Returns the resources for leases, runtime classes, devices and scheduling."""
     device = _GroupVersion("resource.k8s.io", "v1")
     scheduling = _GroupVersion("scheduling.k8s.io", "v1")
     gang = _GroupVersion("scheduling.k8s.io", "v1beta1")

@@ -1,4 +1,4 @@
-"""Rows of what extension servers usually have: their discovery documents, and the group ``metrics.k8s.io``."""
+"""Resources that extension servers commonly serve: their discovery documents and the metrics APIs."""
 
 from typing import Final
 
@@ -8,7 +8,7 @@ from kube.api.resources.record import Resource
 
 
 class _ResourceList(Resource, frozen=True, kw_only=True):
-    def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:  # noqa: ARG002  # it has none
+    def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:  # noqa: ARG002  # has no subresources
         return f"/apis/{namespace}/{name}"
 
 
@@ -27,8 +27,8 @@ RESOURCE_LIST: Final = _ResourceList(
     storage_prefix="",
     type_reference="kube.apimachinery.meta.v1:APIResourceList",
 )
-"""The discovery document of a group version, as if it were an object: the group is its namespace, and the version its
-name.
+"""A pseudo-resource for fetching a group version's discovery document. The namespace is the group, and the
+name is the version.
 """
 
 POD_METRICS: Final = Resource(
@@ -67,13 +67,13 @@ NODE_METRICS_V1: Final = _in_v1(NODE_METRICS)
 
 
 class MetricValues(Resource, frozen=True, kw_only=True):
-    """The values of one metric. ``place`` is the part of the URL that names the metric and the objects that it
-    describes: ``pods/*/requests``, or ``queue_length`` for a metric of something outside the cluster.
+    """A pseudo-resource for the values of one metric. ``place`` is the URL suffix that selects it:
+    ``pods/*/requests``, or ``queue_length`` for an external metric.
     """
 
     place: str = ""
 
-    def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:  # noqa: ARG002  # they are in the place
+    def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:  # noqa: ARG002  # encoded in place
         return f"/apis/{self.group}/{self.version}/namespaces/{namespace}/{self.place}"
 
 
@@ -100,10 +100,12 @@ CUSTOM_METRICS: Final = tuple(
     _metric_values("custom.metrics.k8s.io", version, "kube.api.types.custom_metrics_v1beta2:MetricValue")
     for version in ("v1beta2", "v1beta1")
 )
-"""The newer version first. They differ only in fields that no component reads."""
+"""The versions of the custom metrics API, newest first. They differ only in fields that no component
+reads.
+"""
 EXTERNAL_METRICS: Final = _metric_values(
     "external.metrics.k8s.io", "v1beta1", "kube.api.types.external_metrics_v1beta1:ExternalMetricValue"
 )
 
 METRICS: Final = (*CUSTOM_METRICS, EXTERNAL_METRICS)
-"""The rows of metrics that only extension servers have."""
+"""The custom and external metrics resources, which only extension servers provide."""

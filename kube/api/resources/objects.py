@@ -1,4 +1,4 @@
-"""The objects of a row of the resource table: how they are read, completed and patched."""
+"""Decodes, defaults, converts and compares the objects of a resource."""
 
 from collections.abc import Callable, Iterable
 from functools import cache, partial
@@ -26,9 +26,9 @@ from kube.base.on_demand import cached_property
 StructType = type[Struct]
 
 _LONG: Final = 64 * 1024
-"""The length of a body that may have a large map."""
+"""Request bodies longer than this many bytes are checked for large maps."""
 _MANY: Final = 5_000
-"""The number of keys of a large map."""
+"""A map with more than this many keys counts as large."""
 
 
 _POD_KINDS: Final = frozenset(
@@ -41,14 +41,14 @@ _POD_KINDS: Final = frozenset(
 
 
 class Objects:
-    """The objects of one built-in kind.
+    """The operations on objects of one built-in kind: decoding, defaulting, conversion and comparison.
 
-    The API server knows kinds only through these methods, never by their Struct, because custom resources have
-    none. The row of a custom resource gives objects with other methods.
+    The API server handles kinds only through these methods, because custom resources have no typed Struct.
+    Custom resources use a subclass.
     """
 
     is_converted_by_webhook = False
-    """Whether only a webhook of the definition can convert them."""
+    """Whether objects can only be converted by the CRD's conversion webhook."""
     must_name_kind = False
     """Whether a request's body must have the kind and apiVersion. For built-in kinds, the URL is enough."""
 
@@ -57,20 +57,22 @@ class Objects:
 
     @cached_property
     def zero(self) -> Any:
-        """The object with nothing set but its kind and apiVersion."""
+        """An empty object with only its kind and apiVersion set."""
         return self.type()
 
     @cached_property
     def max_objects(self) -> int:
-        """The most objects in braces that one may contain."""
+        """The maximum number of nested JSON objects in one object of this kind."""
         return MAX_OBJECTS_OF_PODS if self.zero.kind in _POD_KINDS else MAX_OBJECTS
 
     def includes(self, obj: Any) -> bool:
-        """Whether ``obj`` is one of them."""
+        """Returns whether ``obj`` is of this kind and version."""
         return isinstance(obj, self.type)
 
     def misfit(self, obj: Any) -> str:
-        """Why an object that was read from the store can't be one of them; empty if it can."""
+        """Returns why an object read from the store does not match this kind and version, or an empty
+        string.
+        """
         own = self.zero
         if obj.kind == own.kind and self._can_read(obj.api_version):
             return ""
@@ -80,13 +82,13 @@ class Objects:
         return bool(api_version == self.zero.api_version)
 
     def convert(self, obj: Any) -> Any:
-        """``obj`` of another version in this one. Raises LookupError."""
-        from kube.api.conversion.convert import convert  # noqa: PLC0415  # types, which the table alone never needs
+        """Converts ``obj`` from another version to this one. Raises LookupError if there is no conversion."""
+        from kube.api.conversion.convert import convert  # noqa: PLC0415  # imports API types
 
         return convert(obj, self.type)
 
     def decode(self, data: bytes) -> Any:
-        """An object from its JSON, without defaults. Raises DecodeError."""
+        """Decodes an object from JSON without applying defaults. Raises DecodeError."""
         try:
             return decode(self.type, data)
         except DecodeError as error:
@@ -95,9 +97,10 @@ class Objects:
     def decode_strict(
         self, data: bytes, mode: str = IGNORE, *, encoded: bool = False, converts: bool = False
     ) -> Decoded[Any]:
-        """The same, with the unknown and repeated fields unless the mode is Ignore. Raises DecodeError.
+        """Decodes an object from JSON, and reports unknown and duplicate fields unless ``mode`` is Ignore.
+        Raises DecodeError.
 
-        ``encoded`` and ``converts`` are for data that was encoded here, as in `serializer.decode_strict`.
+        ``encoded`` and ``converts`` are for data that this process encoded; see `serializer.decode_strict`.
         """
         try:
             decoded = decode_strict(self.type, data, mode, encoded=encoded, converts=converts)
@@ -110,58 +113,68 @@ class Objects:
         return type(self).default is not Objects.default or defaulter(self.type) is not None
 
     def default(self, obj: Any) -> Any:
-        """``obj`` with its defaults filled in; ``obj`` itself if nothing was missing."""
+        """Returns ``obj`` with defaults applied, or the same object if nothing was missing."""
         return default(obj)
 
     def default_merged(self, obj: Any) -> Any:
-        """The same for the result of an apply or of mutating admission, which keeps nulls that a body would lose."""
+        """Applies defaults to the result of server-side apply or mutating admission, keeping nulls that would
+        be dropped from a request body.
+        """
         return self.default(obj)
 
     @cached_property
     def patch_schema(self) -> PatchSchema | None:
-        """How strategic merge patches treat the fields; None for kinds that don't support such patches."""
+        """The schema for strategic merge patches, or None if the kind doesn't support them."""
         return patch_schema(self.type)
 
     @cached_property
     def merge_schema(self) -> Node:
-        """How server-side apply treats the fields, and which of them can have an owner."""
+        """The schema that server-side apply uses to merge fields and track their ownership."""
         return merge_schema(*type_key(self.type))
 
     def with_fields_of(self, obj: Any, source: Any, names: Iterable[str]) -> Any:
-        """``obj`` with the top-level fields of ``source`` that have these names in JSON."""
+        """Returns ``obj`` with the named top-level fields copied from ``source``. ``names`` are JSON
+        names.
+        """
         return with_fields_of(obj, source, names)
 
     def tree(self, obj: Any) -> JsonTree:
         return parse(encode(obj))
 
     def in_unserved_version(self, api_version: str) -> "Objects":
-        """The objects of a version that only managed fields name. Raises MissingVersionError or RemovedVersionError."""
+        """Returns the ``Objects`` for an unserved version that managedFields still refers to. Raises
+        MissingVersionError or RemovedVersionError.
+        """
         raise MissingVersionError(api_version)
 
     def converted(self, tree: JsonTree, source: "Objects") -> JsonTree:
-        """The tree of an object of another version in this one, without defaults that it lacks."""
+        """Converts a JSON tree from the version of ``source`` to this version, without applying defaults."""
         return self.tree(self.convert(source.decode(encode(tree))))
 
     @cached_property
     def replaced_values(self) -> Callable[[Any, Any], FieldSet | None]:
-        """Returns the fields in which two objects differ if only values were replaced, else None."""
+        """A function that returns the fields changed between two objects, or None if any field was added or
+        removed.
+        """
         return partial(replaced_values, self.merge_schema)
 
     def changes(self, old: Any, new: Any) -> bytes:
-        """The JSON of the fields in which two objects differ, with both values. Equal changes have equal bytes."""
+        """Encodes the old and new values of the fields that differ as JSON. Identical changes give identical
+        bytes.
+        """
         pairs = zip(old.__struct_fields__, astuple(old), astuple(new), strict=True)
         return encode(
             {name: (left, right) for name, left, right in pairs if left is not right and left != right}
         )
 
     def differing(self, old: Any, new: Any) -> tuple[bytes, bytes]:
-        """The JSON of two objects, without fields that are equal."""
+        """Encodes both objects as JSON, omitting the fields that are equal."""
         left, right = without_equal_fields(old, new)
         return encode(left), encode(right)
 
 
 def _in_terms_of_go(error: DecodeError) -> DecodeError:
-    """The error with the names of Go's types: ``v1.RestartPolicy`` instead of ``string``."""
+    """Rewrites a decode error to use Go's type names, such as ``v1.RestartPolicy`` instead of ``string``."""
     if error.mismatch is None:
         return error
     from kube.api.go_types import message  # noqa: PLC0415  # only for this message
@@ -170,9 +183,9 @@ def _in_terms_of_go(error: DecodeError) -> DecodeError:
 
 
 def _with_sorted_maps(obj: Any) -> Any:
-    """The object with the keys of its large maps in order.
+    """Returns the object with the keys of its large maps sorted.
 
-    Encoding sorts them each time, and that takes three times as long if they are not in order.
+    Every encode sorts map keys, which takes three times as long if they are unsorted.
     """
     maps = {
         name: {key: value[key] for key in in_order(tuple(value))}
@@ -183,14 +196,16 @@ def _with_sorted_maps(obj: Any) -> Any:
 
 
 def with_fields_of(struct: Any, source: Any, names: Iterable[str]) -> Any:
-    """A copy of a struct with those fields of another one that have these names in JSON. Unknown names are ignored."""
+    """Returns a copy of ``struct`` with the named fields taken from ``source``. ``names`` are JSON names;
+    unknown ones are ignored.
+    """
     known = struct.__struct_encode_fields__
     attributes = [struct.__struct_fields__[known.index(name)] for name in names if name in known]
     return replace(struct, **{attribute: getattr(source, attribute) for attribute in attributes})
 
 
 def without_equal_fields(old: Struct, new: Struct) -> tuple[Struct, Struct]:
-    """Two structs of one type, with the fields in which they differ."""
+    """Returns copies of two structs of the same type that keep only the fields that differ."""
     left: dict[str, Any] = {}
     right: dict[str, Any] = {}
     for name, before, after in zip(old.__struct_fields__, astuple(old), astuple(new), strict=True):
@@ -205,6 +220,6 @@ def without_equal_fields(old: Struct, new: Struct) -> tuple[Struct, Struct]:
 
 @cache
 def objects_of(reference: str) -> Objects:
-    """The objects of the Struct ``module:Name``. This imports the module."""
+    """Returns the ``Objects`` for a ``module:Name`` Struct reference, importing the module."""
     module, _, name = reference.partition(":")
     return Objects(getattr(import_module(module), name))

@@ -1,4 +1,4 @@
-"""One row of the resource table, with the paths, keys and names that follow from it."""
+"""Defines ``Resource``, an entry in the resource table, with its URL paths, storage keys and names."""
 
 from base64 import b64encode
 from hashlib import sha256
@@ -18,16 +18,16 @@ GarbageCollection = Literal["DeleteDependents", "OrphanDependents", "Unsupported
 
 
 def hash_of_kind(group: str, version: str, kind: str) -> str:
-    """What clients compare to learn that objects are stored in another version."""
+    """Returns the storageVersionHash, which clients compare to detect a change of storage version."""
     return b64encode(sha256(f"{group}/{version}/{kind}".encode()).digest()[:8]).decode()
 
 
 class Subresource(Struct, frozen=True, kw_only=True):
-    """A subresource of a resource, ``pods/exec``.
+    """A subresource, such as ``pods/exec``.
 
-    ``group`` and ``version`` are those of ``kind``, the type of the request and response body; for a
-    connection (exec, attach, portforward, proxy) ``kind`` is the type of its query parameters instead, and
-    for a log the query parameters' type is ``options``.
+    ``group``, ``version`` and ``kind`` identify the type of the request and response bodies. For a connection
+    (exec, attach, portforward, proxy), they identify the type of its query parameters instead. For logs, that
+    type is ``options``.
     """
 
     name: str
@@ -38,11 +38,11 @@ class Subresource(Struct, frozen=True, kw_only=True):
     methods: tuple[Method, ...] = ()
     """The HTTP methods of a connection, independent of the authorized verb; empty for other subresources."""
     takes_path: bool = False
-    """Whether the rest of the URL belongs to the backend (proxy)."""
+    """Whether the rest of the URL path is passed on to the backend, as for proxy."""
     options: str = ""
-    """Kind of the query parameters, where they are not the usual ones of the verb."""
+    """The kind of the query parameters, if it differs from the verb's standard options."""
     also_accepts: tuple[tuple[str, str], ...] = ()
-    """Further group and version pairs of ``kind`` that are read from a request body."""
+    """Additional (group, version) pairs in which ``kind`` is accepted in a request body."""
     module: str = ""
 
     @property
@@ -55,7 +55,7 @@ class Subresource(Struct, frozen=True, kw_only=True):
 
     @property
     def objects(self) -> Objects:
-        """How bodies of ``kind`` are read and completed."""
+        """The decoding and defaulting operations for this subresource's request bodies."""
         return objects_of(f"{self.module}:{self.kind}")
 
     @property
@@ -78,43 +78,47 @@ class Resource(Struct, frozen=True, kw_only=True):
     list_kind: str
     namespaced: bool
     verbs: tuple[str, ...]
-    """Sorted by name, as discovery gives them."""
+    """The supported verbs, sorted as in discovery."""
     short_names: tuple[str, ...] = ()
     categories: tuple[str, ...] = ()
     subresources: tuple[Subresource, ...] = ()
-    """Sorted by name."""
+    """The subresources, sorted by name."""
     selectable_fields: tuple[SelectableField, ...] = ()
-    """Labels that a fieldSelector may name beyond metadata.name and metadata.namespace."""
+    """The fields that a fieldSelector may use in addition to metadata.name and metadata.namespace."""
     field_error: str = ""
-    """The message for any other label, with ``{label}``; empty for kinds that have no labels of this sort."""
+    """The error template for an unsupported field selector ``{label}``, or empty if the kind has no
+    selectable fields.
+    """
     generation: bool = False
     """Whether ``metadata.generation`` starts at 1 and grows with each change outside of status."""
     created_by_update: bool = False
     """Whether a PUT to a name that does not exist creates the object."""
     needs_version: bool = False
-    """Whether an update must name the resourceVersion that it replaces."""
+    """Whether an update must specify a resourceVersion."""
     garbage_collection: GarbageCollection = "DeleteDependents"
     """What a DELETE without a propagationPolicy does to dependents. "Unsupported" sets no finalizers for it."""
     ttl: int = 0
     """Seconds until an object expires after its last write; 0 is forever."""
     indexed_fields: tuple[str, ...] = ()
-    """Selectable fields that the watch cache has an index of (upstream's trigger and indexer functions)."""
+    """The selectable fields that the watch cache indexes (upstream's trigger and indexer functions)."""
     returns_deleted: bool = False
-    """Whether a completed DELETE answers with the object instead of a Status."""
+    """Whether a completed DELETE returns the object instead of a Status."""
     stored: bool = True
-    """False for resources that are only computed or created: reviews, bindings, componentstatuses."""
+    """False for resources that are never persisted: reviews, bindings and componentstatuses."""
     deprecation: str = ""
-    """The warning in every answer of a deprecated resource: since when, and what to use instead."""
+    """The deprecation warning to send with every response, or empty if the resource is not deprecated."""
     storage_group: str
     storage_version: str
     storage_prefix: str
-    """Below ``/registry/``, without slashes at its ends: ``pods``, ``services/specs``."""
+    """The storage key prefix under ``/registry/``, without leading or trailing slashes: ``pods``,
+    ``services/specs``.
+    """
     type_reference: str
-    """``module:Name`` of the Struct."""
+    """The Struct class as ``module:Name``, or empty for custom resources."""
 
     @property
     def api_version(self) -> str:
-        """``v1``, ``apps/v1``."""
+        """The apiVersion string, such as ``v1`` or ``apps/v1``."""
         return f"{self.group}/{self.version}" if self.group else self.version
 
     @property
@@ -131,7 +135,7 @@ class Resource(Struct, frozen=True, kw_only=True):
 
     @property
     def group_resource(self) -> str:
-        """``pods``, ``deployments.apps``: how error messages name the resource."""
+        """The resource's name in error messages, such as ``pods`` or ``deployments.apps``."""
         return f"{self.plural}.{self.group}" if self.group else self.plural
 
     @property
@@ -140,24 +144,25 @@ class Resource(Struct, frozen=True, kw_only=True):
 
     @property
     def storage_version_hash(self) -> str:
-        """The discovery field: 8 bytes of the SHA-256 of the storage version's kind; empty if not stored."""
+        """The storageVersionHash for discovery, or an empty string if the resource is not stored."""
         return hash_of_kind(*self.storage_gvk) if self.stored else ""
 
     @property
     def announced_verbs(self) -> tuple[str, ...]:
-        """The verbs that discovery names. A few more can still be served."""
+        """The verbs listed in discovery. The server may accept a few more."""
         return self.verbs
 
     @property
     def is_custom(self) -> bool:
-        """Whether a definition of the cluster has added the resource."""
+        """Whether this is a custom resource rather than a built-in one."""
         return not self.type_reference
 
     @property
     def objects(self) -> Objects:
-        """How objects of the kind are read, completed and patched. The first use imports their Struct.
+        """The operations for decoding, defaulting and patching objects of this kind. The first use imports
+        their Struct.
 
-        Rows of custom resources override this.
+        Custom resources override this.
         """
         return objects_of(self.type_reference)
 
@@ -167,18 +172,18 @@ class Resource(Struct, frozen=True, kw_only=True):
 
     @property
     def printer(self) -> "Printer":
-        """The columns of ``kubectl get``. Rows of custom resources override this."""
-        from kube.api.printers.registry import printer_for  # noqa: PLC0415  # types, which the table alone never needs
+        """The table printer for ``kubectl get``. Custom resources override this."""
+        from kube.api.printers.registry import printer_for  # noqa: PLC0415  # imports API types
 
         return printer_for(self.group, self.kind)
 
     @property
     def fingerprint(self) -> bytes:
-        """Changes when documents about the resource do."""
+        """A value that changes whenever the resource's OpenAPI documents would change."""
         return json.encode(self)
 
     def published_schema(self, _: "SchemaBuilder") -> dict[str, Any]:
-        """The schema of a custom resource as OpenAPI shows it. Built-in kinds are in the field table."""
+        """Returns the OpenAPI schema of a custom resource. Built-in kinds use the field table instead."""
         return {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
 
     def subresource(self, name: str) -> Subresource | None:
@@ -188,7 +193,9 @@ class Resource(Struct, frozen=True, kw_only=True):
         return None
 
     def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:
-        """The URL path of an object or collection; without a namespace that of the cluster-wide collection."""
+        """Returns the URL path of an object or collection. Without a namespace, it is the cluster-wide
+        path.
+        """
         root = f"/apis/{self.group}/{self.version}" if self.group else f"/api/{self.version}"
         scope = f"/namespaces/{namespace}" if self.namespaced and namespace else ""
         parts = [root, scope, "/", self.plural]
@@ -199,7 +206,7 @@ class Resource(Struct, frozen=True, kw_only=True):
         return "".join(parts)
 
     def prefix(self) -> str:
-        """The store's key prefix of all objects; ends in a slash."""
+        """Returns the storage key prefix of the resource's objects, with a trailing slash."""
         return f"/registry/{self.storage_prefix}/"
 
     def accepts_field_label(self, label: str) -> bool:
@@ -208,7 +215,7 @@ class Resource(Struct, frozen=True, kw_only=True):
         return label == "metadata.namespace" and (self.namespaced or not self.field_error)
 
     def unknown_field_label(self, label: str) -> str:
-        """The message about a label that :meth:`accepts_field_label` refuses."""
+        """Returns the error message for a label that :meth:`accepts_field_label` rejects."""
         if self.field_error:
             return self.field_error.format(label=label)
         return f'"{label}" is not a known field selector: only "metadata.name", "metadata.namespace"'

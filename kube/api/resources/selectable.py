@@ -10,7 +10,7 @@ from kube.base.cache import memoize
 
 
 class SelectableField(Struct, frozen=True):
-    """A label of field selectors, and the JSON paths of its value. The first path with a value counts."""
+    """A field selector label and the JSON paths of its value. The first non-empty value is used."""
 
     label: str
     paths: tuple[str, ...] = ()
@@ -31,7 +31,7 @@ def _steps(path: str) -> tuple[str, ...]:
 
 
 def value_at(obj: Any, path: str) -> Any:
-    """The value at a dotted JSON path of wire names; None where a step is missing or null."""
+    """Returns the value at a dotted path of JSON names, or None if any segment is missing or null."""
     for step in _steps(path):
         if isinstance(obj, Mapping):
             obj = obj.get(step)
@@ -44,7 +44,7 @@ def value_at(obj: Any, path: str) -> Any:
 
 
 def field_text(value: Any) -> str:
-    """A value as field selectors write it: ``true``, ``3``, the text itself; empty for what is absent."""
+    """Formats a value for field selectors, such as ``true`` or ``3``. None becomes an empty string."""
     if value is None:
         return ""
     if isinstance(value, bool):

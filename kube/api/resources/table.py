@@ -1,4 +1,4 @@
-"""A cluster's resource table: the built-in rows and those that come and go with custom resources."""
+"""A cluster's resource table: the built-in resources, plus those added and removed at run time."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from copy import copy
@@ -25,9 +25,9 @@ class GroupInfo(Struct, frozen=True):
 
 
 class ResourceTable:
-    """Look-ups over the served resources. One per cluster; reading it is cheap, changing it is rare.
+    """An index of the resources that a cluster serves. It is optimized for lookups; changes are rare.
 
-    ``revision`` grows with every change, so that documents which were derived from the table can be renewed.
+    ``revision`` increases with every change, so that documents derived from the table can be rebuilt.
     """
 
     def __init__(
@@ -35,7 +35,7 @@ class ResourceTable:
         resources: Iterable[Resource],
         priorities: Mapping[tuple[str, str], tuple[int, int]] | None = None,
     ) -> None:
-        """``priorities`` maps a group and version to the priorities of the group and of the version in it."""
+        """``priorities`` maps each (group, version) to its group priority and version priority."""
         self.revision = 0
         self._priorities = dict(priorities or {})
         self._rows: dict[tuple[str, str, str], Resource] = {}
@@ -49,7 +49,7 @@ class ResourceTable:
         self._builtin = frozenset(self._rows)
 
     def copy(self) -> "ResourceTable":
-        """A table that changes on its own, which starts as this one is now."""
+        """Returns an independent copy of the table."""
         made = copy(self)
         made.__dict__.update(
             {name: value.copy() for name, value in vars(self).items() if isinstance(value, dict | set)}
@@ -57,8 +57,9 @@ class ResourceTable:
         return made
 
     def hide(self, is_served: Callable[[str], bool]) -> None:
-        """Take built-in resources and subresources out of routing and discovery. ``is_served`` gets a path such as
-        ``apps/v1/deployments/scale``. Their kinds stay known, because the components of the process still watch them.
+        """Removes built-in resources and subresources from routing and discovery. ``is_served`` receives a
+        path such as ``apps/v1/deployments/scale``. Their kinds stay registered, because in-process components
+        still watch them.
         """
         for row in self:
             path = f"{row.group or 'api'}/{row.version}/{row.plural}"
@@ -82,20 +83,22 @@ class ResourceTable:
         return resource.gvr in self._builtin
 
     def get(self, group: str, version: str, plural: str) -> Resource | None:
-        """The row of a URL, ``("apps", "v1", "deployments")``; None if it is not served."""
+        """Returns the resource for a group, version and plural name, or None if it is not served."""
         return self._rows.get((group, version, plural))
 
     def by_kind(self, group: str, version: str, kind: str) -> Resource | None:
-        """The row of an object's apiVersion and kind; None if it is not served."""
+        """Returns the resource for a group, version and kind, or None if it is unknown."""
         return self._kinds.get((group, version, kind))
 
     def by_api_version(self, api_version: str, kind: str) -> Resource | None:
-        """As :meth:`by_kind`, with ``apps/v1`` or ``v1`` in one piece."""
+        """Returns the resource for an apiVersion such as ``apps/v1`` and a kind, or None if it is unknown."""
         group, slash, version = api_version.partition("/")
         return self._kinds.get((group, version, kind) if slash else ("", group, kind))
 
     def resolve(self, word: str) -> tuple[Resource, ...]:
-        """The rows that a word may stand for: a plural, singular, short name or kind in any case."""
+        """Returns the resources whose plural, singular, short name or kind matches ``word``, ignoring
+        case.
+        """
         if self._words is None:
             words: dict[str, dict[tuple[str, str, str], Resource]] = {}
             for row in self._ordered():
@@ -109,11 +112,11 @@ class ResourceTable:
         return tuple(sorted(rows, key=lambda row: row.plural))
 
     def has_builtin_group(self, group: str) -> bool:
-        """Whether this server has some resources of the group without definitions."""
+        """Returns whether the server serves any built-in resource in this API group."""
         return any(gvr[0] == group and gvr in self._rows for gvr in self._builtin)
 
     def groups(self) -> tuple[GroupInfo, ...]:
-        """Groups in the order of discovery, the core group (named "") first."""
+        """Returns the API groups in discovery order, starting with the core group, whose name is empty."""
         if self._groups is None:
             versions: dict[str, set[str]] = {}
             for group, version in (*self._announced, *(row.group_version for row in self._rows.values())):
@@ -128,13 +131,15 @@ class ResourceTable:
         return tuple((group.name, version) for group in self.groups() for version in group.versions)
 
     def storage_of(self, resource: Resource) -> Resource | None:
-        """The row of the stored version of ``resource``; ``resource`` itself if that is stored."""
+        """Returns the storage version of ``resource``, which may be ``resource`` itself, or None if it is not
+        stored.
+        """
         if not resource.stored:
             return None
         return self._kinds.get(resource.storage_gvk, resource)
 
     def storages(self) -> tuple[Resource, ...]:
-        """One row per storage, so one per watch cache: the storage versions of all stored resources."""
+        """Returns the storage version of every stored resource. Each has its own watch cache."""
         found: dict[str, Resource] = {}
         for row in self._rows.values():
             if (home := self.storage_of(row)) is not None:
@@ -148,14 +153,14 @@ class ResourceTable:
         group_priority: int = CUSTOM_GROUP_PRIORITY,
         version_priority: int = CUSTOM_VERSION_PRIORITY,
     ) -> None:
-        """Serve another row, or replace one that was added. Raises ValueError for a built-in one."""
+        """Adds a resource, or replaces a previously added one. Raises ValueError for a built-in resource."""
         if resource.gvr in self._builtin:
             raise ValueError(f"{resource.group_resource} {resource.version} is built in")
         self._priorities.setdefault(resource.group_version, (group_priority, version_priority))
         self._put(resource)
 
     def remove(self, group: str, version: str, plural: str) -> None:
-        """Stop serving an added row. Raises KeyError if there is none, ValueError for a built-in one."""
+        """Removes an added resource. Raises KeyError if it is unknown, and ValueError if it is built in."""
         gvr = (group, version, plural)
         if gvr in self._builtin:
             raise ValueError(f"{plural}.{group} {version} is built in")
@@ -166,13 +171,13 @@ class ResourceTable:
         self._changed()
 
     def announce(self, group: str, version: str, *, group_priority: int, version_priority: int) -> None:
-        """Name a group version in discovery, whether or not its resources are known."""
+        """Lists a group version in discovery, even if its resources are not known yet."""
         self._priorities[group, version] = group_priority, version_priority
         self._announced.add((group, version))
         self._changed()
 
     def withdraw(self, group: str, version: str) -> None:
-        """Undo ``announce``."""
+        """Reverts ``announce`` for a group version."""
         self._announced.discard((group, version))
         self._priorities.pop((group, version), None)
         self._changed()
@@ -219,12 +224,16 @@ def builtin_table(runtime_config: Mapping[str, bool] | None = None) -> ResourceT
 
 
 def complete_table(features: Features) -> ResourceTable:
-    """All resources that an API server with these features stores, whether or not it serves them."""
+    """Returns a table of all resources that an API server with these features stores, including unserved
+    ones.
+    """
     return builtin_table({GANG_VERSION: True} if "GenericWorkload" in features else None)
 
 
 def serving(features: Features, runtime_config: Mapping[str, bool]) -> Callable[[str], bool]:
-    """The argument for ``ResourceTable.hide``. The most specific entry of ``runtime_config`` counts."""
+    """Returns the predicate for ``ResourceTable.hide``. The most specific entry in ``runtime_config``
+    wins.
+    """
     absent = {name for change in features.lacking() for name in change.resources}
 
     def is_served(path: str) -> bool:
@@ -238,7 +247,7 @@ def serving(features: Features, runtime_config: Mapping[str, bool]) -> Callable[
 
 
 def switchable_names() -> set[str]:
-    """The names that a runtime config can have."""
+    """Returns the valid keys for ``--runtime-config``."""
     versions = {row: f"{row.group or 'api'}/{row.version}" for row in BUILTIN}
     resources = (f"{version}/{row.plural}" for row, version in versions.items())
     return {"api/all", "api/ga", "api/beta", *versions.values(), *resources}

@@ -1,10 +1,10 @@
 """Validation of objects, kind by kind, with upstream's paths, messages and their order.
 
-There is one module for each group version, with the name of its types' module and a table ``RULES`` of type
-to ``Rules``. Kinds with many rules, such as pods and services, have modules of their own.
+Each group version has a module, named like its types module, whose ``RULES`` maps types to ``Rules``. Kinds
+with many rules, such as pods and Services, have separate modules.
 
-Every function is pure and expects an object with its defaults. It reports errors to the ``Field`` that it is
-given (see ``kube.api.validation_base.field``). Admission and the registry check names that must exist or must be free elsewhere.
+Every function is pure and expects a defaulted object. It reports errors to the given ``Field`` (see
+``kube.api.validation_base.field``). Checks that depend on other objects belong to admission and the registry.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ __all__ = ["Rules", "errors_of", "rules", "validate", "validate_update"]
 
 @cache
 def rules(cls: type) -> Rules | None:
-    """The rules of a kind, or None if it has none."""
+    """Returns the validation rules for a type, or None if it has no rules."""
     module = f"{__name__}.{cls.__module__.rpartition('.')[2]}"
     if find_spec(module) is None:
         return None
@@ -34,14 +34,14 @@ def rules(cls: type) -> Rules | None:
 
 
 def validate(obj: Any) -> list[FieldError]:
-    """The errors of an object that is about to be created."""
+    """Validates an object that is being created, and returns the errors."""
     cls: type = type(obj)
     found = rules(cls)
     return [] if found is None else errors_of(found.create, obj)
 
 
 def validate_update(new: Any, old: Any, subresource: str = "") -> list[FieldError]:
-    """The errors of replacing ``old`` by ``new``, through the object itself or one of its subresources.
+    """Validates an update from ``old`` to ``new``, optionally through a subresource, and returns the errors.
 
     The subresources ``status``, ``ephemeralcontainers``, ``resize`` and ``finalize`` have rules of their own
     where upstream has such rules. Other subresources have no rules.

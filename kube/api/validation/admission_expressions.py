@@ -1,4 +1,4 @@
-"""Reports what is wrong with the CEL expressions of a webhook or policy."""
+"""Validates the CEL expressions of a webhook or policy."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class Expressions:
-    """The expressions of one object. `composed` lets them use the policy's variables."""
+    """Validates the CEL expressions of one object. `composed` lets them use the policy's variables."""
 
     def __init__(self, *, params: bool, composed: bool = False) -> None:
         self._params = params
@@ -33,17 +33,19 @@ class Expressions:
         return self._made
 
     def define(self, name: str, source: str, field: Field) -> None:
-        """Check a variable, which later expressions may read."""
+        """Validates a variable's expression and makes the variable available to later expressions."""
         _report(self._compiler(field).define(name, source), source, field)
 
     def check(
         self, source: str, returns: Sequence[Type], field: Field, *, authorizer: bool = True, shown: str = ""
     ) -> None:
-        """An expression must have one of the types `returns`. `shown` is its text in messages, if that differs."""
+        """Checks that an expression compiles to one of the types in `returns`. `shown` replaces its source in
+        error messages.
+        """
         _report(self._compiler(field).compile(source, returns, authorizer=authorizer), shown or source, field)
 
     def check_patch(self, source: str, kind: str, field: Field) -> None:
-        """`kind` is the mutation's patchType."""
+        """Validates a mutation's patch expression. `kind` is the mutation's patchType."""
         _report(self._compiler(field).compile_patch(source, kind), source, field)
 
 

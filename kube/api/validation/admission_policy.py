@@ -62,7 +62,9 @@ def validate_policy_status_update(
 
 
 def validate_shared_spec(spec: Spec, old: Spec | None, field: Field) -> Expressions:
-    """The fields that validating and mutating policies have in common. Returns the scope of the other expressions."""
+    """Validates the fields common to validating and mutating policies. Returns the validator for the policy's
+    remaining expressions.
+    """
     params, is_mutating = spec.param_kind is not None, isinstance(spec, admission.MutatingAdmissionPolicySpec)
     field.supported(spec, failure_policy=admission_rules.FAILURE_POLICIES)
     if spec.param_kind is not None:
@@ -86,7 +88,7 @@ def validate_shared_spec(spec: Spec, old: Spec | None, field: Field) -> Expressi
 
 
 def validate_mutable_operations(match: admission.MatchResources, field: Field) -> None:
-    """A policy cannot change an object that is being deleted."""
+    """Checks that a mutating policy only matches operations that it can mutate, which excludes DELETE."""
     for rule in match.resource_rules:
         for operation in rule.operations:
             field.child("resourceRules", "operations").choice(operation, ("*", "CONNECT", "CREATE", "UPDATE"))

@@ -52,7 +52,9 @@ def _validate_wildcard(values: Sequence[str], others: str, field: Field) -> None
 
 
 def _validate_resources(resources: Sequence[str], field: Field) -> None:
-    """Resources and subresources (``pods``, ``pods/log``, ``*/scale``), none covered by an earlier one."""
+    """Validates a list of resources (``pods``, ``pods/log``, ``*/scale``), rejecting entries that a wildcard
+    already covers.
+    """
     if not resources:
         field.required()
     whole: set[str] = set()
@@ -92,7 +94,9 @@ def validate_named_rule(rule: admissionregistration_v1.NamedRuleWithOperations, 
 def validate_match_conditions(
     conditions: Sequence[admissionregistration_v1.MatchCondition], field: Field, *, params: bool = False
 ) -> None:
-    """Conditions need unique names and a valid expression, which may read `params` if a policy has parameters."""
+    """Checks that match conditions have unique names and valid expressions. With `params`, they may read the
+    policy's parameters.
+    """
     expressions = Expressions(params=params)
     field.max_items(conditions, MAX_MATCH_CONDITIONS)
     seen: set[str] = set()
@@ -162,7 +166,7 @@ def _validate_url(text: str, field: Field) -> None:
 def _validate_service(
     service: admissionregistration_v1.ServiceReference | apiextensions_v1.ServiceReference, field: Field
 ) -> None:
-    if not service.namespace:  # upstream's callers swap the two, so the error names the other field
+    if not service.namespace:  # upstream swaps name and namespace in these errors
         field.child("name").required()
     if not service.name:
         field.child("namespace").required()

@@ -1,4 +1,4 @@
-"""The rules of CustomResourceDefinitions. Those of their versions are in ``kube.api.apiextensions.version_rules``.
+"""Validates CRDs. Their versions are validated in ``kube.api.apiextensions.version_rules``.
 
 Source of the semantics: apiextensions-apiserver's pkg/apis/apiextensions/validation; KEP-95, KEP-598.
 """
@@ -49,7 +49,9 @@ def validate_definition_update(
     old: apiextensions_v1.CustomResourceDefinition,
     field: Field,
 ) -> None:
-    """The fields that decide where and how objects are stored may not change once the resource is served."""
+    """Validates a CRD update. Fields that determine how objects are stored become immutable once the CRD is
+    established.
+    """
     validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=True)
     _validate_spec(new.spec, field.child("spec"), old.spec.versions)
     if has_condition(old.status.conditions, "Established"):
@@ -79,14 +81,14 @@ def _validate_ca_bundle(
     old: apiextensions_v1.CustomResourceDefinition,
     field: Field,
 ) -> None:
-    """Once the resource is served, only a bundle that was invalid before may be invalid."""
+    """Rejects an invalid CA bundle on an established CRD, unless the old bundle was invalid too."""
     bundle, before = conversion_ca_bundle(new), conversion_ca_bundle(old)
     if bundle != before and (why := ca_bundle_complaint(bundle)) and not ca_bundle_complaint(before):
         field.invalid(bundle, why)
 
 
 def _validate_status(definition: apiextensions_v1.CustomResourceDefinition, field: Field) -> None:
-    """Every version that objects are stored in must stay."""
+    """Validates a CRD's status. Every stored version must still be listed in the spec."""
     _validate_names(definition.status.accepted_names, field.child("acceptedNames"))
     stored, at = definition.status.stored_versions, field.child("storedVersions")
     if not stored:
@@ -107,7 +109,7 @@ def _validate_status(definition: apiextensions_v1.CustomResourceDefinition, fiel
 
 
 def _validate_approval(definition: apiextensions_v1.CustomResourceDefinition, field: Field) -> None:
-    """Kubernetes' own groups need an annotation."""
+    """Checks that a CRD in a protected Kubernetes API group has a valid approval annotation."""
     state, text = approval(definition)
     at = field.child("metadata", "annotations").key(APPROVED)
     if state == "MissingAnnotation":
@@ -127,7 +129,7 @@ def _validate_spec(
     field: Field,
     known: Sequence[apiextensions_v1.CustomResourceDefinitionVersion] = (),
 ) -> None:
-    """``known`` are the versions before an update."""
+    """Validates a CRD's spec. ``known`` holds the old versions during an update."""
     at = field.child("group")
     if not spec.group:
         at.required()
@@ -135,7 +137,7 @@ def _validate_spec(
         at.invalid(spec.group, "should be a domain with at least one dot")
     field.child("scope").one_of(spec.scope, _SCOPES, named=False)
     validate_versions(spec.versions, field.child("versions"), known)
-    if spec.versions and spec.versions[0].name:  # upstream's internal type has this name twice
+    if spec.versions and spec.versions[0].name:  # upstream also validates the legacy spec.version
         field.child("version").check_joined(spec.versions[0].name, names.dns1035_label)
     field.child("names").require(spec.names, "plural", "singular", "kind", "list_kind")
     _validate_names(spec.names, field.child("names"))

@@ -19,7 +19,7 @@ _TARGET_TYPES: Final = ("Utilization", "Value", "AverageValue")
 
 
 def bad_version(api_version: str) -> str:
-    """Why a text is not an apiVersion, or "" if it is one."""
+    """Returns an error message if the string is not a valid apiVersion, otherwise an empty string."""
     return f"unexpected GroupVersion string: {api_version}" if api_version.count("/") > 1 else ""
 
 
@@ -105,11 +105,13 @@ _SOURCES: Final[Mapping[str, tuple[str, Validator]]] = {
     "Resource": ("resource", _validate_resource),
     "ContainerResource": ("container_resource", _validate_container_resource),
 }
-"""The attribute and the rules for each type of metric, in upstream's order."""
+"""Maps each metric type to its source attribute and validator, in upstream's order."""
 
 
 def validate_metric(metric: autoscaling_v2.MetricSpec, field: Field) -> None:
-    """A metric has exactly one source, which its type names. Of several, only the first is validated."""
+    """Checks that a metric has exactly the source that its type names. If several are set, only the first is
+    validated.
+    """
     at = field.child("type")
     if not metric.type:
         at.required("must specify a metric source type")
