@@ -237,7 +237,7 @@ class ClusterApi:
         from kube.client.kubeconfig.kubeconfig import for_cluster  # noqa: PLC0415  # files and YAML, which most programs do not need
 
         if not self.url:
-            raise RuntimeError("the cluster does not listen: give it listen=(host, port)")
+            raise RuntimeError("the cluster is not listening: pass listen=(host, port)")
         pair = self._administrator()
         return for_cluster(
             name,

@@ -166,7 +166,7 @@ class ClusterNodes:
     async def kill(self, name: str) -> None:
         """Raises KeyError if the node is not running."""
         if name not in self._nodes:
-            raise KeyError(f"no node {name!r} is running: Cluster.nodes has the names")
+            raise KeyError(f"no node {name!r} is running: see Cluster.nodes for the names")
         node = self._killed[name] = self._nodes.pop(name)
         await node.kill()
 

@@ -105,9 +105,7 @@ class ClusterDns(Actor[Any]):
             except ApiError as error:
                 if error.message != said:
                     said = error.message
-                    self.context.log.warning(
-                        "the Service kube-dns is not written, and is tried again", error=said
-                    )
+                    self.context.log.warning("failed to write the kube-dns Service, retrying", error=said)
             await self.context.clock.sleep(_RETRY.delay(attempt))
             attempt += 1
 

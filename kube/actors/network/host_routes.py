@@ -83,7 +83,7 @@ class HostRoutes(Actor[StreamMessage | _Retry]):
         except RuntimeServiceError as error:
             if str(error) != self._last_error:  # without root the same error repeats
                 self._last_error = str(error)
-                self.context.log.warning("pods don't reach those of other machines", error=self._last_error)
+                self.context.log.warning("failed to install routes to other hosts", error=self._last_error)
             self.context.after(self._backoff.next(), _Retry())
         finally:
             self._is_busy = False

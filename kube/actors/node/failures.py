@@ -60,7 +60,7 @@ class NodeFailures:
             raise ValueError(f"the kind of a failure is one of {', '.join(kinds)}, not {kind!r}")
         node = self._nodes.get(name)
         if node is None:
-            raise KeyError(f"no node {name!r} is running: Cluster.nodes has the names")
+            raise KeyError(f"no node {name!r} is running: see Cluster.nodes for the names")
         if not isinstance(node, SimulatedNode):
             raise TypeError(f"{name} has real containers, and only simulated nodes can fail on request")
         return node

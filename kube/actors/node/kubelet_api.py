@@ -109,7 +109,7 @@ class KubeletApi:
             return [((), validity(certificate)[1] - self._clock.now())] if certificate else []
 
         name = f"kubelet_certificate_manager_{kind}_ttl_seconds"
-        self.metrics.reading(name, f"The seconds until the {kind}'s certificate ends.", left)
+        self.metrics.reading(name, f"The seconds until the {kind} certificate expires.", left)
 
     async def aclose(self) -> None:
         await self._tasks.aclose()

@@ -331,7 +331,7 @@ class Supervisor:
         if self._owner.tasks.closed:
             raise ActorStoppedError(self._owner.path)
         if not name or "/" in name:
-            raise ValueError(f"not a name for an actor: {name!r}")
+            raise ValueError(f"invalid actor name: {name!r}")
         path = f"{self._owner.path.rstrip('/')}/{name}"
         if name in self.cells:
             raise NameTakenError(path)

@@ -33,7 +33,7 @@ class AskCycleError(ActorError):
     """The ask would deadlock, because the receiver is waiting for the asking actor."""
 
     def __init__(self, paths: list[str]) -> None:
-        super().__init__(f"asks in a circle: {' -> '.join(paths)}")
+        super().__init__(f"ask cycle: {' -> '.join(paths)}")
 
 
 class MailboxFullError(ActorError):
@@ -54,7 +54,9 @@ class RestartIntensityError(ActorError):
     """A child failed too often, which fails its parent. The last failure is the `__cause__`."""
 
     def __init__(self, path: str, restarts: int, period: float, error: BaseException) -> None:
-        super().__init__(f"{path} failed more than {restarts} times within {period:g} s, lastly: {error!r}")
+        super().__init__(
+            f"{path} failed more than {restarts} times within {period:g} s, last error: {error!r}"
+        )
         self.__cause__ = error
 
 

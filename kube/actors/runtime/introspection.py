@@ -46,8 +46,8 @@ def draw(actors: Iterable[ActorInfo]) -> str:
 
 
 _READINGS: Final = (
-    ("kube_actors", "lives", "Actors that run"),
-    ("kube_actor_mailbox_depth", "depth", "Messages that wait"),
+    ("kube_actors", "lives", "Running actors"),
+    ("kube_actor_mailbox_depth", "depth", "Queued messages"),
     ("kube_actor_mailbox_high_water", "high_water", "The most messages that ever waited in one mailbox"),
     ("kube_actor_messages_handled_total", "handled", "Messages handled"),
     ("kube_actor_restarts_total", "restarts", "Restarts after failures"),

@@ -51,7 +51,7 @@ class MailboxSpec(Struct, frozen=True):
         if self.capacity < 1:
             raise ValueError(f"a mailbox holds at least one message, not {self.capacity}")
         if (self.key is not None) != (self.overflow is Overflow.COALESCE):
-            raise ValueError("only a coalescing mailbox takes a key")
+            raise ValueError("a mailbox needs a key if and only if it is coalescing")
 
 
 class Mailbox:

@@ -268,7 +268,7 @@ class SchedulerActor(Actor[Message]):
                     self._timer = None
                     core.queue.flush_unschedulable(now)
                 case _:
-                    raise TypeError(f"the scheduler takes no such message: {message!r}")
+                    raise TypeError(f"unexpected message for the scheduler: {message!r}")
         if self._synced == self._kinds:
             if self._questions:
                 self._answer_questions()

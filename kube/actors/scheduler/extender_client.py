@@ -54,10 +54,10 @@ class ExtenderClient:
                 async for part in response.content.iter_any():
                     answer += part
                     if len(answer) > MAX_ANSWER_BYTES:
-                        raise ExtenderError(f'Post "{url}": the answer is too large')
+                        raise ExtenderError(f'Post "{url}": the response is too large')
                 return bytes(answer)
         except TimeoutError:
-            raise ExtenderError(f'Post "{url}": no answer within {seconds:g} s') from None
+            raise ExtenderError(f'Post "{url}": no response within {seconds:g} s') from None
         except (aiohttp.ClientError, OSError) as error:
             raise ExtenderError(f'Post "{url}": {error}') from error
 

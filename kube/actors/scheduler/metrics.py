@@ -47,7 +47,7 @@ class SchedulerMetrics:
         ).child()
         self._sli = metrics.histogram(
             "scheduler_pod_scheduling_sli_duration_seconds",
-            "Time from a pod's first turn in the queue to its binding, by the number of attempts.",
+            "Time from a pod's first scheduling attempt to its binding, by the number of attempts.",
             ("attempts",),
             _SLI_BUCKETS,
         )
@@ -78,13 +78,13 @@ class SchedulerMetrics:
         ).child()
         metrics.reading(
             "scheduler_pending_pods",
-            "Pods that wait, by the part of the queue.",
+            "Pending pods, by queue.",
             lambda: [((part.value,), queue.counts[part]) for part in parts],
             labels=("queue",),
         )
         metrics.reading(
             "scheduler_queue_incoming_pods_total",
-            "Pods that came into a part of the queue, by the event.",
+            "Pods added to a scheduling queue, by queue and event.",
             lambda: list(queue.incoming.items()),
             labels=("queue", "event"),
             kind="counter",

@@ -42,9 +42,7 @@ _END_OF_LIST: Final = re.compile(r"^kind: List\n((?:metadata:.*\n)(?: .*\n)*)(?=
 separator.
 """
 _OF_CLUSTER_INFO: Final = re.compile(rb'kind"?: *"?ReplicationControllerList')
-_NOT_IN_CLUSTER_INFO: Final = (
-    "StatefulSets, Jobs, PodDisruptionBudgets, volumes and their claims, autoscalers"
-)
+_NOT_IN_CLUSTER_INFO: Final = "StatefulSets, Jobs, PodDisruptionBudgets, PersistentVolumes, PVCs, autoscalers"
 _GRADUATED: Final = {
     ("autoscaling/v2beta2", "HorizontalPodAutoscaler"): "autoscaling/v2",
     ("batch/v1beta1", "CronJob"): "batch/v1",
@@ -111,7 +109,7 @@ def _load(inventory: Inventory, items: Iterable[sources.Item]) -> None:
         row, name = inventory.table.by_api_version(version, kind), _name_in(item.tree)
         home = row and inventory.table.storage_of(row)
         if row is None or home is None:
-            why = "only computed" if row else "unknown and not defined in the dump"
+            why = "never stored" if row else "unknown and not defined in the dump"
             inventory.note(f"Left out, because the kind {kind} of {version} is {why}", name)
             continue
         try:
@@ -150,7 +148,7 @@ def _serve_definitions(inventory: Inventory) -> None:
             inventory.note("Left out the conversion webhooks, which a copy must not call", name_of(found))
         if not any(each.storage for each in spec.versions):
             inventory.remove(found)
-            inventory.note("Left out, because the definition has no storage version", name_of(found))
+            inventory.note("Left out, because the CRD has no storage version", name_of(found))
         elif is_served(definition):
             for row in served_rows(definition):
                 if row.gvr not in inventory.table:

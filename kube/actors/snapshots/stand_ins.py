@@ -53,7 +53,7 @@ def add(inventory: Inventory) -> None:
     for obj in (*_namespaces(inventory), *_nodes(inventory), *wanted.values()):
         if isinstance(obj, PersistentVolumeClaim):
             inventory.note(
-                "Pods that need these claims can't move, because the dump has no pvc,pv,sc", name_of(obj)
+                "Pods that need these PVCs can't move, because the dump has no pvc,pv,sc", name_of(obj)
             )
         elif obj not in inventory:
             inventory.put(identified(obj, inventory))

@@ -419,7 +419,7 @@ async def test_asks_in_a_circle_raise_at_once(system, kind, names, circle):
     kind.refusals = (AskCycleError,)
     with pytest.raises(AskCycleError) as raised:
         await refs[names[0]].ask(names[1:], timeout=60)
-    assert str(raised.value) == f"asks in a circle: {circle}"
+    assert str(raised.value) == f"ask cycle: {circle}"
     assert await refs["a"].ask("bc", timeout=60) == "end"
 
 

@@ -380,7 +380,7 @@ async def test_a_failure_that_reaches_the_root_stops_everything_and_is_raised():
     system.spawn(lambda: Child("x", log), name="x")
     system.spawn(lambda: Child("y", log), name="y").tell("fail")
     with pytest.raises(
-        RestartIntensityError, match="/y failed more than 0 times within 60 s, lastly: ValueError"
+        RestartIntensityError, match="/y failed more than 0 times within 60 s, last error: ValueError"
     ):
         await system.wait()
     assert log == ["start x", "start y", "failure y", "stop x"]
@@ -411,7 +411,7 @@ async def test_names_are_unique_among_siblings_and_have_no_slash(system):
     with pytest.raises(NameTakenError, match="/x exists already"):
         system.spawn(lambda: Child("x", []), name="x")
     for name in ("", "a/b"):
-        with pytest.raises(ValueError, match="not a name"):
+        with pytest.raises(ValueError, match="invalid actor name"):
             system.spawn(lambda: Child("x", []), name=name)
 
 
