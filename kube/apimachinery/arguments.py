@@ -1,7 +1,8 @@
-"""Checks the arguments of public methods against their annotations, so that a wrong type is named where it is passed.
+"""Checks the arguments of public methods against their annotations, so that a wrong type fails at the call
+site.
 
-Type variables, protocols and annotations in quotes are not checked. Messages name the types of values and not the values,
-which may be secret.
+Type variables, protocols and string annotations are not checked. Messages show only types, because values may
+be secret.
 """
 
 import inspect
@@ -17,7 +18,9 @@ from typing import Any, Final, Literal, TypeVar, Union, get_args, get_origin
 
 C = TypeVar("C", bound=type)
 Conversions = Mapping[str, Callable[[Any], Any]]
-"""By the name of an argument: a function for values of another type. They are refused if it raises TypeError or ValueError."""
+"""Maps argument names to converters for values of the wrong type. A converter rejects a value by raising
+TypeError or ValueError.
+"""
 
 _LISTS: Final = (Sequence, Collection, tuple)
 _WIDER: Final[Mapping[Any, type]] = {bool: int, int: Integral, float: Real, Path: os.PathLike}
@@ -37,25 +40,25 @@ _MEANT: Final = {
     "selector": "label_selector",
     "timeout_seconds": "timeout",
 }
-"""What other clients call some arguments."""
+"""Maps argument names used by other clients to the names used here."""
 
 
 def unknown_argument(owner: str, name: str, known: Collection[str]) -> TypeError:
-    """The error for a keyword that ``owner`` does not take, with the nearest one that it does."""
+    """Returns the TypeError for an unknown keyword argument, suggesting the closest known one."""
     near = get_close_matches(_MEANT.get(name, name), known, 1)
     hint = f"did you mean {near[0]}?" if near else f"it takes {', '.join(known)}"
     return TypeError(f"{owner} got an unexpected keyword argument {name!r}: {hint}")
 
 
 def as_given(value: Any) -> Any:
-    """The conversion for an argument that takes more than its annotation says, or that has a better check of its own."""
+    """A no-op converter, for arguments that accept more than their annotation or are checked elsewhere."""
     return value
 
 
 def accepted(owner: str, parameter: inspect.Parameter, value: Any, conversions: Conversions) -> Any:
     """Return the value to use for an argument, or raise TypeError.
 
-    Where the default is empty, None, 0 and "" stand for it.
+    If the parameter's default is falsy, then None, 0 and "" are replaced by that default.
     """
     __tracebackhide__ = True
     name, default = parameter.name, parameter.default
@@ -71,7 +74,9 @@ def accepted(owner: str, parameter: inspect.Parameter, value: Any, conversions: 
 
 
 def checked(**conversions: Callable[[Any], Any]) -> Callable[[C], C]:
-    """Let the public methods of a class, also the inherited ones, check their arguments. See ``Conversions``."""
+    """A class decorator that adds argument checks to all public methods, including inherited ones. See
+    ``Conversions``.
+    """
 
     def decorate(cls: C) -> C:
         for name in dir(cls):
@@ -89,7 +94,7 @@ def _checking(method: Callable[..., Any], owner: str, conversions: Conversions) 
         for name, each in parameters.items()
         if each.annotation is not each.empty and all(map(_is_checkable, _members(each.annotation)))
     }
-    """The types that need no closer look, for each argument that is checked."""
+    """Maps each checked argument to the types that are accepted without further inspection."""
     if not usual:
         return method
     takes_any = any(each.kind is each.VAR_KEYWORD for each in parameters.values())
@@ -120,7 +125,7 @@ def _checking(method: Callable[..., Any], owner: str, conversions: Conversions) 
 
 
 def _complaint(path: str, value: Any, form: Any) -> str:
-    """Return what is wrong with the value or one of its items, or "" if it fits."""
+    """Returns an error message if the value or one of its items has the wrong type, or an empty string."""
     forms = _members(form)
     if not all(map(_is_checkable, forms)):
         return ""
@@ -143,7 +148,7 @@ def _in_items(path: str, value: Any, form: Any) -> str:
 
 
 def _is_instance(value: Any, kind: type) -> bool:
-    if kind in _LISTS:  # a word is no list of letters, but "*" does for ["*"]
+    if kind in _LISTS:  # A string does not count as a list, except that "*" may stand for ["*"].
         return isinstance(value, Collection) and not (isinstance(value, str | bytes) and len(value) > 1)
     return isinstance(value, _WIDER.get(kind, kind))
 
@@ -154,7 +159,7 @@ def _is_checkable(form: Any) -> bool:
 
 
 def _members(form: Any) -> list[Any]:
-    """The types in a union. Which values of a Literal exist is for the method to say."""
+    """Returns the member types of a union. For a Literal, only the type is checked, not the value."""
     if get_origin(form) is Literal:
         return [type(get_args(form)[0])]
     if get_origin(form) in (Union, UnionType):

@@ -1,4 +1,4 @@
-"""Reads configuration files in YAML or JSON, and says in which file, line and field a mistake is. Pure.
+"""Parses YAML or JSON configuration files and reports errors with file, line and field. Does no I/O.
 
 Each kind of file has a schema: a Struct, which may check its values in ``__post_init__``. As in Go, a field without a value
 counts as absent.
@@ -26,7 +26,7 @@ Decode = Callable[[type, Any], Any]
 """The ``dec_hook`` of msgspec."""
 
 _PLACE: Final = re.compile(r"(.*?)(?: - at `(?:key` in `)?\$(.*)`)?", re.DOTALL)
-"""The message of msgspec, and where the value is."""
+"""Splits a msgspec error into the message and the path of the value."""
 _STEP: Final = re.compile(r"([^.\[\]]+)|\[(\d+)\]")
 _MISSING: Final = re.compile(r"Object missing required field `(.*)`")
 _WRONG_TYPE: Final = re.compile(r"Expected `(\w+)[^`]*`, got `(\w+)[^`]*`")
@@ -45,8 +45,8 @@ _WORDS: Final = {
 
 
 class FieldError(ValueError):
-    """A Struct raises it in ``__post_init__`` for the value of one of its fields, which has this name in files. ``inner``
-    leads to the part of the value that is wrong.
+    """Raised by a Struct's ``__post_init__`` for an invalid value. ``field`` is the field's name in the file,
+    and ``inner`` is the path to the invalid part within the value.
     """
 
     def __init__(self, field: str, why: str, *inner: str | int) -> None:
@@ -56,7 +56,7 @@ class FieldError(ValueError):
 
 
 class ConfigurationError(PicklableError):
-    """A configuration is not valid. The text is for the user, and names the fields."""
+    """Raised for an invalid configuration. The message is meant for the user and names the fields."""
 
 
 class ConfigFileError(ConfigurationError, ValueError):
@@ -67,10 +67,11 @@ class ConfigFileError(ConfigurationError, ValueError):
 
 
 class ConfigFile:
-    """One document, or the same as Python values. Errors call it ``source``. All methods raise ConfigFileError.
+    """A configuration document, given as bytes or as a mapping. ``source`` is its name in error messages. All
+    methods raise ConfigFileError.
 
-    Unknown fields and repeated keys are mistakes, unless it is ``lenient``. With ``verbatim``, a number or a boolean
-    where a text is expected is that text as it is written.
+    Unknown fields and duplicate keys are errors unless ``lenient`` is set. With ``verbatim``, a number or
+    boolean in a string field is read as the string that appears in the file.
     """
 
     def __init__(
@@ -93,7 +94,9 @@ class ConfigFile:
         return self.decode_part(tree, (), form, decode)
 
     def decode_kind(self, form: type[F], kind: str, versions: Sequence[str]) -> F:
-        """Decode a configuration of Kubernetes. Python values may leave out its kind and apiVersion."""
+        """Decodes a Kubernetes configuration object. A mapping passed from Python may omit kind and
+        apiVersion.
+        """
         if isinstance(self._tree, dict):
             defaults = (kind, versions[0]) if self._data is None else ("", "")
             given, version = (
@@ -109,7 +112,7 @@ class ConfigFile:
         return self.decode(form)
 
     def decode_part(self, tree: Any, at: Path, form: type[F], decode: Decode | None = None) -> F:
-        """Decode the value at a path, for a part whose type depends on other parts."""
+        """Decodes the subtree at path ``at``. Use it when the subtree's type depends on other fields."""
         tree = self._given_fields(tree, at, form)
         try:
             return msgspec.convert(tree, prepared(form), str_keys=True, dec_hook=decode)
@@ -118,12 +121,12 @@ class ConfigFile:
             raise self.fault((*at, *steps), why) from None
 
     def check(self, errors: Iterable[validation.FieldError]) -> None:
-        """Report the errors of a validation, if there are any, all at once."""
+        """Raises a single ConfigFileError for all of the validation errors, if there are any."""
         if located := [self.fault(path(error.field), error.body, error.field) for error in errors]:
             raise ConfigFileError("", 0, "", validation.aggregate(located))
 
     def fault(self, steps: Path, why: str, field: str = "") -> ConfigFileError:
-        """The error for the value at a path. ``field`` is its name if that is not the path."""
+        """Returns the error for the value at a path. ``field`` overrides the field name in the message."""
         return ConfigFileError(self._source, line_of(self._data or b"", steps), field or _name(steps), why)
 
     def _parse(self, data: bytes) -> Any:
@@ -142,7 +145,9 @@ class ConfigFile:
             ) from None
 
     def _given_fields(self, tree: Any, at: Path, form: Any) -> Any:
-        """The tree without the fields that have no value, as when all their entries are comments."""
+        """Returns the tree without null fields, which occur when all entries of a section are commented
+        out.
+        """
         form = _plain(form)
         if self._verbatim and form is str and isinstance(tree, int | float):
             return _find(self._data or b"", at)[1] or tree
@@ -169,12 +174,14 @@ class ConfigFile:
 
 
 def read(data: bytes, source: str, form: type[F], decode: Decode | None = None) -> F:
-    """The document in ``data``. Raises ConfigFileError."""
+    """Decodes the document in ``data``. Raises ConfigFileError."""
     return ConfigFile(data, source).decode(form, decode)
 
 
 def text_of(data: bytes, source: str, warnings: list[str] | None = None) -> str:
-    """The text of a file. With ``warnings`` it is a table, which may be in Windows-1252. Raises ConfigFileError."""
+    """Decodes a file's bytes, or raises ConfigFileError. Pass ``warnings`` for a table file, which may be in
+    Windows-1252.
+    """
     try:
         if warnings is None:
             return texts.decode(data)
@@ -187,30 +194,30 @@ def text_of(data: bytes, source: str, warnings: list[str] | None = None) -> str:
 
 
 def located(source: str, line: int, field: str, why: str) -> str:
-    """``file:line: field: why``, without the parts that are not known."""
+    """Formats ``file:line: field: why``, omitting unknown parts."""
     place = source if not line else f"{source}:{line}" if source else f"line {line}"
     return ": ".join(part for part in (place, field, why) if part)
 
 
 def path(text: str) -> Path:
-    """The path that msgspec or the API server writes as ``nodes[0].count``."""
+    """Parses a field path such as ``nodes[0].count``."""
     return tuple(int(index) if index else key for key, index in _STEP.findall(text))
 
 
 def fault(data: bytes, source: str, steps: Path, why: str) -> ConfigFileError:
-    """The error for a value of a file, which is valid YAML."""
+    """Returns the error for the value at ``steps`` in ``data``, which must be valid YAML."""
     return ConfigFileError(source, line_of(data, steps), _name(steps), why)
 
 
 def _explain(error: msgspec.ValidationError, form: Any, tree: Any, decode: Decode | None) -> tuple[Path, str]:
-    """Where in ``tree`` the mistake is, and what is wrong."""
+    """Returns the path of the invalid value in ``tree`` and a readable error message."""
     parts = _PLACE.fullmatch(str(error))
     assert parts is not None
     place, dots, _ = (parts[2] or "").partition("[...]")
     why, steps = parts[1], path(place)
     for step in steps:
         form, tree = _inside(form, step), tree[step]
-    if dots:  # msgspec does not name the keys of mappings
+    if dots:  # msgspec omits mapping keys from paths, so find the key by trial.
         for key, value in tree.items():
             try:
                 msgspec.convert(value, type=prepared(_inside(form, key)), dec_hook=decode)
@@ -235,26 +242,26 @@ def _explain(error: msgspec.ValidationError, form: Any, tree: Any, decode: Decod
 
 
 def hint(given: str, allowed: Sequence[str], what: str) -> str:
-    """The nearest of the allowed names, or else all of them."""
+    """Suggests the closest allowed name, or lists all of them if none is close."""
     near = difflib.get_close_matches(given.lower().replace("_", "-"), allowed, 1, 0.6)
     return f"did you mean {near[0]}?" if near else f"the {what} are {', '.join(allowed)}"
 
 
 def _plain(form: Any) -> Any:
-    """The type in ``T | None`` and in ``Annotated[T, ...]``."""
+    """Returns ``T`` for ``T | None`` and ``Annotated[T, ...]``."""
     while get_origin(form) in (Annotated, Union, UnionType):
         form = next(each for each in get_args(form) if each is not NoneType)
     return form
 
 
 def _fields(form: Any) -> dict[str, Any]:
-    """The types of a Struct's fields, by their names in files. Other types have none."""
+    """Maps a Struct's serialized field names to their types. Returns an empty dict for other types."""
     is_struct = isinstance(form, type) and issubclass(form, msgspec.Struct)
     return {each.encode_name: each.type for each in msgspec.structs.fields(form)} if is_struct else {}
 
 
 def _inside(form: Any, step: str | int) -> Any:
-    """The type of a field, or of the items of a list or mapping."""
+    """Returns the type of a struct field, or the item type of a list or mapping."""
     form = _plain(form)
     if isinstance(step, str) and (fields := _fields(form)):
         return fields[step]
@@ -263,18 +270,20 @@ def _inside(form: Any, step: str | int) -> Any:
 
 
 def _name(steps: Path) -> str:
-    """``nodes[0].count``."""
+    """Formats a path as in ``nodes[0].count``."""
     return "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in steps).lstrip(".")
 
 
 def line_of(data: bytes, steps: Path) -> int:
-    """The line of a value in the first document, or of the innermost existing one around it; 0 if it is not known."""
+    """Returns the line of a value in the first document, or of its closest existing parent, or 0 if
+    unknown.
+    """
     return _find(data, steps)[0] if data else 0
 
 
 def _find(data: bytes, steps: Path) -> tuple[int, str]:
-    """The line of a value, and its text if it is a scalar."""
-    import yaml  # noqa: PLC0415  # few programs read YAML, and fewer make mistakes
+    """Returns the line of a value, and its source text if it is a scalar."""
+    import yaml  # noqa: PLC0415  # imported lazily, because it is rarely needed
 
     loader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
     try:

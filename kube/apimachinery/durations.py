@@ -1,6 +1,7 @@
-"""Durations as users write them in annotations, scenarios and tests: ``90``, ``1h30m``, ``2 days 3 hours``.
+"""Parses the durations that users write in annotations, scenarios and tests: ``90``, ``1h30m``, ``2 days 3
+hours``.
 
-Fields of the API and flags of upstream's programs have Go's stricter syntax, which ``time.duration_nanoseconds`` parses.
+API fields and upstream-compatible flags use Go's stricter syntax, which ``time.duration_nanoseconds`` parses.
 """
 
 import re
@@ -26,7 +27,7 @@ TERM: Final = re.compile(rf"({NUMBER.pattern})\s*([a-z\u00b5\u03bc]+)\s*")
 
 
 def parse_seconds(text: str) -> float:
-    """Return the seconds of a duration without a sign. A number alone means seconds. Raises ValueError."""
+    """Parses an unsigned duration into seconds. A bare number means seconds. Raises ValueError."""
     text = text.strip()
     if NUMBER.fullmatch(text):
         return float(text)

@@ -1,7 +1,7 @@
-"""The errors of the API, with one constructor for each reason and upstream's messages.
+"""API errors, with one constructor per reason and upstream's messages.
 
-An ApiError and a Status of failure can be converted into each other. Callers tell errors apart by their
-reason, as `is_not_found(error)` does, and never by the message.
+An ApiError converts to and from a failure Status. Callers distinguish errors by reason, as
+`is_not_found(error)` does, and never by message.
 
 Source: k8s.io/apimachinery/pkg/api/errors.
 """
@@ -63,7 +63,7 @@ _CODES: Final = {
 }
 _KNOWN_REASONS: Final = frozenset((*_CODES, ALREADY_EXISTS, EXPIRED, SERVER_TIMEOUT, STORE_READ_ERROR))
 _ERROR_WORK: Final = 50
-"""The units of `kube.base.cost` that it takes to print an error about a field."""
+"""The cost of formatting one field error, in `kube.base.cost` units."""
 
 OBJECT_MODIFIED: Final = (
     "the object has been modified; please apply your changes to the latest version and try again"
@@ -71,7 +71,7 @@ OBJECT_MODIFIED: Final = (
 
 
 class ApiError(PicklableError):
-    """A request that failed. `code` is the HTTP status, `reason` one of this module's constants or ''.
+    """A failed API request. `code` is the HTTP status, and `reason` is one of this module's constants or ''.
 
     As with OSError, the constructor returns a subclass for the reasons that have one.
     """
@@ -96,7 +96,7 @@ class ApiError(PicklableError):
 
     @property
     def retry_after_seconds(self) -> int:
-        """The seconds that the client should wait, or 0."""
+        """The number of seconds that the client should wait before retrying, or 0."""
         return self.details.retry_after_seconds if self.details is not None else 0
 
     def has_cause(self, reason: str) -> bool:
@@ -120,11 +120,13 @@ class NotFoundError(ApiError):
 
 
 class AlreadyExistsError(ApiError):
-    """409: an object has this name already."""
+    """409: an object with this name already exists."""
 
 
 class ConflictError(ApiError):
-    """409: the object has changed since it was read, or another manager owns a field that is applied."""
+    """409: the object has changed since it was read, or an applied field is owned by another field
+    manager.
+    """
 
 
 class InvalidError(ApiError):
@@ -132,7 +134,7 @@ class InvalidError(ApiError):
 
 
 class ForbiddenError(ApiError):
-    """403: the user may not do this, or admission has refused it."""
+    """403: the user is not authorized, or an admission plugin rejected the request."""
 
 
 _CLASSES: Final[dict[str | int, Any]] = {
@@ -142,7 +144,7 @@ _CLASSES: Final[dict[str | int, Any]] = {
     **dict.fromkeys((INVALID, 422), InvalidError),
     **dict.fromkeys((FORBIDDEN, 403), ForbiddenError),
 }
-"""By reason, and by HTTP status for unknown reasons."""
+"""Maps a reason, or the HTTP status if the reason is unknown, to the ApiError subclass."""
 
 
 def from_status(status: Status) -> ApiError:
@@ -150,7 +152,7 @@ def from_status(status: Status) -> ApiError:
 
 
 Resource = GroupResource | str
-"""A resource by its group and plural; a string is `plural` or `plural.group`."""
+"""A GroupResource, or a string of the form `plural` or `plural.group`."""
 
 
 def _resource(resource: Resource) -> GroupResource:
@@ -177,7 +179,7 @@ def already_exists(resource: Resource, name: str) -> ApiError:
 
 
 def generate_name_conflict(resource: Resource, name: str, retry_after_seconds: int) -> ApiError:
-    """No free name was found for metadata.generateName."""
+    """Returns the error for when no unused name was found for metadata.generateName."""
     resource = _resource(resource)
     message = f"{resource} {quote(name)} already exists, the server was not able to generate a unique name for the object"
     return _of_object(409, ALREADY_EXISTS, resource, name, message, retry=retry_after_seconds)
@@ -215,7 +217,7 @@ def gone(message: str) -> ApiError:
 
 
 def expired(message: str) -> ApiError:
-    """The requested data has been compacted away."""
+    """Returns the error for data that has been compacted."""
     return ApiError(410, EXPIRED, message)
 
 
@@ -224,7 +226,7 @@ def too_old_resource_version(asked: int | str, oldest: int | str) -> ApiError:
 
 
 def invalid(kind: GroupKind | str, name: str, errors: Sequence[FieldError]) -> ApiError:
-    """The object is not valid. A string as kind is `Kind` or `Kind.group`."""
+    """Returns the error for an invalid object. `kind` may be a string of the form `Kind` or `Kind.group`."""
     spend(_ERROR_WORK * len(errors))
     kind = GroupKind.parse(kind) if isinstance(kind, str) else kind
     message = f"{kind} {quote(name)} is invalid"
@@ -251,7 +253,7 @@ def service_unavailable(message: str) -> ApiError:
 
 
 def server_timeout(resource: Resource, operation: str, retry_after_seconds: int) -> ApiError:
-    """A temporary problem of the server. The client should try again."""
+    """Returns the error for a temporary server problem, after which the client should retry."""
     resource = _resource(resource)
     message = (
         f"The {operation} operation against {resource} could not be completed at this time, please try again."
@@ -265,13 +267,13 @@ def internal_error(why: object) -> ApiError:
 
 
 def timeout(message: str, retry_after_seconds: int = 0) -> ApiError:
-    """The request ran out of time and may yet complete."""
+    """Returns the error for a request that timed out but may still complete."""
     details = StatusDetails(retry_after_seconds=retry_after_seconds)
     return ApiError(504, TIMEOUT, f"Timeout: {message}", details)
 
 
 def too_large_resource_version(asked: int, current: int, retry_after_seconds: int) -> ApiError:
-    """A revision that the store has not reached yet."""
+    """Returns the error for a resource version that the store has not reached yet."""
     cause = StatusCause(reason=CAUSE_RESOURCE_VERSION_TOO_LARGE, message="Too large resource version")
     details = StatusDetails(retry_after_seconds=retry_after_seconds, causes=(cause,))
     message = f"Timeout: Too large resource version: {asked}, current: {current}"
@@ -283,7 +285,7 @@ def request_entity_too_large(message: str) -> ApiError:
 
 
 def unsupported_media_type(accepted: Iterable[str]) -> ApiError:
-    """The body is in none of the accepted media types."""
+    """Returns the error for a request body in an unsupported media type."""
     message = "the body of the request was in an unknown format - accepted media types include: " + ", ".join(
         accepted
     )
@@ -291,7 +293,7 @@ def unsupported_media_type(accepted: Iterable[str]) -> ApiError:
 
 
 def not_acceptable(accepted: Iterable[str]) -> ApiError:
-    """The client accepts none of the media types of the response."""
+    """Returns the error for an Accept header that matches no available media type."""
     message = f"only the following media types are accepted: {', '.join(accepted)}"
     return ApiError(406, NOT_ACCEPTABLE, message)
 
@@ -326,7 +328,9 @@ def generic(
     retry_after_seconds: int = 0,
     unexpected: bool = False,
 ) -> ApiError:
-    """A response without a Status. `verb` is the HTTP method, and `unexpected` adds the body as a cause."""
+    """Returns the error for a response without a Status. `verb` is the HTTP method; `unexpected` adds the
+    body as a cause.
+    """
     resource = _resource(resource)
     reason, message = _generic_reason(code, verb, server_message)
     if resource.resource or resource.group:
@@ -344,12 +348,12 @@ def generic(
 
 
 def reason_of(code: int) -> str:
-    """The usual reason for an HTTP status, or "" if it has none."""
+    """Returns the usual reason for an HTTP status, or an empty string."""
     return {number: reason for reason, number in _CODES.items()}.get(code, "")
 
 
 def method_not_allowed() -> ApiError:
-    """405, as for an HTTP method without a handler."""
+    """Returns the 405 error for an HTTP method that has no handler."""
     return generic(405, "")
 
 
@@ -405,7 +409,7 @@ def is_expired(error: BaseException | None) -> bool:
 
 
 def is_resource_version_too_old(error: BaseException | None) -> bool:
-    """Whether a reflector must list again."""
+    """Returns whether the resource version has expired, so that the client must list again."""
     return is_gone(error) or is_expired(error)
 
 
@@ -433,8 +437,10 @@ def is_too_many_requests(error: BaseException | None) -> bool:
     return isinstance(error, ApiError) and (error.reason == TOO_MANY_REQUESTS or error.code == 429)
 
 
-class ignoring:  # noqa: N801  # as contextlib.suppress
-    """Suppresses the errors that pass one of the tests: ``with ignoring(is_not_found, is_conflict): ...``"""
+class ignoring:  # noqa: N801  # lowercase, like contextlib.suppress
+    """Suppresses errors that match any of the predicates: ``with ignoring(is_not_found, is_conflict):
+    ...``
+    """
 
     def __init__(self, *tests: Callable[[BaseException], bool]) -> None:
         self._tests = tests

@@ -1,4 +1,4 @@
-"""The errors of validation: the path of the field, the kind of error and upstream's message.
+"""Field validation errors, each with a path, an error type and upstream's message.
 
 Source: k8s.io/apimachinery/pkg/util/validation/field.
 """
@@ -18,8 +18,8 @@ from kube.apimachinery.time import ZERO_TIME
 class Path(msgspec.Struct, frozen=True):
     """The path of a field: `Path("spec").child("containers").index(0).child("image")`.
 
-    Paths are often made and rarely printed, so each is only a link to its parent. ``Path("")`` is the object
-    as a whole, and is printed as `[]`.
+    Paths are created often and printed rarely, so each only links to its parent. ``Path("")`` is the root of
+    the object, and is printed as `[]`.
     """
 
     name: str | int | tuple[str]
@@ -32,11 +32,11 @@ class Path(msgspec.Struct, frozen=True):
         return path
 
     def index(self, index: int) -> Path:
-        """An element of a list: `[0]`."""
+        """Returns the path of a list item, such as `[0]`."""
         return Path(index, self)
 
     def key(self, key: str) -> Path:
-        """An entry of a map: `[app]`."""
+        """Returns the path of a map entry, such as `[app]`."""
         return Path((key,), self)
 
     def __str__(self) -> str:
@@ -94,23 +94,25 @@ class _Omitted(Enum):
 
 
 OMITTED: Final = _Omitted.VALUE
-"""Stands for a value that the message does not show."""
+"""A sentinel for a value that is omitted from the error message."""
 
 
 class NamedText(str):
-    """A text whose type has a name of its own upstream. Errors show it as JSON, and other texts as Go's `%q`."""
+    """A string that has a named type in Go. Errors print it as JSON, whereas plain strings are printed with
+    Go's `%q`.
+    """
 
     __slots__ = ()
 
 
 MAX_PRINTED: Final = 10_000
-"""Longer values are cut in messages, which could otherwise be many times as large as the request."""
+"""Longer values are truncated in messages, which could otherwise be many times as large as the request."""
 
 _SHOWN: Final = 1_000
 
 
 class FieldError(msgspec.Struct, frozen=True):
-    """One error of one field. `str()` is `field: body`."""
+    """A validation error for a single field. `str()` returns `field: body`."""
 
     type: FieldErrorType
     field: str
@@ -130,7 +132,7 @@ class FieldError(msgspec.Struct, frozen=True):
 
 
 def _printed(value: object) -> str:
-    if value is None or value is ZERO_TIME or value == ():  # an empty list is a nil one to upstream
+    if value is None or value is ZERO_TIME or value == ():  # Upstream prints an empty list as nil.
         return "null"
     if isinstance(value, NamedText):
         value = str(value)
@@ -142,7 +144,7 @@ def _printed(value: object) -> str:
 
 
 def _json_form(value: Any) -> Any:
-    """For the zero time and for read-only maps."""
+    """The JSON encoding hook for the zero time and for read-only maps."""
     return None if value is ZERO_TIME else dict(value)
 
 
@@ -187,18 +189,18 @@ def _counted(number: int, noun: str) -> str:
 
 
 def too_long(path: Path, max_bytes: int) -> FieldError:
-    """The value has more than `max_bytes` bytes of UTF-8. A negative limit is not printed, nor is the value."""
+    """Returns the error for a value longer than `max_bytes`. A negative limit is omitted from the message."""
     detail = f"may not be more than {_counted(max_bytes, 'byte')}" if max_bytes >= 0 else "value is too long"
     return FieldError(FieldErrorType.TOO_LONG, str(path), OMITTED, detail)
 
 
 def too_many(path: Path, actual: int, most: int) -> FieldError:
-    """Negative numbers are not printed."""
+    """Returns the error for a list with too many items. Negative counts are omitted from the message."""
     detail = f"must have at most {_counted(most, 'item')}" if most >= 0 else "has too many items"
     return FieldError(FieldErrorType.TOO_MANY, str(path), actual if actual >= 0 else OMITTED, detail)
 
 
 def aggregate(messages: Iterable[object]) -> str:
-    """Several messages as one: `[a, b]`. Equal ones are only printed once."""
+    """Joins the messages as `[a, b]`, without duplicates."""
     distinct = list(dict.fromkeys(map(str, messages)))
     return f"[{', '.join(distinct)}]" if len(distinct) > 1 else "".join(distinct)

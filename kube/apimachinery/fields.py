@@ -17,10 +17,12 @@ class FieldSelectorError(ValueError):
 
 
 MAX_LENGTH: Final = 10_000
-"""Of a selector. Upstream has no limit. Selectors are parsed while other requests wait, and the results are memoized."""
+"""The maximum length of a selector. Upstream has no limit, but here parsing blocks other requests and results
+are cached.
+"""
 
 FieldGetter = Callable[[str], str]
-"""Reads a selectable field of an object by name. An absent field is ""."""
+"""Returns the value of an object's selectable field by name, or "" if the field is absent."""
 
 
 class FieldRequirement(msgspec.Struct, frozen=True):
@@ -35,7 +37,7 @@ class FieldRequirement(msgspec.Struct, frozen=True):
 
 
 class Selector(msgspec.Struct, frozen=True):
-    """An object must match all requirements. `str()` is the canonical text."""
+    """A field selector, which matches if all of its requirements do. `str()` returns the canonical form."""
 
     requirements: tuple[FieldRequirement, ...] = ()
 
@@ -43,7 +45,7 @@ class Selector(msgspec.Struct, frozen=True):
         return all((get(term.field) == term.value) is term.equal for term in self.requirements)
 
     def requires_exact_match(self, field: str) -> str | None:
-        """The only value that the field may have, or None."""
+        """Returns the value that the selector requires the field to equal, or None."""
         for term in self.requirements:
             if term.equal and term.field == field:
                 return term.value
@@ -79,12 +81,14 @@ _ESCAPED: Final = str.maketrans({"\\": "\\\\", ",": "\\,", "=": "\\="})
 
 
 def escape_value(value: str) -> str:
-    """The value as part of a selector, with a backslash before each backslash, comma and equals sign."""
+    """Escapes backslashes, commas and equals signs for use in a selector."""
     return value.translate(_ESCAPED)
 
 
 def equals(field: str, value: str) -> str:
-    """The selector for one value of a field. The names of some kinds may contain commas and equals signs."""
+    """Returns the selector `field=value`. The value is escaped, because some names may contain commas and
+    equals signs.
+    """
     return f"{field}={escape_value(value)}"
 
 

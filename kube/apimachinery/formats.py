@@ -1,4 +1,4 @@
-"""The formats that an OpenAPI schema may demand of a string.
+"""Validators for the string formats of OpenAPI schemas.
 
 Semantics: k8s.io/kube-openapi/pkg/validation/strfmt.
 """
@@ -68,7 +68,7 @@ def _is_email(text: str) -> bool:
 
 
 def _is_hostname(text: str) -> bool:
-    """Letters of all scripts count as letters, and symbols, such as `$`, as digits."""
+    """Any Unicode letter counts as a letter, and symbols such as `$` count as digits."""
     plain = "".join(_HOSTNAME_CLASS.get(unicodedata.category(char)[0], char) for char in text)
     fits = len(text.encode()) <= 255 and all(len(label.encode()) <= 63 for label in text.split("."))
     return fits and _HOSTNAME.fullmatch(plain) is not None
@@ -118,7 +118,7 @@ def _without_separators(text: str) -> str:
 
 
 def _is_credit_card(text: str) -> bool:
-    """The last digit makes the sum of Luhn's algorithm a multiple of ten."""
+    """Checks the card number's prefix, length and Luhn checksum."""
     digits = re.sub("[^0-9]+", "", text)
     if not _CREDIT_CARD.fullmatch(digits):
         return False
@@ -130,7 +130,7 @@ def is_date(text: str) -> bool:
     match = _DATE.fullmatch(text)
     if match is None:
         return False
-    year = "2000" if match[1] == "0000" else match[1]  # Go knows the year 0, which Python doesn't
+    year = "2000" if match[1] == "0000" else match[1]  # Go accepts the year 0, but Python does not.
     return _parses(date.fromisoformat, year + match[2])
 
 
@@ -168,7 +168,7 @@ _TERM: Final = re.compile("(?<![0-9])([0-9]++)[\t\n\f\r ]*([A-Za-z\u00b5]+)")
 
 
 def parse_duration(text: str) -> int:
-    """Nanoseconds of a duration such as `1h30m`, and also of `2 days 3 hours`. Raises ValueError."""
+    """Parses a duration such as `1h30m` or `2 days 3 hours` into nanoseconds. Raises ValueError."""
     try:
         return duration_nanoseconds(text)
     except TimeError:
@@ -216,4 +216,4 @@ FORMATS: Final[Mapping[str, Callable[[str], bool]]] = {
     "uuid4": _uuid("4", "[89abAB]"),
     "uuid5": _uuid("5", "[89abAB]"),
 }
-"""By the name without its dashes."""
+"""Maps each format name, without dashes, to its validator."""

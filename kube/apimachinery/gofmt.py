@@ -1,4 +1,4 @@
-"""Go's formats `%q` and `%v`, which error messages use."""
+"""Python versions of Go's `%q` and `%v` format verbs, for use in error messages."""
 
 from __future__ import annotations
 
@@ -15,21 +15,21 @@ _UNUSUAL: Final = re.compile(r'["\\\x00-\x1f\x7f]+|[^\x00-\x7f]+')
 
 
 def json_text(text: str) -> str:
-    """JSON as Go writes it, with escapes for some characters that would not need them."""
+    """Escapes the HTML characters and line separators that Go's JSON encoder escapes."""
     for character in "<>&\u2028\u2029":
         text = text.replace(character, f"\\u{ord(character):04x}")
     return text
 
 
 def quote(text: str) -> str:
-    """The text as `strconv.Quote` (`%q`) prints it."""
+    """Quotes a string like Go's `strconv.Quote` (`%q`)."""
     if text.isascii() and text.isprintable() and '"' not in text and "\\" not in text:
         return f'"{text}"'
     return f'"{_UNUSUAL.sub(_escaped, text)}"'
 
 
 def quote_all(values: Iterable[str]) -> str:
-    """A list of texts as `%q` prints it: `["a" "b"]`."""
+    """Formats a list of strings like Go's `%q`: `["a" "b"]`."""
     return f"[{' '.join(map(quote, values))}]"
 
 
@@ -44,13 +44,15 @@ def _quoted(char: str) -> str:
     if char.isprintable():
         return char
     code = ord(char)
-    if 0xDC80 <= code <= 0xDCFF:  # a byte that is no UTF-8, decoded with surrogateescape
+    if 0xDC80 <= code <= 0xDCFF:  # an invalid UTF-8 byte, decoded with surrogateescape
         return f"\\x{code - 0xDC00:02x}"
     return f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"
 
 
 def plain(value: object) -> str:
-    """A decoded JSON value as `%v` prints it: `map[a:1 b:[x y]]`, keys sorted, strings bare, null `<nil>`."""
+    """Formats a decoded JSON value like Go's `%v`: `map[a:1 b:[x y]]`, with sorted keys and `<nil>` for
+    null.
+    """
     match value:
         case None:
             return "<nil>"
@@ -60,7 +62,7 @@ def plain(value: object) -> str:
             return f"map[{' '.join(f'{key}:{plain(value[key])}' for key in sorted(value))}]"
         case list() | tuple():
             return f"[{' '.join(map(plain, value))}]"
-        case int() if not -(2**63) <= value < 2**63:  # such a number is a float64 to Go
+        case int() if not -(2**63) <= value < 2**63:  # Go decodes such a number as a float64
             return general(float(value))
         case float() if value.is_integer() and abs(value) < 1e21:
             return str(int(value))
@@ -69,7 +71,7 @@ def plain(value: object) -> str:
 
 
 def general(number: float) -> str:
-    """A number as `%v` prints it: a float has an exponent from a million on, and below a ten thousandth."""
+    """Formats a number like Go's `%v`, using an exponent for floats at or above 1e6 and below 1e-4."""
     if isinstance(number, int):
         return str(number)
     sign, digits, exponent = Decimal(repr(number)).normalize().as_tuple()

@@ -17,14 +17,14 @@ from kube.base.cache import memoize
 
 
 class JSONPathError(ValueError):
-    """The path can't be parsed, or does not fit the value."""
+    """Raised if the path can't be parsed or can't be applied to the value."""
 
 
 Step = Callable[[list[JsonTree]], Iterable[JsonTree]]
-"""From the values that were found so far to those of the next part of the path."""
+"""One step of a path, which maps the values matched so far to the next matches."""
 
 MAX_VALUES: Final = 100_000
-"""The most values that a step may find. Each union or recursive descent of a path can multiply them."""
+"""The maximum number of matches per step. Unions and recursive descents can multiply them."""
 
 _INT64: Final = range(-(2**63), 2**63)
 _ESCAPE: Final = re.compile(r"\\(x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8}|[0-3][0-7]{2}|.)", re.DOTALL)
@@ -52,11 +52,11 @@ class JSONPath:
         self._steps = tuple(steps)
 
     def find(self, tree: JsonTree) -> list[JsonTree]:
-        """The values at the path. Raises JSONPathError."""
+        """Returns the values at the path. Raises JSONPathError."""
         return self.find_in([tree])
 
     def find_in(self, found: list[JsonTree]) -> list[JsonTree]:
-        """The same for several values."""
+        """Returns the values at the path in each of the given trees."""
         for step in self._steps:
             found = list(islice(step(found), MAX_VALUES + 1))
             if len(found) > MAX_VALUES:
@@ -66,7 +66,7 @@ class JSONPath:
 
 @memoize(1024)
 def parse(text: str) -> JSONPath:
-    """Raises JSONPathError."""
+    """Parses a JSONPath expression. Raises JSONPathError."""
     return JSONPath(_steps(text))
 
 
@@ -111,7 +111,7 @@ def _steps(text: str) -> Iterator[Step]:
 
 
 def _number(text: str) -> float:
-    """An int if it fits into 64 bits."""
+    """Parses a number, as an int if it fits in 64 bits and otherwise as a float."""
     try:
         number = int(text) if "." not in text and int(text) in _INT64 else float(text)
     except ValueError:
@@ -122,7 +122,7 @@ def _number(text: str) -> float:
 
 
 def _index(text: str | None) -> int | None:
-    """None for a part of a slice that is left out."""
+    """Parses a slice bound. Returns None if it is omitted."""
     digits = (text or "").removeprefix(":")
     number = _number(digits) if digits else None
     if isinstance(number, float):
@@ -156,7 +156,7 @@ def _end_of_quote(text: str, start: int, quote: str) -> int:
 
 
 def _end_of_filter(text: str, at: int) -> int:
-    """The position of the closing parenthesis, which a bracket follows."""
+    """Returns the position of the parenthesis in the filter's closing ``)]``."""
     while at < len(text) and text[at] != ")":
         at = _end_of_quote(text, at + 1, text[at]) + 1 if text[at] in "\"'" else at + 1
     if at >= len(text):
@@ -171,7 +171,9 @@ def _constant(value: JsonTree) -> Step:
 
 
 def _unknown(what: str) -> Step:
-    """Upstream finds these mistakes only when it evaluates the path, so the column stays and is empty."""
+    """Returns a step that fails when evaluated. Upstream also reports these errors late, which leaves the
+    column empty.
+    """
 
     def fail(_: list[JsonTree]) -> list[JsonTree]:
         raise JSONPathError(f"unrecognized {what}")
@@ -194,7 +196,7 @@ def _wildcard(found: list[JsonTree]) -> Iterator[JsonTree]:
 
 
 def _descend(found: list[JsonTree]) -> Iterator[JsonTree]:
-    """All objects and lists that are not empty, from the outside in."""
+    """Yields all non-empty objects and lists, parents before their children."""
     stack = found[::-1]
     while stack:
         value = stack.pop()
@@ -204,7 +206,7 @@ def _descend(found: list[JsonTree]) -> Iterator[JsonTree]:
 
 
 def _elements(text: str) -> Step:
-    """What stands in brackets: an index, a slice, a quoted key, or several of them."""
+    """Parses the content of brackets: an index, a slice, a quoted key, or a comma-separated union of them."""
     if "," in text:
         parts = [parse(f"[{part.strip(' ')}]") for part in text.split(",")]
         return lambda found: (value for part in parts for value in part.find_in(found))

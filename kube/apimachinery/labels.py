@@ -1,4 +1,4 @@
-"""Label selectors, which are made from text, from a LabelSelector or from a map.
+"""Label selectors, built from a string, a LabelSelector or a map.
 
 Grammar, errors and canonical form: k8s.io/apimachinery/pkg/labels. LabelSelector: `LabelSelectorAsSelector`
 of meta/v1.
@@ -41,7 +41,7 @@ class SelectorError(ValueError):
 
 
 class Requirement(msgspec.Struct, frozen=True):
-    """One term: a key, an operator of this module, and the values. See `requirement`."""
+    """One term of a label selector: a key, an operator and values. Create it with ``requirement``."""
 
     key: str
     operator: str
@@ -78,7 +78,7 @@ _INTEGER: Final = re.compile(r"[+-]?[0-9]{1,25}", re.ASCII)
 
 
 def _integer(text: str | None) -> int | None:
-    """The value of the text as a 64-bit integer, or None."""
+    """Parses a 64-bit integer. Returns None if the string is not one."""
     if text is None or not _INTEGER.fullmatch(text):
         return None
     number = int(text)
@@ -86,7 +86,7 @@ def _integer(text: str | None) -> int | None:
 
 
 def requirement(key: str, operator: str, values: Iterable[str] = (), path: Path | None = None) -> Requirement:
-    """Makes a valid Requirement. Raises SelectorError, whose message begins with `path`."""
+    """Creates and validates a Requirement. Raises SelectorError, whose message starts with `path`."""
     made = Requirement(key, operator, tuple(values))
     if errors := _faults(made, path):
         raise SelectorError(field.aggregate(errors))
@@ -130,10 +130,10 @@ def _count_complaint(operator: str, count: int) -> str:
 
 
 class Selector:
-    """The labels must match all requirements. Immutable and hashable.
+    """A label selector, which matches if all of its requirements do. Immutable and hashable.
 
-    `str()` is the canonical text, and parses to an equal selector. Only the text of NOTHING, which is empty,
-    does not.
+    `str()` returns the canonical form, which parses to an equal selector. The exception is NOTHING, whose
+    string is empty.
     """
 
     __slots__ = ("_absent", "_equal", "_rest", "_unequal", "requirements", "selectable")
@@ -147,7 +147,7 @@ class Selector:
             for term in self.requirements
             if term.operator in _ONE_OF and len(term.values) == 1
         )
-        # An object has few labels, so its labels are looked up in the terms that hold without a label.
+        # Negative terms are stored as sets, because it is faster to look up an object's few labels in them.
         self._unequal = frozenset(
             (term.key, value)
             for term in self.requirements
@@ -178,7 +178,7 @@ class Selector:
 
     @property
     def empty(self) -> bool:
-        """Whether it matches everything."""
+        """Whether the selector matches everything."""
         return self.selectable and not self.requirements
 
     def add(self, *requirements: Requirement) -> Selector:
@@ -204,7 +204,7 @@ NOTHING: Final = Selector(selectable=False)
 
 
 def from_set(labels: Labels) -> Selector:
-    """A selector for objects with all of these labels, which are not checked."""
+    """Returns a selector that requires all of these labels. The labels are not validated."""
     return (
         Selector(Requirement(key, EQUALS, (value,)) for key, value in labels.items())
         if labels
@@ -216,7 +216,7 @@ _FROM_API: Final = {"In": IN, "NotIn": NOT_IN, "Exists": EXISTS, "DoesNotExist":
 
 
 def from_label_selector(selector: LabelSelector | None) -> Selector:
-    """The selector for a LabelSelector. None matches nothing, and {} everything. Raises SelectorError."""
+    """Converts a LabelSelector. None matches nothing, and {} matches everything. Raises SelectorError."""
     if selector is None:
         return NOTHING
     terms = [requirement(key, EQUALS, (value,)) for key, value in selector.match_labels.items()]
@@ -229,7 +229,9 @@ def from_label_selector(selector: LabelSelector | None) -> Selector:
 
 
 def from_stored_selector(selector: LabelSelector | None) -> Selector:
-    """Like `from_label_selector`, but a malformed selector matches nothing. Older releases accepted some of them."""
+    """Converts a LabelSelector, treating a malformed one as matching nothing. Older releases stored such
+    selectors.
+    """
     try:
         return from_label_selector(selector)
     except SelectorError:
@@ -237,9 +239,9 @@ def from_stored_selector(selector: LabelSelector | None) -> Selector:
 
 
 def may_match(selector: LabelSelector | Labels | None, labels: Labels) -> bool:
-    """Whether the labels match, provided that the selector is valid.
+    """Returns whether the labels match, assuming that the selector is valid.
 
-    Validating a selector takes fifty times longer, so a search among many of them asks this first.
+    Validating a selector is fifty times slower, so use this as a first filter when searching many selectors.
     """
     if not isinstance(selector, LabelSelector):
         return selector is not None and selector.items() <= labels.items()
@@ -255,7 +257,9 @@ def stored_selector_matches(selector: LabelSelector | None, labels: Labels) -> b
 
 
 def format_label_selector(selector: LabelSelector | None) -> str:
-    """The text in a table: `<none>` without requirements, and `<error>` for a malformed selector."""
+    """Formats a selector for a table: `<none>` if it has no requirements, and `<error>` if it is
+    malformed.
+    """
     try:
         return str(from_label_selector(selector)) or "<none>"
     except SelectorError:
@@ -264,7 +268,7 @@ def format_label_selector(selector: LabelSelector | None) -> str:
 
 @memoize(1024)
 def parse(text: str) -> Selector:
-    """From text such as `a=b,c!=d,e in (f,g),!h,x>1`. Raises SelectorError."""
+    """Parses a selector such as `a=b,c!=d,e in (f,g),!h,x>1`. Raises SelectorError."""
     terms = _Parser(text).parse()
     return Selector(terms) if terms else EVERYTHING
 
@@ -294,7 +298,7 @@ def _tokens(text: str) -> list[Token]:
 
 
 class _Parser:
-    """Recursive descent over the tokens; `in` and `notin` are words everywhere but where an operator is due."""
+    """A recursive descent parser. `in` and `notin` are keywords only where an operator is expected."""
 
     def __init__(self, text: str) -> None:
         self._tokens = _tokens(text)

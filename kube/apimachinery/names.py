@@ -1,6 +1,6 @@
-"""Checks of names, labels, port names and the like, with upstream's messages.
+"""Validators for names, labels, port names and similar values, with upstream's messages.
 
-Each check returns the complaints about a value, and an empty tuple if it is valid. Sources:
+Each validator returns a tuple of error messages, which is empty if the value is valid. Sources:
 k8s.io/apimachinery/pkg/util/validation, pkg/api/validate/content and pkg/api/validation.
 """
 
@@ -38,7 +38,7 @@ _HTTP_PATH: Final = r"[A-Za-z0-9/\-._~%!$&'()*+,;=:]+"
 
 _LABEL_RE: Final = re.compile(_LABEL)
 SUBDOMAIN_RE: Final = re.compile(_SUBDOMAIN)
-"""For code that needs no complaints. It does not check the length."""
+"""For callers that need no error messages. The pattern does not check the length."""
 _UNDERSCORE_SUBDOMAIN_RE: Final = re.compile(_UNDERSCORE_SUBDOMAIN)
 _WILDCARD_RE: Final = re.compile(r"\*\." + _SUBDOMAIN)
 _DNS1035_RE: Final = re.compile(_DNS1035)
@@ -60,7 +60,7 @@ _memoized: Final = memoize(1024)
 
 
 def regex_complaint(message: str, pattern: str, *examples: str) -> str:
-    """Upstream's sentence about a value that does not match a pattern."""
+    """Returns upstream's error message for a value that does not match a pattern."""
     if not examples:
         return f"{message} (regex used for validation is '{pattern}')"
     listed = " or ".join(f"'{example}', " for example in examples)
@@ -142,7 +142,7 @@ _HEADER_COMPLAINT: Final = regex_complaint(
 
 
 def longer_than(value: str, limit: int) -> bool:
-    """Whether the UTF-8 form has more than `limit` bytes (Go counts bytes)."""
+    """Returns whether the value has more than `limit` bytes in UTF-8, since Go measures strings in bytes."""
     if len(value) > limit:
         return True
     return not value.isascii() and len(value.encode(errors="surrogatepass")) > limit
@@ -157,7 +157,7 @@ def _check(value: str, pattern: re.Pattern[str], complaint: str, limit: int) -> 
 
 @_memoized
 def dns1123_label(value: str) -> Complaints:
-    """A DNS label (RFC 1123): at most 63 of `a-z0-9-`."""
+    """Validates an RFC 1123 DNS label: at most 63 characters from `a-z0-9-`."""
     complaint = (
         "must not contain dots" if "." in value and SUBDOMAIN_RE.fullmatch(value) else _LABEL_COMPLAINT
     )
@@ -165,13 +165,13 @@ def dns1123_label(value: str) -> Complaints:
 
 
 def _dns1123_subdomain(value: str) -> Complaints:
-    """For the names of objects, most of which are checked only once, so that they are not memoized."""
+    """The uncached variant, for object names, most of which are validated only once."""
     return _check(value, SUBDOMAIN_RE, _SUBDOMAIN_COMPLAINT, DNS1123_SUBDOMAIN_MAX)
 
 
 @_memoized
 def dns1123_subdomain(value: str) -> Complaints:
-    """Labels joined by dots (RFC 1123), at most 253 characters."""
+    """Validates an RFC 1123 subdomain: dot-separated labels, at most 253 characters."""
     return _dns1123_subdomain(value)
 
 
@@ -180,18 +180,20 @@ def dns1123_subdomain_with_underscore(value: str) -> Complaints:
 
 
 def wildcard_dns1123_subdomain(value: str) -> Complaints:
-    """`*.` and a subdomain (RFC 1034 section 4.3.3)."""
+    """Validates `*.` followed by a subdomain (RFC 1034 section 4.3.3)."""
     return _check(value, _WILDCARD_RE, _WILDCARD_COMPLAINT, DNS1123_SUBDOMAIN_MAX)
 
 
 def dns1035_label(value: str) -> Complaints:
-    """A DNS label that begins with a letter (RFC 1035)."""
+    """Validates an RFC 1035 DNS label, which must start with a letter."""
     return _check(value, _DNS1035_RE, _DNS1035_COMPLAINT, DNS1035_LABEL_MAX)
 
 
 @_memoized
 def label_key(value: str) -> Complaints:
-    """A qualified name: an optional subdomain and a slash, then at most 63 of `A-Za-z0-9-_.`."""
+    """Validates a qualified name: an optional `subdomain/` prefix, then at most 63 characters from
+    `A-Za-z0-9-_.`.
+    """
     if _SOUND_KEY_RE.fullmatch(value):
         return ()
     prefix, slash, name = value.partition("/")
@@ -221,7 +223,7 @@ def label_key(value: str) -> Complaints:
 
 @_memoized
 def label_value(value: str) -> Complaints:
-    """Empty, or at most 63 of `A-Za-z0-9-_.`."""
+    """Validates a label value: empty, or at most 63 characters from `A-Za-z0-9-_.`."""
     too_long = (_max_bytes_complaint(LABEL_VALUE_MAX),) if longer_than(value, LABEL_VALUE_MAX) else ()
     return too_long if _VALUE_RE.fullmatch(value) else (*too_long, _VALUE_COMPLAINT)
 
@@ -234,7 +236,7 @@ def _dot_dot(value: str) -> Complaints:
 
 @_memoized
 def env_var_name(value: str) -> Complaints:
-    """The name of an environment variable: printable ASCII but `=`."""
+    """Validates an environment variable name: printable ASCII except `=`."""
     if not value:
         return (f"environment variable name {MUST_BE_NON_EMPTY}",)
     if _RELAXED_ENV_NAME_RE.fullmatch(value):
@@ -246,7 +248,7 @@ def env_var_name(value: str) -> Complaints:
 
 @_memoized
 def config_map_key(value: str) -> Complaints:
-    """A key of a ConfigMap or Secret."""
+    """Validates a ConfigMap or Secret key."""
     return (*_check(value, _CONFIG_KEY_RE, _CONFIG_KEY_COMPLAINT, DNS1123_SUBDOMAIN_MAX), *_dot_dot(value))
 
 
@@ -259,7 +261,7 @@ def port_number(value: int) -> Complaints:
 
 
 def user_id(value: int) -> Complaints:
-    """The range in the API. Linux allows twice as many."""
+    """The API limits IDs to the int32 range, although Linux allows uint32."""
     return in_range(value, 0, 2**31 - 1)
 
 
@@ -268,7 +270,7 @@ group_id = user_id
 
 @_memoized
 def port_name(value: str) -> Complaints:
-    """An IANA service name (RFC 6335): at most 15 of `a-z0-9-`, with at least one letter."""
+    """Validates an IANA service name (RFC 6335): at most 15 characters from `a-z0-9-`, including a letter."""
     complaints: list[str] = []
     if longer_than(value, PORT_NAME_MAX):
         complaints.append(max_length_complaint(PORT_NAME_MAX))
@@ -295,7 +297,7 @@ def http_path(value: str) -> Complaints:
     return () if _HTTP_PATH_RE.fullmatch(value) else (regex_complaint("Invalid path", _HTTP_PATH),)
 
 
-# Names of objects. `prefix` is true for metadata.generateName, which may end with a dash.
+# Validators for object names. `prefix` is true for metadata.generateName, which may end with a dash.
 
 
 def _mask_trailing_dash(name: str) -> str:
@@ -307,7 +309,7 @@ def name_is_dns_subdomain(name: str, prefix: bool = False) -> Complaints:
 
 
 def long_name(name: str, prefix: bool = False) -> Complaints:
-    """As ``name_is_dns_subdomain``, for kinds that only have the generated name checked, not its prefix."""
+    """Validates a DNS subdomain name, but accepts any generateName prefix."""
     return () if prefix else _dns1123_subdomain(name)
 
 
@@ -320,7 +322,7 @@ def name_is_dns1035_label(name: str, prefix: bool = False) -> Complaints:
 
 
 def path_segment_name(name: str, prefix: bool = False) -> Complaints:
-    """A name that can be one segment of a URL path (the names of RBAC objects)."""
+    """Validates a name that only has to be a valid URL path segment, such as the name of an RBAC object."""
     if not prefix and name in (".", ".."):
         return (f"may not be '{name}'",)
     if "/" not in name and "%" not in name:
@@ -333,5 +335,7 @@ GENERATED_PREFIX_MAX: Final = 63 - GENERATED_SUFFIX_LENGTH
 
 
 def generate_name(prefix: str, chance: Chance) -> str:
-    """A name from metadata.generateName: at most 58 characters of it, and five random ones."""
+    """Returns a name for metadata.generateName: up to 58 characters of the prefix plus five random
+    characters.
+    """
     return prefix[:GENERATED_PREFIX_MAX] + chance.suffix(GENERATED_SUFFIX_LENGTH)

@@ -1,7 +1,7 @@
-"""IP addresses and networks, as Go's package `net/netip` parses them, with its messages.
+"""Parses IP addresses and networks like Go's `net/netip`, with the same error messages.
 
-`ipaddress` accepts the same texts, but its messages differ. So it parses the texts, and this module finds the
-messages for invalid ones.
+`ipaddress` accepts the same strings and does the parsing. This module only reproduces Go's messages for
+invalid input.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ _BITS: Final = re.compile("[0-9]|[1-9][0-9]*")
 
 
 class AddressError(ValueError):
-    """The text is not an IP address or network. The message is that of `net/netip`."""
+    """Raised for an invalid IP address or network. The message matches that of `net/netip`."""
 
 
 class Prefix(NamedTuple):
-    """A network in CIDR notation. The address keeps the bits behind the prefix."""
+    """A network in CIDR notation. The address keeps its host bits."""
 
     address: Address
     bits: int
@@ -48,7 +48,7 @@ class Prefix(NamedTuple):
 
 @memoize(4096)
 def parse_address(text: str) -> Address:
-    """`netip.ParseAddr`, without the zone of an IPv6 address (`%eth0`). Raises AddressError."""
+    """Parses like `netip.ParseAddr`, but drops an IPv6 zone (`%eth0`). Raises AddressError."""
     address, percent, zone = text.partition("%")
     try:
         parsed = ip_address(address)
@@ -61,7 +61,7 @@ def parse_address(text: str) -> Address:
 
 @memoize(4096)
 def parse_prefix(text: str) -> Prefix:
-    """`netip.ParsePrefix`. Raises AddressError."""
+    """Parses like `netip.ParsePrefix`. Raises AddressError."""
     address, slash, bits = text.rpartition("/")
     if not slash:
         raise _prefix_error(text, "no '/'")
@@ -83,7 +83,7 @@ def _prefix_error(text: str, message: str) -> AddressError:
 
 
 def _explained(text: str) -> str:
-    """Returns the message for an invalid address, which names the first fault from left to right."""
+    """Returns Go's error message for an invalid address, which describes the leftmost problem."""
     first = next((char for char in text if char in ".:%"), "")
     fault = _FAULTS[first](text)
     where = f" (at {quote(fault.at)})" if fault.at else ""
@@ -93,7 +93,7 @@ def _explained(text: str) -> str:
 class _Fault(NamedTuple):
     message: str
     at: str = ""
-    """The rest of the text, which starts at the fault."""
+    """The rest of the input, starting at the error."""
 
 
 def _ipv4_fault(text: str) -> _Fault:
@@ -155,7 +155,7 @@ def _ipv6_fault(text: str) -> _Fault:
 
 
 def _embedded_fault(rest: str, groups: int, ellipsis: bool) -> _Fault:
-    """Returns the fault of the IPv4 address at the end of an IPv6 address. It starts at `rest`."""
+    """Returns the problem with `rest`, the IPv4 address embedded at the end of an IPv6 address."""
     if not ellipsis and groups != _GROUPS - 2:
         return _Fault("embedded IPv4 address must replace the final 2 fields of the address", rest)
     if groups + 2 > _GROUPS:
@@ -170,9 +170,9 @@ _FAULTS: Final[dict[str, Callable[[str], _Fault]]] = {
     "%": lambda _: _Fault("missing IPv6 address"),
     "": lambda _: _Fault("unable to parse IP"),
 }
-"""By the first punctuation mark of the text."""
+"""Maps the first punctuation mark of an address to the function that diagnoses it."""
 
 
 def join_host_port(host: str, port: int) -> str:
-    """``host:port``, with an IPv6 address in brackets (Go's ``net.JoinHostPort``)."""
+    """Returns ``host:port``, with an IPv6 address in brackets, like Go's ``net.JoinHostPort``."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -31,11 +31,11 @@ _CACHED: Final = 16384
 
 
 class QuantityError(ValueError):
-    """The text is not a quantity. The message is upstream's."""
+    """Raised for an invalid quantity. The message matches upstream's."""
 
 
 class Format(Enum):
-    """The family of the suffix, which printing keeps."""
+    """The suffix style of a quantity, which is preserved when it is printed."""
 
     DECIMAL_SI = "DecimalSI"
     BINARY_SI = "BinarySI"
@@ -54,9 +54,9 @@ _MAX_BINARY_DIGITS: Final = {"Ki": 11, "Mi": 8, "Gi": 5, "Ti": 2}
 
 
 class Quantity(str, metaclass=PlainStr):
-    """A quantity as the API prints it. `Quantity("0.5") == "500m"`; equal texts are one object while cached.
+    """A quantity in canonical form: `Quantity("0.5") == "500m"`. Equal strings are shared through a cache.
 
-    Raises QuantityError, in upstream's words.
+    Raises QuantityError for an invalid value.
     """
 
     __slots__ = ()
@@ -77,7 +77,7 @@ _SUFFIX: Final = "unable to parse quantity's suffix"
 
 @memoize(_CACHED)
 def canonical(text: str) -> str:
-    """The text of a quantity, as `resource.Quantity.String()` prints a parsed one."""
+    """Returns the canonical form of a quantity, as `resource.Quantity.String()` prints it."""
     written = text.strip()
     nano, style = _parse(written)
     result = written if _keeps(written) else format_quantity(nano, style)
@@ -85,7 +85,7 @@ def canonical(text: str) -> str:
 
 
 def _keeps(text: str) -> bool:
-    """Whether upstream treats a quantity as canonical and keeps its text, including signs and leading zeros."""
+    """Returns whether upstream keeps the quantity as written, including its sign and leading zeros."""
     _, whole, fraction, suffix = cast("re.Match[str]", _SCAN.fullmatch(text)).groups(default="")
     digits = (whole.lstrip("0") or "0") + fraction
     if suffix in _BINARY:
@@ -102,12 +102,12 @@ def _keeps(text: str) -> bool:
 
 @memoize(_CACHED)
 def parse_quantity(text: str) -> int:
-    """The exact amount in nano-units."""
+    """Returns the exact amount in nano-units."""
     return _parse(text)[0]
 
 
 def small_amount(text: str) -> tuple[int, int] | None:
-    """The quantity as `number * 10**scale` if upstream keeps it so, and None if it needs a big decimal."""
+    """Returns `(number, scale)` for `number * 10**scale`, or None if upstream would use a big decimal."""
     _, whole, fraction, suffix = cast("re.Match[str]", _SCAN.fullmatch(text)).groups(default="")
     whole = whole.lstrip("0") or "0"
     if (binary := _BINARY.get(suffix)) is not None:
@@ -156,11 +156,11 @@ def _decimal_exponent(suffix: str) -> tuple[Format, int]:
 
 
 def _to_nano(mantissa: int, exponent: int) -> int:
-    """`mantissa * 10**exponent` in nano-units, rounded up; mantissa >= 0."""
+    """Returns `mantissa * 10**exponent` in nano-units, rounded up. The mantissa must not be negative."""
     shift = exponent + 9
     if shift >= 0:
         return mantissa * _power_of_ten(shift)
-    if mantissa.bit_length() < -shift:  # below one nano whatever the digits: do not build the divisor
+    if mantissa.bit_length() < -shift:  # less than one nano-unit, so skip computing a huge divisor
         return 1 if mantissa else 0
     return -(-mantissa // _power_of_ten(-shift))
 
@@ -170,7 +170,7 @@ def _power_of_ten(exponent: int) -> int:
 
 
 def format_quantity(nano: int, style: Format = Format.DECIMAL_SI) -> str:
-    """The canonical text of an amount in nano-units.
+    """Formats an amount in nano-units as a canonical quantity.
 
     A binary quantity below 1024, or with a fraction, is printed with decimal suffixes.
     """
@@ -197,7 +197,7 @@ def _round_away(nano: int, unit: int) -> int:
 
 
 def value(quantity: Quantity) -> int:
-    """The amount in units, rounded away from zero."""
+    """Returns the amount as an integer, rounded away from zero."""
     return _round_away(parse_quantity(quantity), NANO)
 
 
@@ -206,7 +206,7 @@ def is_zero(quantity: Quantity) -> bool:
 
 
 def compare(left: Quantity, right: Quantity) -> int:
-    """-1, 0 or 1 if left is less than, equal to or greater than right."""
+    """Returns -1, 0 or 1 if left is less than, equal to or greater than right."""
     a, b = parse_quantity(left), parse_quantity(right)
     return (a > b) - (a < b)
 
@@ -216,12 +216,12 @@ def _combined_format(left: Quantity, right: Quantity) -> Format:
 
 
 def add(left: Quantity, right: Quantity) -> Quantity:
-    """The sum, in left's suffix family (right's when left is zero)."""
+    """Returns the sum, in the suffix style of `left`, or of `right` if `left` is zero."""
     return from_nano(parse_quantity(left) + parse_quantity(right), _combined_format(left, right))
 
 
 def sub(left: Quantity, right: Quantity) -> Quantity:
-    """The difference, in left's suffix family (right's when left is zero)."""
+    """Returns the difference, in the suffix style of `left`, or of `right` if `left` is zero."""
     return from_nano(parse_quantity(left) - parse_quantity(right), _combined_format(left, right))
 
 
@@ -230,7 +230,7 @@ def from_nano(nano: int, style: Format = Format.DECIMAL_SI) -> Quantity:
 
 
 def round_up(quantity: Quantity, unit_nano: int) -> Quantity:
-    """The quantity rounded away from zero to a multiple of `unit_nano`, in its own suffix family."""
+    """Rounds the quantity away from zero to a multiple of `unit_nano`, keeping its suffix style."""
     nano = parse_quantity(quantity)
     rounded = _round_away(nano, unit_nano) * unit_nano
     return quantity if rounded == nano else from_nano(rounded, quantity_format(quantity))

@@ -1,6 +1,6 @@
-"""Regular expressions of users, in Go's syntax. They can't take more than linear time.
+"""User-supplied regular expressions in Go's syntax, matched in linear time.
 
-Upstream: Go's package regexp, whose errors are RE2's in other words.
+Upstream uses Go's regexp package, which reports the same errors as RE2 with different wording.
 """
 
 import re
@@ -23,13 +23,17 @@ from kube.base.cache import memoize
 from kube.base.cost import SHORT, spend
 
 _BUDGETS: Final = (256 << 10, 4 << 20)
-"""RE2's budgets for one expression. It fills what the program leaves with a cache of states, as strings are matched."""
+"""The RE2 memory limits to try for a pattern, in bytes. RE2 uses whatever the program leaves for its state
+cache.
+"""
 _MAX_LENGTH: Final = 250_000
-"""The most characters and repetitions for RE2, which writes all of them out before it looks at its budget."""
+"""The maximum pattern length plus repeat counts for RE2, which expands all repetitions before it checks its
+memory limit.
+"""
 _COUNT: Final = re.compile(r"([0-9]{1,4}),?\}")
 _UNCLOSED: Final = "missing closing )"
 _MAX_JOINED: Final = 2_000
-"""The most optional repetitions that RE2 may join into one."""
+"""The maximum number of optional repetitions that RE2 is allowed to coalesce."""
 _OPTIONAL: Final = re.compile(r"\?|,([0-9]{1,4})\}")
 _NAMED_GROUP: Final = re.compile(r"\(\?P?<\w+>", re.ASCII)
 _IN_GOS_WORDS: Final[Mapping[str, str]] = {
@@ -45,7 +49,7 @@ _IN_GOS_WORDS: Final[Mapping[str, str]] = {
 
 
 class RegexpError(ValueError):
-    """The text is no regular expression. The message is Go's."""
+    """Raised for an invalid regular expression. The message matches Go's."""
 
     def __init__(self, problem: str, where: str) -> None:
         super().__init__(f"error parsing regexp: {problem}: `{where}`")
@@ -54,7 +58,9 @@ class RegexpError(ValueError):
 
 
 class Regexp:
-    """A compiled pattern. ``size`` is the number of its instructions, and ``max_bytes`` the memory that it may take."""
+    """A compiled pattern. ``size`` is its instruction count, and ``max_bytes`` is the most memory that it can
+    use.
+    """
 
     def __init__(self, program: Any, alphabet: Alphabet | None) -> None:
         self._program = program
@@ -63,13 +69,15 @@ class Regexp:
         self.max_bytes: int = program.options.max_mem
 
     def matches(self, text: str) -> bool:
-        """Whether any part of the string matches."""
+        """Returns whether the pattern matches anywhere in the string."""
         if text.isascii():
             return self._program.search(text.encode()) is not None
-        return next(self.find_all(text), None) is not None  # RE2 finds \B between the bytes of a character
+        return next(self.find_all(text), None) is not None  # RE2 would match \B inside a multibyte character
 
     def find_all(self, text: str) -> Iterator[str]:
-        """All matches from left to right. An empty match directly after another match doesn't count."""
+        """Yields all matches from left to right, skipping an empty match that directly follows another
+        match.
+        """
         octets, end = self._subject(text), -1
         offset = index = 0
         for start, stop in self._spans(octets):
@@ -84,7 +92,7 @@ class Regexp:
         return (match.span() for match in self._program.finditer(octets))
 
     def _subject(self, text: str) -> bytes:
-        """With bytes, RE2's wrapper need not convert offsets to characters."""
+        """Encodes the input as bytes, which saves the RE2 wrapper from converting offsets to characters."""
         if self._alphabet is not None and not text.isascii():
             spend(5 * len(text))
             text = self._alphabet.reduce(text)
@@ -120,7 +128,9 @@ def _class(pattern: str) -> Any:
 
 
 def _check_syntax(parts: list[tuple[str, str]]) -> None:
-    """RE2 parses a pattern with an unclosed group to its end, and does not compile it. Raises RegexpError."""
+    """Raises RegexpError for bad syntax. An added unclosed group makes RE2 parse the whole pattern without
+    compiling it.
+    """
     classes = {key: "a" for key in parts if key[0][0] in "[\\" and "\\p" in key[0].lower()}
     rest = "".join(classes.get(key, key[0]) for key in parts)
     for pattern in chain([rest], (with_names_of_re2(*key, _class) for key in classes)):
@@ -139,7 +149,7 @@ _IN_USE: Final[WeakValueDictionary[str, Regexp]] = WeakValueDictionary()
 
 @memoize(512, 512 * _BUDGETS[0] + (1 << 20), lambda compiled: compiled.max_bytes)
 def compile_regexp(text: str) -> Regexp:
-    """Raises RegexpError. A pattern is not compiled again as long as anything holds the result."""
+    """Compiles a pattern, reusing the result as long as it is referenced anywhere. Raises RegexpError."""
     found = _IN_USE.get(text)
     if found is None:
         found = _IN_USE[text] = _compile(text)
@@ -160,7 +170,7 @@ def _compile(text: str) -> Regexp:
         return _Interpreted(pattern)
     except TooLargeError:
         raise RegexpError("expression too large", text) from None
-    except RegexpError as error:  # it may quote the rewritten pattern
+    except RegexpError as error:  # the error may quote the rewritten pattern
         raise RegexpError(error.problem, error.where if error.where in text else text) from None
 
 
@@ -176,7 +186,7 @@ def _for_re2(text: str) -> Regexp:
 
 
 def _as_in_go(part: str) -> str:
-    """Raises RegexpError for syntax that only RE2 has. Groups lose their names, which would make them capture."""
+    """Raises RegexpError for RE2 syntax that Go lacks, and makes named groups non-capturing."""
     if part == "\\C":
         raise RegexpError("invalid escape sequence", part)
     if part[0] == "(" and not part.isascii():
@@ -185,7 +195,9 @@ def _as_in_go(part: str) -> str:
 
 
 def _with_repetitions_apart(pattern: str) -> str:
-    """RE2 joins ``a{0,9}a{0,9}`` to ``a{0,18}``, and compiles that in quadratic time. An empty group prevents it."""
+    """Inserts empty groups so that RE2 does not merge ``a{0,9}a{0,9}`` into ``a{0,18}``, which compiles in
+    quadratic time.
+    """
     parts, is_repeated = [], False
     for part, _ in tokens(pattern):
         is_operator = REPETITION.fullmatch(part) is not None
@@ -195,20 +207,20 @@ def _with_repetitions_apart(pattern: str) -> str:
 
 
 def _program(pattern: str) -> Any:
-    """RE2's program. Raises RegexpError and TooLargeError."""
+    """Compiles the pattern with RE2. Raises RegexpError or TooLargeError."""
     import re2  # noqa: PLC0415  # 2 MB, which most clusters don't need
 
     for max_bytes in _BUDGETS:
         options = re2.Options()
         options.log_errors = False
-        options.never_capture = True  # a search keeps each group for each state
+        options.never_capture = True  # captures would be tracked for every search state
         options.max_mem = max_bytes
         try:
             return re2.compile(pattern, options)
         except re2.error as error:
             detail = error.args[0].decode(errors="replace") if error.args else ""
         finally:
-            re2.purge()  # its own cache would keep 128 programs of any size
+            re2.purge()  # re2's own cache would keep 128 programs of any size
         problem, _, where = detail.partition(": ")
         if not problem.startswith("pattern too large"):
             raise RegexpError(_IN_GOS_WORDS.get(problem, problem), where)

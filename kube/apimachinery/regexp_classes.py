@@ -1,8 +1,10 @@
-r"""Rewrites the Unicode classes of a pattern, so that RE2 knows all of Go's and its program stays as short as Go's.
+r"""Rewrites the Unicode classes in a pattern, so that RE2 supports all of Go's classes and its program stays
+as small as Go's.
 
-Go has one instruction for ``\pL``. RE2 matches bytes and needs 1,200, for each repetition. But a pattern can tell only a
-few groups of characters apart. So each class is replaced by one character of each group in it, and each character of a
-string by that of its group. ASCII characters stand for themselves.
+Go needs one instruction for ``\pL``. RE2 matches bytes and needs 1,200 for each repetition. But a pattern
+distinguishes only a few equivalence groups of characters. So each class is rewritten to one representative
+per group, and each input character is replaced by its group's representative. ASCII characters represent
+themselves.
 """
 
 import re
@@ -16,11 +18,13 @@ from typing import Any, Final
 from kube.base.cache import memoize
 
 MAX_CLASSES: Final = 32
-"""The most different classes and characters beyond ASCII beside a Unicode class. Each takes a pass over all of Unicode."""
+"""The maximum number of distinct classes and non-ASCII characters in a pattern with a Unicode class. Each
+costs a scan of all of Unicode.
+"""
 _MAX_WRITTEN: Final = 2 << 20
 
 _Bounds = tuple[int, ...]
-"""A set of code points: the first one in it, the next one that is not, the next one that is, and so on."""
+"""A set of code points, as a sorted sequence of alternating range starts and exclusive ends."""
 _Compile = Callable[[str], Any]
 
 _END: Final = 0x110000
@@ -36,7 +40,9 @@ _TOKEN: Final = re.compile(
 _PART: Final = re.compile(rf"(?P<named>{_NAMED})|{_ESCAPE}", re.DOTALL)
 _BEYOND_ASCII: Final = re.compile(r"[^\0-\x7f]")
 _MAY_NAME_ONE: Final = re.compile(r"[^\0-\x7f]|\\[pPx0-7]")
-"""Other tokens treat all characters beyond ASCII alike, except for those in ``_FOLD_TO_ASCII``."""
+"""Matches tokens that may distinguish non-ASCII characters. Other tokens treat them all alike, except for
+``_FOLD_TO_ASCII``.
+"""
 _FOLD_TO_ASCII: Final = ((0x17F, 0x180), (0x212A, 0x212B))
 
 _ALIASES: Final = dict(
@@ -53,18 +59,20 @@ _ALIASES: Final = dict(
 _NOT_IN_RE2: Final = {
     "Ascii": r"[\x00-\x7f]",
     "Assigned": r"[\pL\pM\pN\pP\pS\pZ\pC]",
-    "C": r"[^\pL\pM\pN\pP\pS\pZ]",  # RE2's lacks the unassigned code points
+    "C": r"[^\pL\pM\pN\pP\pS\pZ]",  # RE2's version omits unassigned code points
     "Cn": r"[^\pL\pM\pN\pP\pS\pZ\pC]",
     "Lc": r"[\p{Lu}\p{Ll}\p{Lt}]",
 }
 
 
 class TooLargeError(Exception):
-    """The pattern would take too much time or memory in this way."""
+    """Raised if compiling the pattern would take too much time or memory."""
 
 
 class Alphabet:
-    """Groups of characters that belong to the same classes. The first character of a group stands for it."""
+    """Partitions Unicode into groups that belong to the same classes. Each group is represented by its first
+    character.
+    """
 
     def __init__(self, classes: Sequence[_Bounds]) -> None:
         changes = dict.fromkeys((*range(0x81), _SURROGATES.stop), 0)
@@ -82,21 +90,23 @@ class Alphabet:
         self._letters = (*range(0x80), *firsts.values())
 
     def reduce(self, text: str) -> str:
-        """A string of the same length."""
+        """Replaces each non-ASCII character with the representative of its group."""
         return _BEYOND_ASCII.sub(self._stand_in, text)
 
     def _stand_in(self, character: re.Match[str]) -> str:
         return self._stand_ins[bisect_right(self._starts, ord(character[0])) - 1]
 
     def write(self, bounds: _Bounds) -> str:
-        """One of the classes, as a pattern for reduced strings."""
+        """Returns a character class that matches the representatives of the code points in ``bounds``."""
         members = {letter for letter in self._letters if bisect_right(bounds, letter) % 2}
         ranges = _ranges(sorted(members ^ {letter + 1 for letter in members}))
         return f"(?-i:[{ranges}])" if ranges else r"[^\x00-\x{10ffff}]"
 
 
 def tokens(pattern: str) -> Iterator[tuple[str, str]]:
-    """The escapes, classes and other characters of a pattern, each with the flags that are set there."""
+    """Yields each token of a pattern (an escape, a class or another character) with the flags in effect
+    there.
+    """
     active = [""]
     for match in _TOKEN.finditer(pattern):
         token, flags = match[0], match["flags"]
@@ -106,7 +116,7 @@ def tokens(pattern: str) -> Iterator[tuple[str, str]]:
             continue
         if token[0] == "(" and token[-1] != ")":
             active.append(active[-1])
-        elif token == ")" and len(active) > 1:  # noqa: S105  # no password
+        elif token == ")" and len(active) > 1:  # noqa: S105  # not a password
             active.pop()
         if flags:
             on, _, off = flags.partition("-")
@@ -115,7 +125,9 @@ def tokens(pattern: str) -> Iterator[tuple[str, str]]:
 
 
 def reduced(pattern: str, compile_class: _Compile) -> tuple[str, Alphabet]:
-    """The pattern for reduced strings. Raises TooLargeError, and what ``compile_class`` raises for a wrong class."""
+    """Rewrites the pattern for a reduced alphabet. Raises TooLargeError, or the error of ``compile_class``
+    for a bad class.
+    """
     counts = Counter(key for key in tokens(pattern) if _MAY_NAME_ONE.search(key[0]) and key[0][0] != "(")
     if len(counts) > MAX_CLASSES:
         raise TooLargeError
@@ -128,7 +140,7 @@ def reduced(pattern: str, compile_class: _Compile) -> tuple[str, Alphabet]:
 
 
 def with_names_of_re2(token: str, flags: str, compile_class: _Compile) -> str:
-    """A pattern of its own for one token."""
+    """Returns a standalone pattern for one token, with Go's Unicode class names translated for RE2."""
     flags = f"(?{flags})" if flags else ""
     seen: set[tuple[str, bool]] = set()
 
@@ -151,11 +163,11 @@ def with_names_of_re2(token: str, flags: str, compile_class: _Compile) -> str:
             try:
                 compile_class(known)
             except ValueError:
-                return written  # the error names it as it was written
+                return written  # so that the error quotes the original spelling
             return known
         ranges = _ranges(_members(_NOT_IN_RE2[name], compile_class))
         ranges = _ranges(_members(f"{flags}[{'^' * is_negated}{ranges}]", compile_class))
-        return rf"\P{{Any}}{ranges}\P{{Any}}"  # the empty classes keep a dash beside them from making a range
+        return rf"\P{{Any}}{ranges}\P{{Any}}"  # the empty classes stop an adjacent dash from forming a range
 
     replaced = _PART.sub(replace, token)
     return flags + (f"[{replaced}]" if seen and token[0] != "[" else replaced)
@@ -168,7 +180,7 @@ def _ranges(bounds: Sequence[int]) -> str:
 
 @memoize(256, 4 << 20, lambda bounds: 36 * len(bounds))
 def _members(pattern: str, compile_class: _Compile) -> _Bounds:
-    """The code points that a pattern of one character matches."""
+    """Returns the code points that a single-character pattern matches."""
     compile_class(pattern)
     runs = compile_class(f"(?:{pattern})+")
     bounds: list[int] = []

@@ -1,8 +1,8 @@
-"""Matches the patterns that are too large for RE2, which holds the GIL while it compiles, for about a second for
-each two million instructions.
+"""Matches patterns that are too large for RE2, which holds the GIL while compiling, for about a second per
+two million instructions.
 
-This is Pike's virtual machine, so it needs linear time. Repetitions have counters and are not written out. RE2 still
-matches each single character, class and anchor.
+This is a Pike VM, so it runs in linear time. Repetitions use counters instead of being expanded. RE2 still
+matches each individual character, class and anchor.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -13,11 +13,13 @@ from kube.apimachinery.regexp_classes import REPETITION, TooLargeError
 _COUNTS: Final = {"*": (0, -1), "+": (1, -1), "?": (0, 1)}
 _MAX_SIZE: Final = (128 << 20) // 40
 _MAX_DEPTH: Final = 1000
-"""Both are Go's limits."""
+"""The size and depth limits are the same as Go's."""
 
 
 class _Loop(NamedTuple):
-    """Stands before a repeated part. ``most`` is -1 for no limit, and ``end`` is the distance to what follows."""
+    """The instruction that starts a repetition. ``most`` is -1 if unbounded, and ``end`` is the jump offset
+    past the loop.
+    """
 
     least: int
     most: int
@@ -26,18 +28,18 @@ class _Loop(NamedTuple):
 
     @property
     def radix(self) -> int:
-        """The counters of nested loops are the digits of one number."""
+        """The base of this loop's digit in the single integer that packs the counters of all nested loops."""
         return max(self.least, self.most, 1) + 1
 
 
 Program = list[str | int | tuple[int, int] | _Loop | None]
-"""A string is FLAGS:TOKEN, a number a relative jump, and a pair two jumps in the order of preference. None adds a
-counter for the loop that follows.
+"""A list of instructions. A string is FLAGS:TOKEN to match, an int is a relative jump, and a pair is a branch
+with the preferred jump first. None pushes a counter for the following loop.
 """
 
 
 def parse(tokens: Iterable[tuple[str, str]]) -> Program:
-    """The tokens of a valid pattern, each with its flags. Raises TooLargeError."""
+    """Compiles the (token, flags) pairs of a valid pattern into a program. Raises TooLargeError."""
     program: Program = []
     groups: list[list[int]] = [[0]]  # where the alternatives of each open group begin
     last, is_repeated = 0, False
@@ -73,7 +75,9 @@ def parse(tokens: Iterable[tuple[str, str]]) -> Program:
 
 
 def _check_size(program: Program) -> None:
-    """Counts the instructions as Go does. That bounds the threads of a search."""
+    """Raises TooLargeError if the program exceeds Go's limits, which bound the number of VM threads in a
+    search.
+    """
     size, times = 0, [1]
     for step in program:
         if isinstance(step, _Loop):
@@ -88,7 +92,7 @@ def _check_size(program: Program) -> None:
 
 
 def spans(program: Program, text: bytes, compile_part: Callable[[str], Any]) -> Iterator[tuple[int, int]]:
-    """The offsets of all matches in UTF-8, from left to right."""
+    """Yields the UTF-8 byte offsets of all matches, from left to right."""
     at = 0
     while at <= len(text) and (found := _search(program, text, at, compile_part)):
         yield found
@@ -112,7 +116,7 @@ def _search(
             here, counters, start = stack.pop()
             if here == len(program):
                 found = start, at
-                break  # the other threads have a lower priority
+                break  # the remaining threads have lower priority
             if (state := counters * len(program) + here) in seen:
                 continue
             seen.add(state)
@@ -129,7 +133,7 @@ def _search(
 
 
 def _jumps(program: Program, here: int, counters: int) -> list[tuple[int, int]]:
-    """The distances to the next steps, each with its counters, in the order of preference."""
+    """Returns the (jump offset, counters) pairs that can follow an instruction, in order of preference."""
     step: Any = program[here]
     if step is None:
         loop: Any = program[here + 1]

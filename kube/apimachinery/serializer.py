@@ -1,6 +1,6 @@
-"""Decodes and encodes typed objects.
+"""Decodes and encodes typed API objects.
 
-Valid bodies only need msgspec's decoder. Others are read again by `exact_decoder`.
+Valid bodies only need msgspec's decoder. Bodies that it rejects are decoded again by `exact_decoder`.
 
 Sources: k8s.io/apimachinery/pkg/runtime/serializer/json, sigs.k8s.io/json. Field validation: KEP-2885.
 """
@@ -33,7 +33,9 @@ T = TypeVar("T")
 
 
 class DecodeError(ValueError):
-    """The bytes are not an object of the type. The message is that of Go's decoder."""
+    """Raised if the bytes cannot be decoded as the requested type. The message matches that of Go's
+    decoder.
+    """
 
     def __init__(self, message: str, mismatch: Mismatch | None = None) -> None:
         super().__init__(message)
@@ -41,7 +43,7 @@ class DecodeError(ValueError):
 
 
 class Decoded(msgspec.Struct, Generic[T], frozen=True):
-    """An object, and its unknown and repeated fields: `unknown field "spec.x"`, `duplicate field "spec.y"`."""
+    """A decoded object, with messages such as `unknown field "spec.x"` and `duplicate field "spec.y"`."""
 
     object: T
     problems: tuple[str, ...] = ()
@@ -56,7 +58,9 @@ _SCALARS: Final[dict[type, Callable[[str], str]]] = {
 
 
 def dec_hook(kind: type, value: Any) -> Any:
-    """Msgspec's hook for the nominal scalars, for other decoders of API types (custom resources)."""
+    """The msgspec decode hook for Quantity, Time, MicroTime and Duration. Custom resource decoders use it
+    too.
+    """
     if type(value) is str:
         return _SCALARS[kind](value)
     if kind is Quantity:
@@ -65,7 +69,7 @@ def dec_hook(kind: type, value: Any) -> Any:
 
 
 def enc_hook(value: Any) -> Any:
-    """Msgspec's hook for read-only maps, and for the zero time."""
+    """The msgspec encode hook for read-only maps and the zero time."""
     if isinstance(value, Mapping):
         return dict(value)
     if value is ZERO_TIME:
@@ -76,28 +80,30 @@ def enc_hook(value: Any) -> Any:
 _DECODERS: Final = OneAtATime[type[Any], msgspec.json.Decoder[Any]](
     partial(msgspec.json.Decoder, dec_hook=dec_hook)
 )
-"""Each type has one decoder, which is made on first use.
+"""One decoder per type, created on first use and one at a time.
 
-Msgspec then stores a table of fields on each Struct, and fills it afterwards. If another thread decoded that Struct
-meanwhile, or one that contains it, the process would die of a segmentation fault.
+Creating a decoder stores a field table on each Struct before filling it in. If another thread decoded that
+Struct, or one that contains it, in between, the process would segfault.
 """
 _ENCODER: Final = msgspec.json.Encoder(enc_hook=enc_hook, order="deterministic")
 
 encode: Final = _ENCODER.encode
-"""The JSON of an object or tree: fields in declared order, map keys sorted."""
+"""Encodes an object or tree as JSON, with fields in declaration order and map keys sorted."""
 
 encode_into: Final = _ENCODER.encode_into
-"""`encode` into a bytearray at an offset."""
+"""Encodes JSON into a bytearray at an offset."""
 
 
 def prepared(kind: type[T]) -> type[T]:
-    """The same type, now safe to pass to msgspec directly. Types that contain API types, or that threads use, need this."""
+    """Builds the type's decoder and returns the type. Call this before passing msgspec a type that contains
+    API types or is used from threads.
+    """
     _DECODERS[kind]
     return kind
 
 
 def is_same(new: Any, old: Any) -> bool:
-    """Whether two objects or trees are equal. To Python alone, ``1`` and ``true`` are."""
+    """Returns whether two objects or trees are equal. Unlike in Python, ``1`` does not equal ``true``."""
     return new is old or (new == old and encode(new) == encode(old))
 
 
@@ -105,7 +111,8 @@ _FAILURES: Final = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
 
 
 def decode(kind: type[T], data: bytes) -> T:
-    """The object, which may be one that an earlier release has stored. Unknown and repeated fields are ignored.
+    """Decodes an object leniently, as needed for data stored by earlier releases. Unknown and duplicate
+    fields are ignored.
 
     Raises DecodeError.
     """
@@ -119,19 +126,21 @@ def decode(kind: type[T], data: bytes) -> T:
 def decode_strict(
     kind: type[T], data: bytes, mode: str = STRICT, *, encoded: bool = False, converts: bool = False
 ) -> Decoded[T]:
-    """The object, and (unless the mode is Ignore) its unknown and repeated fields by name. Raises DecodeError.
+    """Decodes an object and, unless the mode is Ignore, reports its unknown and duplicate fields. Raises
+    DecodeError.
 
-    ``encoded`` says that the data was encoded here, so that no field is in it twice, and ``converts`` that upstream
-    has the same data as an untyped object, not as JSON (see `Walk`).
+    ``encoded`` means that this process encoded the data, so it has no duplicate fields. ``converts`` means
+    that upstream converts this data from an unstructured object instead of decoding JSON (see ``Walk``).
 
-    The caller decides what they mean: warnings in mode Warn, `strict_failure` in mode Strict.
+    The caller turns the reported fields into warnings in Warn mode, or into ``strict_failure`` in Strict
+    mode.
     """
     try:
         found: T = _DECODERS[kind].decode(data)
     except _FAILURES:
         decoded = _decode_exactly(kind, data, Walk(converts=converts))
         return Decoded(decoded.object) if mode == IGNORE else decoded
-    # The fast decoder has noticed neither repeated fields nor what is wrong inside of free-form values.
+    # The fast decoder detects neither duplicate fields nor invalid data inside free-form values.
     if encoded or (jsontext.is_regular(data) if mode == IGNORE else not jsontext.may_repeat_keys(data)):
         return Decoded(found)
     decoded = _decode_exactly(kind, data, Walk())
@@ -139,7 +148,7 @@ def decode_strict(
 
 
 def _decode_exactly(kind: type, data: bytes, walk: Walk) -> Decoded[Any]:
-    """The object as Go's decoder reads it, with its unknown and repeated fields. Raises DecodeError."""
+    """Decodes the object as Go would, reporting unknown and duplicate fields. Raises DecodeError."""
     try:
         found = _decoder_of_cleaned(kind).decode(encode(exact_decoder.clean(kind, data, walk)))
     except RecursionError:
@@ -162,7 +171,8 @@ def _decoder_of_cleaned(kind: type) -> msgspec.json.Decoder[Any]:
 def decode_tree(
     data: bytes, mode: str = IGNORE, *, encoded: bool = False, verbatim: bool = False
 ) -> Decoded[JsonTree]:
-    """A body as a tree (see `jsontext.parse`), and (unless the mode is Ignore) its repeated fields by name.
+    """Decodes a body into a tree (see `jsontext.parse`) and, unless the mode is Ignore, reports its duplicate
+    fields.
 
     Raises DecodeError.
     """
@@ -176,7 +186,7 @@ def decode_tree(
 
 
 class TypeMeta(msgspec.Struct, frozen=True, rename={"api_version": "apiVersion"}):
-    """The apiVersion and kind of a body. The rest is not decoded. Raises DecodeError."""
+    """The apiVersion and kind of a body."""
 
     api_version: str | None = ""
     kind: str | None = ""
@@ -186,7 +196,7 @@ _TYPE_META: Final = msgspec.json.Decoder(TypeMeta)
 
 
 def peek(data: bytes) -> TypeMeta:
-    """The apiVersion and kind of a body; the rest is only skipped. Raises DecodeError."""
+    """Returns the apiVersion and kind of a body without decoding the rest. Raises DecodeError."""
     try:
         found = _TYPE_META.decode(data)
     except _FAILURES:
@@ -198,12 +208,12 @@ def peek(data: bytes) -> TypeMeta:
 
 
 def strict_failure(problems: tuple[str, ...]) -> str:
-    """The error message for a body that the mode Strict rejects."""
+    """Returns the error message for a body that Strict mode rejects."""
     return f"strict decoding error: {', '.join(problems)}"
 
 
 def cannot_be_handled(kind: str, version: str, as_kind: str, why: object) -> ApiError:
-    """400 for a body of a known kind that does not decode; `version` is that of the group."""
+    """Returns the 400 error for an undecodable body of a known kind. `version` excludes the group."""
     return errors.bad_request(f"{kind} in version {quote(version)} cannot be handled as a {as_kind}: {why}")
 
 
@@ -212,7 +222,7 @@ _SUMMARY: Final = 30
 
 
 def is_unrecognized(as_kind: str, why: object, data: bytes) -> ApiError:
-    """400 for a body of an unknown kind."""
+    """Returns the 400 error for a body of an unknown kind."""
     head = data[:_SUMMARY].decode("utf-8", "replace") if data.startswith(b"{") else data[:_SUMMARY].hex()
     summary = f"{head or '<empty>'}{' ...' if len(data) > _SUMMARY else ''}"
     return errors.bad_request(

@@ -26,15 +26,15 @@ _PARTS: Final = re.compile(
 )
 _CACHED: Final = 512
 _SET_BACK: Final = 600.0
-"""The clocks of a cluster's machines differ by less than these seconds."""
-_EPOCH: Final = datetime(1970, 1, 1)  # noqa: DTZ001  # UTC; isoformat() writes no offset then
+"""The assumed maximum clock skew between the machines of a cluster, in seconds."""
+_EPOCH: Final = datetime(1970, 1, 1)  # noqa: DTZ001  # naive UTC, so that isoformat() omits the offset
 _FIRST: Final = -62_135_596_800
 _LAST: Final = 253_402_300_799
-"""The first and the last second of the years that have four digits."""
+"""The first and last Unix timestamps of the years 0001 to 9999."""
 
 
 class TimeError(ValueError):
-    """The text is not a time or duration. The message is that of Go's `time` package."""
+    """Raised for an invalid time or duration. The message matches that of Go's `time` package."""
 
 
 _ZERO_TIMES: Final = frozenset(("0001-01-01T00:00:00Z", "0001-01-01T00:00:00.000000Z"))
@@ -42,7 +42,7 @@ _ZERO_TIMES: Final = frozenset(("0001-01-01T00:00:00Z", "0001-01-01T00:00:00.000
 
 
 class _ZeroTime(str):
-    """Go tells a pointer to the zero time from a nil pointer, and so do a few rules of the API."""
+    """An explicit zero time. Some API rules distinguish a pointer to the zero time from a nil pointer."""
 
     __slots__ = ()
 
@@ -54,11 +54,15 @@ class _ZeroTime(str):
 
 
 ZERO_TIME: Final = cast("Time", _ZeroTime(min(_ZERO_TIMES)))
-"""The zero time in a field that has it. It is false and not None, and its JSON is null."""
+"""The value of a field that is explicitly set to the zero time. It is falsy but not None, and is encoded as
+null.
+"""
 
 
 class Time(str, metaclass=PlainStr):
-    """A moment in RFC 3339, UTC, whole seconds: `2026-01-31T23:59:59Z`. Fractions are cut, offsets become Z."""
+    """An RFC 3339 timestamp in UTC with whole seconds: `2026-01-31T23:59:59Z`. Fractions are truncated, and
+    offsets converted to UTC.
+    """
 
     __slots__ = ()
 
@@ -67,7 +71,7 @@ class Time(str, metaclass=PlainStr):
 
 
 class MicroTime(str, metaclass=PlainStr):
-    """A moment in RFC 3339, UTC, exactly six fractional digits: `2026-01-31T23:59:59.000000Z`."""
+    """An RFC 3339 timestamp in UTC with exactly six fractional digits: `2026-01-31T23:59:59.000000Z`."""
 
     __slots__ = ()
 
@@ -76,7 +80,7 @@ class MicroTime(str, metaclass=PlainStr):
 
 
 class Duration(str, metaclass=PlainStr):
-    """A span as Go prints it: `1h30m0s`, `1.5s`, `250ms`, `0s`."""
+    """A duration in Go's format: `1h30m0s`, `1.5s`, `250ms`, `0s`."""
 
     __slots__ = ()
 
@@ -97,13 +101,13 @@ def canonical_micro_time(text: str) -> str:
 
 @memoize(_CACHED)
 def decoded_time(text: str) -> str:
-    """The canonical Time of an object's field. Raises TimeError also for the zero value."""
+    """Returns the canonical form of a Time field. Raises TimeError if it is invalid or the zero time."""
     return _unless_zero(canonical_time(text))
 
 
 @memoize(_CACHED)
 def decoded_micro_time(text: str) -> str:
-    """As `decoded_time`, for a MicroTime."""
+    """Returns the canonical form of a MicroTime field. Raises TimeError if it is invalid or the zero time."""
     return _unless_zero(canonical_micro_time(text))
 
 
@@ -114,7 +118,7 @@ def _unless_zero(moment: str) -> str:
 
 
 def is_zero(moment: str) -> bool:
-    """Whether a canonical Time or MicroTime is Go's zero value, which mostly means that no time is set."""
+    """Returns whether a canonical Time or MicroTime is Go's zero value, which usually means unset."""
     return moment in _ZERO_TIMES
 
 
@@ -168,7 +172,7 @@ _ANY_FRACTION: Final = re.compile(r"\.[0-9]+", re.ASCII)
 
 
 def _unparsable(text: str, layout: str) -> TimeError:
-    """Go's message, with the first element of the layout that the rest of the text does not match."""
+    """Returns Go's parse error, which names the first layout element that the input does not match."""
     rest = text
     for element in _ELEMENT.findall(layout):
         if element.isdigit() and element != "2006":
@@ -187,13 +191,14 @@ def _unparsable(text: str, layout: str) -> TimeError:
 
 
 def to_seconds(moment: Time | MicroTime) -> float:
-    """Seconds since the epoch."""
+    """Returns the time in seconds since the epoch."""
     return datetime.fromisoformat(moment).timestamp()
 
 
 def elapsed(since: float, now: float) -> float:
-    """The seconds since a moment, both in seconds since the epoch. A moment that lies more than ten minutes ahead is from
-    before the clock was set back. It counts as infinitely long ago, so that nothing waits until the clock is there again.
+    """Returns the seconds between two Unix timestamps. If ``since`` is more than ten minutes in the future,
+    the clock must have been set back. The result is then infinite, so that nothing waits for the clock to
+    catch up.
     """
     return inf if since > now + _SET_BACK else now - since
 
@@ -205,18 +210,18 @@ def _from_whole_seconds(seconds: int) -> Time:
 
 
 def from_seconds(seconds: float) -> Time:
-    """The Time for seconds since the epoch, without the fraction. Equal seconds give one object while cached.
+    """Converts a Unix timestamp to a Time, dropping the fraction. Equal results are shared through a cache.
 
-    Times before year 1 or after year 9999 become the first or the last second of these years.
+    The result is clamped to the years 0001 to 9999.
     """
     return _from_whole_seconds(int(seconds // 1))
 
 
 def micro_from_seconds(seconds: float) -> MicroTime:
-    """The MicroTime for seconds since the epoch, within the same limits."""
+    """Converts a Unix timestamp to a MicroTime, clamped to the years 0001 to 9999."""
     whole, micros = divmod(round(seconds * 1e6), 1_000_000)
-    # Cutting the digits out of a larger number is faster than padding them.
-    return f"{_from_whole_seconds(whole)[:-1]}.{str(micros + 1_000_000)[1:]}Z"  # type: ignore[return-value]  # a cast takes time
+    # Adding a million and slicing off the leading 1 is faster than zero-padding.
+    return f"{_from_whole_seconds(whole)[:-1]}.{str(micros + 1_000_000)[1:]}Z"  # type: ignore[return-value]  # cast() is slow
 
 
 _UNIT: Final = {
@@ -234,7 +239,7 @@ _MAX_INT64: Final = 2**63 - 1
 
 
 def duration_nanoseconds(text: str) -> int:
-    """The span in nanoseconds (Go's `time.ParseDuration`). Raises TimeError."""
+    """Parses a duration into nanoseconds, like Go's `time.ParseDuration`. Raises TimeError."""
     body = text[1:] if text[:1] in ("-", "+") else text
     if body == "0":
         return 0
@@ -274,7 +279,9 @@ def canonical_duration(text: str) -> str:
 
 
 def format_duration(nanoseconds: int) -> str:
-    """The duration as Go prints it: in hours, minutes and seconds, or in one smaller unit below a second."""
+    """Formats a duration like Go: in hours, minutes and seconds, or in one smaller unit if it is below a
+    second.
+    """
     if nanoseconds == 0:
         return "0s"
     sign, span = ("-", -nanoseconds) if nanoseconds < 0 else ("", nanoseconds)

@@ -1,6 +1,6 @@
-"""URLs as Go's package `net/url` parses and prints them, with its messages.
+"""Parses and prints URLs like Go's `net/url`, with the same error messages.
 
-Go works on bytes. Here bytes that are no UTF-8 become surrogates, as in the names of files.
+Go works on bytes. Here, invalid UTF-8 bytes are represented as surrogates (surrogateescape).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _HOST: Final = re.compile(rf"""[^{_LETTERS}!"$&'()*+,:;<=>\[\]]""")
 """Each pattern finds what must be escaped in one part of a URL."""
 
 _KEPT: Final = re.compile(r"[!$&'()*+,;=:@\[\]%]")
-"""Characters that a written path or fragment may contain unescaped or escaped, and keeps as they are."""
+"""Characters whose original escaping, or lack of it, is preserved in a path or fragment."""
 
 _CONTROL: Final = re.compile("[\x00-\x1f\x7f]")
 _SCHEME: Final = re.compile(r"([a-zA-Z][a-zA-Z0-9+.-]*)?:")
@@ -31,7 +31,7 @@ _MAX_PARAMETERS: Final = 10_000
 
 
 class UrlError(ValueError):
-    """The text is not a URL. The message is that of `net/url`."""
+    """Raised for an invalid URL. The message matches that of `net/url`."""
 
 
 class Url(NamedTuple):
@@ -41,9 +41,9 @@ class Url(NamedTuple):
     opaque: str = ""
     """The part after the scheme in a URL such as `mailto:name@example.com`."""
     user: tuple[str, ...] | None = None
-    """The name, and the password if the URL has one."""
+    """The user name, followed by the password if the URL has one."""
     host: str = ""
-    """With the port, if the URL has one."""
+    """The host, including the port if the URL has one."""
     path: str = ""
     has_authority: bool = False
     query: str | None = None
@@ -97,7 +97,7 @@ class Url(NamedTuple):
 
 
 def parse(text: str) -> Url:
-    """`url.Parse`: relative references and fragments are allowed. Raises UrlError."""
+    """Parses like `url.Parse`, which allows relative references and fragments. Raises UrlError."""
     before, _, fragment = text.partition("#")
     parsed = _parse(before, in_request=False)
     if wrong := _bad_escape(fragment):
@@ -106,7 +106,9 @@ def parse(text: str) -> Url:
 
 
 def parse_request_uri(text: str) -> Url:
-    """`url.ParseRequestURI`: an absolute URL or an absolute path, in which `#` has no meaning. Raises UrlError."""
+    """Parses an absolute URL or path like `url.ParseRequestURI`, where `#` has no special meaning. Raises
+    UrlError.
+    """
     return _parse(text, in_request=True)
 
 
@@ -201,7 +203,9 @@ def _split_port(host: str) -> tuple[str, str]:
 
 
 def _unescaped_host(text: str, in_zone: bool = False) -> str:
-    """Only bytes beyond ASCII may be escaped in a host, and in a zone also characters that a host may contain."""
+    """Unescapes a host, in which only non-ASCII bytes may be escaped. A zone may also escape valid host
+    characters.
+    """
     for match in re.finditer(r"%.{0,2}|[\x00-\x7f]", text, re.DOTALL):
         found = match[0]
         if found[0] != "%":
@@ -228,7 +232,9 @@ def _bad_escape(text: str) -> str:
 
 
 def _three_bytes(text: str) -> str:
-    """Returns the text's first three bytes, as Go's messages show an escape sequence, even if a character is cut."""
+    """Returns the first three bytes, even if that splits a character, as Go does when it quotes a bad
+    escape.
+    """
     return text[:3].encode("utf-8", "surrogateescape")[:3].decode("utf-8", "surrogateescape")
 
 
@@ -245,7 +251,9 @@ def _percent(match: re.Match[str]) -> str:
 
 
 def _escaped_as_written(text: str, forbidden: re.Pattern[str]) -> str:
-    """Returns the text itself if it is correctly escaped, or else its standard escaping."""
+    """Returns the string unchanged if it is validly escaped, and otherwise re-escapes it in the standard
+    way.
+    """
     if not forbidden.search(_KEPT.sub("", text)):
         return text
     return _escaped(_unescaped(text), forbidden)

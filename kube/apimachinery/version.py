@@ -1,6 +1,6 @@
-"""Names of API groups, versions, kinds and resources, and their text forms.
+"""Identifiers of API groups, versions, kinds and resources, and their string forms.
 
-These types serve as keys. The types with the same names in `meta.v1` are for the wire.
+These types are used as dict keys. The types with the same names in `meta.v1` are used for serialization.
 
 Source: k8s.io/apimachinery/pkg/runtime/schema.
 """
@@ -14,14 +14,14 @@ import msgspec
 
 
 class GroupVersion(msgspec.Struct, frozen=True, order=True):
-    """An API group and version; the core group is the empty string. Text: `apps/v1`, `v1`."""
+    """An API group and version, printed as `apps/v1` or `v1`. The core group is the empty string."""
 
     group: str
     version: str
 
     @classmethod
     def parse(cls, api_version: str) -> Self:
-        """From an object's `apiVersion`. Raises ValueError in upstream's words."""
+        """Parses an `apiVersion`. Raises ValueError with upstream's message."""
         group, slash, version = api_version.partition("/")
         if not slash:
             return cls("", api_version)
@@ -34,7 +34,7 @@ class GroupVersion(msgspec.Struct, frozen=True, order=True):
 
 
 class GroupKind(msgspec.Struct, frozen=True, order=True):
-    """A kind in any version. Text: `Deployment.apps`, `Pod`."""
+    """A kind without a version, printed as `Deployment.apps` or `Pod`."""
 
     group: str
     kind: str
@@ -49,7 +49,7 @@ class GroupKind(msgspec.Struct, frozen=True, order=True):
 
 
 class GroupResource(msgspec.Struct, frozen=True, order=True):
-    """A resource in any version. Text: `deployments.apps`, `pods`."""
+    """A resource without a version, printed as `deployments.apps` or `pods`."""
 
     group: str
     resource: str
@@ -64,7 +64,7 @@ class GroupResource(msgspec.Struct, frozen=True, order=True):
 
 
 class GroupVersionKind(msgspec.Struct, frozen=True, order=True):
-    """Text: `apps/v1, Kind=Deployment`, `/v1, Kind=Pod`."""
+    """A fully qualified kind, printed as `apps/v1, Kind=Deployment` or `/v1, Kind=Pod`."""
 
     group: str
     version: str
@@ -88,7 +88,9 @@ _STABILITY: Final = {"alpha": 0, "beta": 1, None: 2}
 
 
 def version_priority(version: str) -> tuple[int, int, int, str]:
-    """A sort key, preferred first: ``v2``, ``v1``, ``v1beta2``, ``v1alpha1``, then the rest by name."""
+    """Returns a sort key that puts preferred versions first: ``v2``, ``v1``, ``v1beta2``, ``v1alpha1``, then
+    others by name.
+    """
     match = _VERSION.fullmatch(version)
     if match is None:
         return (1, 0, 0, version)

@@ -1,4 +1,4 @@
-"""Watch events as components see them, decoded.
+"""Decoded watch events, as components receive them.
 
 Source: k8s.io/apimachinery/pkg/watch. On the wire an event is `meta.v1.WatchEvent`.
 """
@@ -21,11 +21,12 @@ T = TypeVar("T")
 
 
 class WatchEvent(msgspec.Struct, Generic[T], frozen=True):
-    """One change of one object.
+    """A change to a watched object.
 
-    `object` is the new state (ADDED, MODIFIED), the last state under the version of its deletion (DELETED), an object
-    that is empty but for its resourceVersion (BOOKMARK), or a `meta.v1.Status` after which the stream ends (ERROR).
-    `cause` is what led to the change, where that is known in this process; it never reaches the wire.
+    `object` depends on the type. ADDED and MODIFIED carry the new state. DELETED carries the last state, with
+    the resourceVersion of the deletion. BOOKMARK carries only a resourceVersion. ERROR carries a
+    `meta.v1.Status` and ends the stream. `cause` is what triggered the change, if this process knows; it is
+    never serialized.
     """
 
     type: str

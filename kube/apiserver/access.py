@@ -1,4 +1,4 @@
-"""The parts of a server that find the user of a request, and decide what the user may do."""
+"""Sets up the API server's authentication and authorization."""
 
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, cast
@@ -51,9 +51,12 @@ if TYPE_CHECKING:
 
 
 class Access:
-    """``service_account_key`` signs the tokens of service accounts (PEM). ``tokens`` are static ones. ``client``
-    makes the client for identity providers and webhooks when it is first needed. ``has_gangs``: whether PodGroups are
-    served, for which some default roles have more rules. ``client_ca`` has all CAs of users' certificates.
+    """Holds the API server's authenticators and authorizers.
+
+    ``service_account_key`` (PEM) signs service account tokens, and ``tokens`` are the static tokens.
+    ``client`` lazily creates the client for identity providers and webhooks. ``has_gangs`` is True if
+    PodGroups are served, which adds rules to some default roles. ``client_ca`` has the CAs for client
+    certificates.
     """
 
     def __init__(
@@ -107,14 +110,16 @@ class Access:
         self.reviews = access_reviews(
             self.authorizer, self.policy, self._gap, offload=offload
         ) | identity_reviews(bearer)
-        """The REST objects of the review kinds."""
+        """The REST handlers for the review kinds, such as TokenReview and SubjectAccessReview."""
         self._stores: Stores = {}
         self._api: TypedClient | None = None
         self._lookups: dict[str, Lookup] = {}
         self._log = get_logger(__name__)
 
     def follow_files(self, tasks: TaskOwner) -> None:
-        """Use changes of the configuration files from now on."""
+        """Starts tasks that reload the authentication and authorization configuration files when they
+        change.
+        """
         if self._authentication.changes is None and self._authorization.changes is None:
             return
         from kube.apiserver.followed_file import follow  # noqa: PLC0415  # most servers have no such files
@@ -134,7 +139,9 @@ class Access:
         self._bearer.tokens = (*self._inside, *self._outside(self._authentication))
 
     def _use_modes(self, found: AuthorizationOptions) -> None:
-        """Only webhooks can be added and removed."""
+        """Applies a reloaded authorization configuration, in which Webhook is the only mode that may be
+        removed.
+        """
         if missing := set(self._authorization.modes) - set(found.modes) - {"Webhook"}:
             raise ConfigurationError(f"missing required types: {sorted(missing)}")
         self._authorization = found
@@ -148,8 +155,8 @@ class Access:
 
     def _authorizer(self, mode: str, webhooks: Iterator[WebhookAuthorization]) -> Authorizer:
         if mode == "Webhook":
-            from kube.apiserver.authorization.webhook import WebhookAuthorizer  # noqa: PLC0415  # most servers have none
-            from kube.apiserver.webhook.review import Reviewer  # noqa: PLC0415  # as above
+            from kube.apiserver.authorization.webhook import WebhookAuthorizer  # noqa: PLC0415  # rarely needed
+            from kube.apiserver.webhook.review import Reviewer  # noqa: PLC0415  # rarely needed
 
             webhook = next(webhooks)
             reviewer = Reviewer(
@@ -165,24 +172,24 @@ class Access:
         return known[mode]
 
     def _gap(self, user: UserInfo) -> str:
-        """The authorizers that can't list the user's rights."""
+        """Returns an error message naming the authorizers that can't list the user's permissions, or ""."""
         gaps = {"Node": node_of(user) is not None, "Webhook": True}
         found = (mode.lower() for mode in self._authorization.modes if gaps.get(mode))
         return aggregate(f"{mode} authorizer does not support user rule resolution" for mode in found)
 
     def _outside(self, options: AuthenticationOptions) -> Iterator[TokenAuthenticator]:
-        """The authenticators that ask other servers. Webhooks are the last, because they are asked about every
+        """Yields the authenticators that call external servers. The webhook comes last, because it gets every
         unknown token.
         """
         for config in options.configuration.jwt:
-            from kube.apiserver.authentication.oidc import OpenIDTokens  # noqa: PLC0415  # with it comes CEL
+            from kube.apiserver.authentication.oidc import OpenIDTokens  # noqa: PLC0415  # imports CEL
 
             yield OpenIDTokens(
                 config, options.oidc_signing_algorithms, self._client, without_jumps(self._clock)
             )
         if options.webhook is not None:
-            from kube.apiserver.authentication.webhook_tokens import WebhookTokens  # noqa: PLC0415  # as above
-            from kube.apiserver.webhook.review import Reviewer  # noqa: PLC0415  # as above
+            from kube.apiserver.authentication.webhook_tokens import WebhookTokens  # noqa: PLC0415  # rarely needed
+            from kube.apiserver.webhook.review import Reviewer  # noqa: PLC0415  # rarely needed
 
             reviewer = Reviewer(
                 options.webhook, "authentication.k8s.io", "TokenReview", self._client, self._clock
@@ -190,7 +197,7 @@ class Access:
             yield WebhookTokens(reviewer, options.webhook_seconds, self._clock)
 
     def follow(self, stores: Stores, client: TypedClient) -> None:
-        """Check tokens against these stores. ``client`` is the server's own."""
+        """Sets the stores that tokens are checked against. ``client`` is the server's loopback client."""
         self._stores = stores
         self._api = client
 
@@ -198,11 +205,11 @@ class Access:
         return cast("Cache", self._stores[group, plural].storage)
 
     async def _find(self, plural: str, namespace: str, name: str) -> Any:
-        """An object of the core group, or None. Only a missing object costs a request to the store."""
+        """Returns a core object, or None. The store is only queried on a cache miss."""
         return await self._lookup(plural).find(namespace, name)
 
     async def _peek(self, plural: str, namespace: str, name: str) -> Any:
-        """The same from the cache alone, which may lack an object that is new."""
+        """Returns a core object from the cache only, so a newly created object may be missed."""
         return await self._lookup(plural).get(namespace, name)
 
     def _lookup(self, plural: str) -> Lookup:

@@ -1,4 +1,4 @@
-"""The rules of HorizontalPodAutoscalers. Objects of autoscaling/v1 are converted first.
+"""Validates HorizontalPodAutoscalers. autoscaling/v1 objects are converted to v2 first.
 
 Source of the semantics: pkg/apis/autoscaling/validation; KEP-853 (behavior), KEP-2021 (scaling to zero),
 KEP-4951 (tolerance).
@@ -44,7 +44,7 @@ def validate_autoscaler_update(
 
 
 def _validate_target_version(target: autoscaling_v2.CrossVersionObjectReference, field: Field) -> None:
-    """An autoscaler finds its target by the group; the core group has a single kind with a scale."""
+    """Requires an API group, except for ReplicationController, the only scalable kind in the core group."""
     fault = autoscaling_metrics.bad_version(target.api_version)
     if not fault and target.kind != "ReplicationController" and not target.api_version.rpartition("/")[0]:
         fault = "apiVersion must specify API group"

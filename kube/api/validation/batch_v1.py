@@ -1,4 +1,4 @@
-"""The rules of the batch kinds, by type."""
+"""Maps each batch/v1 type to its validation rules."""
 
 from __future__ import annotations
 

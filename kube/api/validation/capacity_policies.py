@@ -1,4 +1,4 @@
-"""Which parts of a device's capacity one claim can have, if several share the device.
+"""Validates capacity request policies, which limit how much of a shared device a ResourceClaim can use.
 
 Source of the semantics: pkg/apis/resource/validation (validation.go); KEP-5075.
 """
@@ -88,7 +88,7 @@ def _validate_range(
 
 
 def _check_each(amounts: Mapping[str, Quantity], complaint: Callable[[int], str], field: Field) -> bool:
-    """Whether there was no complaint."""
+    """Checks each amount with ``complaint``, and returns whether all of them are valid."""
     found = {name: text for name, amount in amounts.items() if (text := complaint(parse_quantity(amount)))}
     for name, text in found.items():
         field.child(name).invalid(amounts[name], text)

@@ -1,4 +1,4 @@
-"""The rules of CertificateSigningRequests.
+"""Validates CertificateSigningRequests.
 
 The request must be one PEM block of the right type. Its content is checked by the signer.
 
@@ -47,7 +47,7 @@ def _any_name(_name: str, _prefix: bool) -> Complaints:
 
 
 def _pem_block_types(data: bytes) -> list[str]:
-    """The types of the PEM blocks that can be decoded, in order."""
+    """Returns the types of the decodable PEM blocks, in order."""
     found = []
     for match in _PEM.finditer(data):
         try:
@@ -136,7 +136,9 @@ def _validate_update(
     approval: bool = False,
     certificate: bool = False,
 ) -> None:
-    """``approval`` allows decisions. ``certificate`` allows the signer to set the certificate, once."""
+    """``approval`` allows changes to Approved and Denied; ``certificate`` allows setting the certificate
+    once.
+    """
     _validate(new, old, field)
     for kind in _FINAL:
         if len(_of_type(new, kind)) < len(_of_type(old, kind)):

@@ -1,4 +1,4 @@
-"""Small checks that the rules of many kinds share: ports, paths and addresses."""
+"""Validators for ports, paths and IP addresses, shared by many kinds."""
 
 from __future__ import annotations
 
@@ -30,27 +30,29 @@ def validate_port_number_or_name(port: int | str, field: Field) -> None:
 
 
 def validate_no_backsteps(target: str, field: Field) -> None:
-    """A path without ``..`` elements."""
+    """Rejects a path that has a ``..`` element."""
     if ".." in target and ".." in target.split("/"):
         field.invalid(target, "must not contain '..'")
 
 
 def validate_local_descending_path(target: str, field: Field) -> None:
-    """A relative path that stays below where it starts."""
+    """Requires a relative path without ``..`` elements."""
     if target.startswith("/"):
         field.invalid(target, "must be a relative path")
     validate_no_backsteps(target, field)
 
 
 def validate_local_non_reserved_path(target: str, field: Field) -> None:
-    """As above. Volumes also keep names that begin with ``..`` for themselves."""
+    """Requires a relative path that does not start with ``..``, a prefix that volumes reserve for internal
+    files.
+    """
     validate_local_descending_path(target, field)
     if target.startswith("..") and not target.startswith("../"):
         field.invalid(target, "must not start with '..'")
 
 
 def service_name(field: Field) -> Callable[..., Any]:
-    """The check of a Service's name."""
+    """Returns the validator for Service names, which depends on a feature gate."""
     return (
         names.name_is_dns_label
         if "RelaxedServiceNameValidation" in field.features
@@ -63,7 +65,7 @@ def validate_file_mode(mode: int | None, field: Field) -> None:
         field.invalid(mode, FILE_MODE)
 
 
-# Addresses: the strict forms of upstream's StrictIPCIDRValidation.
+# IP address validation, which follows upstream's StrictIPCIDRValidation.
 
 _NOT_AN_IP: Final = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
 _NOT_A_CIDR: Final = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
@@ -76,13 +78,13 @@ IPAddress = ipaddress.IPv4Address | ipaddress.IPv6Address
 
 
 def is_plain_ipv4(text: str) -> bool:
-    """Whether the text is an IPv4 address in its standard form. This is faster than parsing it."""
+    """Returns whether the string is a canonical IPv4 address. This is faster than parsing it."""
     return _PLAIN_IPV4.fullmatch(text) is not None
 
 
 @memoize(_CACHE_SIZE)
 def parse_ip(text: str) -> IPAddress | None:
-    """The address, or None if the text is not one. Decimal parts may have leading zeros."""
+    """Parses an IP address, allowing leading zeros in octets. Returns None if it is invalid."""
     if "%" in text:
         return None
     try:
@@ -92,7 +94,7 @@ def parse_ip(text: str) -> IPAddress | None:
 
 
 def parse_cidr(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:
-    """The network, or None if the text is not one. It may have leading zeros, and bits after its prefix."""
+    """Parses a CIDR, allowing leading zeros and host bits. Returns None if it is invalid."""
     address, _, length = text.partition("/")
     try:
         return ipaddress.ip_network(f"{parse_ip(address)}/{length}", strict=False)
@@ -101,7 +103,7 @@ def parse_cidr(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | Non
 
 
 def valid_ips(texts: Iterable[str]) -> tuple[str, ...]:
-    """The addresses of a stored object in their standard form, without the invalid ones."""
+    """Returns the addresses in canonical form, skipping invalid ones."""
     return tuple([str(ip) for text in texts if (ip := text if is_plain_ipv4(text) else parse_ip(text))])
 
 
@@ -141,7 +143,9 @@ def cidr_complaints(text: str) -> tuple[str, ...]:
 
 
 def legacy_ip(field: Field) -> Callable[[str], tuple[str, ...]]:
-    """The check of an address in an old field. Without the gate, it only has to be readable."""
+    """Returns the validator for legacy IP fields. Without the feature gate, any parsable address is
+    accepted.
+    """
     if "StrictIPCIDRValidation" in field.features:
         return ip_complaints
     return lambda text: () if parse_ip(text) else (_NOT_AN_IP,)
@@ -155,7 +159,7 @@ def legacy_cidr(field: Field) -> Callable[[str], tuple[str, ...]]:
 
 @memoize(_CACHE_SIZE)
 def strict_ip_complaints(text: str) -> tuple[str, ...]:
-    """Newer fields only take an address in its standard form."""
+    """Returns the errors for an IP address in a newer API field, which requires the canonical form."""
     return ip_complaints(text) or _not_as_printed(text, str(parse_ip(text)))
 
 
@@ -168,12 +172,12 @@ def _not_as_printed(text: str, printed: str) -> tuple[str, ...]:
 
 
 def is_dual_stack(addresses: Iterable[str]) -> bool:
-    """Whether there is an address of each family. The texts are valid addresses or CIDRs."""
+    """Returns whether the addresses or CIDRs, which must be valid, include both IPv4 and IPv6."""
     return len({is_ipv6(address.partition("/")[0]) for address in addresses}) == 2
 
 
 def validate_non_special_ip(text: str, field: Field) -> None:
-    """An address that can be an endpoint: neither unspecified, loopback nor link-local."""
+    """Rejects unspecified, loopback and link-local addresses, which cannot be endpoints."""
     address = parse_ip(text)
     if address is None:
         field.invalid(text, "must be a valid IP address")

@@ -1,4 +1,4 @@
-"""The rules of lists of conditions.
+"""Validates lists of status conditions.
 
 Source of the semantics: k8s.io/apimachinery/pkg/apis/meta/v1/validation (ValidateConditions), KEP-1623.
 """

@@ -1,4 +1,4 @@
-"""The rules of ConfigMaps and Secrets.
+"""Validates ConfigMaps and Secrets.
 
 Source of the semantics: pkg/apis/core/validation; the API pages "ConfigMaps" and "Secrets"; KEP-1412 (immutable).
 """
@@ -17,9 +17,9 @@ from kube.apimachinery import names
 from kube.base.cost import spend
 
 MAX_SIZE: Final = 1024 * 1024
-"""Bytes of all values together."""
+"""The maximum total size of all values, in bytes."""
 _WORK_OF_KEY: Final = 20
-"""The units of `kube.base.cost` that the check of a key takes."""
+"""The cost of validating one key, in `kube.base.cost` units."""
 
 _IMMUTABLE: Final = "field is immutable when `immutable` is set"
 _JSON_KEYS: Final = {
@@ -103,7 +103,9 @@ _GO_KINDS: Final = {str: "string", bool: "bool", int: "number", float: "number",
 
 
 def _json_object_fault(content: bytes) -> str:
-    """Why the bytes are not a JSON object, in the words of Go's encoding/json, or "" if they are one."""
+    """Returns the error that Go's encoding/json gives if the bytes are not a JSON object, or an empty
+    string.
+    """
     try:
         value = json.loads(content.decode(errors="replace"))
     except json.JSONDecodeError as error:

@@ -1,4 +1,4 @@
-"""The rules of the container statuses and claim statuses in a pod's status.
+"""Validates the container statuses and ResourceClaim statuses of a pod.
 
 Source of the semantics: pkg/apis/core/validation; KEP-4680 (resource health), KEP-3619 (users), KEP-5004
 (extended resources).

@@ -1,4 +1,4 @@
-"""The rules of a pod's containers: regular, init and ephemeral.
+"""Validates a pod's regular, init and ephemeral containers.
 
 Source of the semantics: pkg/apis/core/validation; KEP-753 (sidecars), KEP-277 (ephemeral containers), KEP-1287
 (resize policies), KEP-5307 (restart rules).
@@ -38,7 +38,7 @@ _NOT_FOR_EPHEMERAL: Final = "cannot be set for an Ephemeral Container"
 
 
 class PodContext(Struct, frozen=True, gc=False):
-    """The facts about a pod that the rules of its containers need."""
+    """The pod-level settings that container validation depends on."""
 
     volumes: Mapping[str, v1.Volume]
     claim_names: Collection[str]
@@ -194,7 +194,7 @@ def _validate_ports(ports: Sequence[v1.ContainerPort], field: Field) -> None:
 
 
 def _validate_host_ports(containers: Sequence[v1.Container], field: Field) -> None:
-    """Two containers may not use the same port of the node."""
+    """Rejects duplicate host ports."""
     seen: set[str] = set()
     for i, container in enumerate(containers):
         for j, port in enumerate(container.ports):

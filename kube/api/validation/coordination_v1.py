@@ -1,4 +1,4 @@
-"""The rules of Leases.
+"""Validates Leases.
 
 Source of the semantics: pkg/apis/coordination/validation, KEP-4355 (strategies).
 """

@@ -1,4 +1,4 @@
-"""The rules of the core kinds, by type. ComponentStatuses are never written."""
+"""Maps each core/v1 type to its validation rules. ComponentStatus is read-only and has no entry."""
 
 from __future__ import annotations
 

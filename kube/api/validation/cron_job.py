@@ -1,4 +1,4 @@
-"""The rules of CronJobs.
+"""Validates CronJobs.
 
 Source of the semantics: pkg/apis/batch/validation; KEP-3140 (time zones); the IANA's page on names of time zones.
 """
@@ -17,7 +17,7 @@ from kube.api.validation_base.metadata import validate_object_meta, validate_obj
 from kube.apimachinery import names
 
 NAME_MAX: Final = 52
-"""The names of the jobs are 11 characters longer: ``-`` and the minute at which the job was due."""
+"""Leaves room for the 11-character suffix of Job names: ``-`` and the scheduled time in minutes."""
 _ZONE_PART: Final = re.compile(r"[A-Za-z.\-_0-9+]{1,14}")
 _CONCURRENCY: Final = ("Allow", "Forbid", "Replace")
 

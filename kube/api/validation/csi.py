@@ -1,4 +1,4 @@
-"""The rules of CSIDrivers, CSINodes and CSIStorageCapacities.
+"""Validates CSIDrivers, CSINodes and CSIStorageCapacities.
 
 Source of the semantics: pkg/apis/storage/validation; KEP-2047 (token requests), KEP-1472 (capacity), KEP-4876 (mutable
 allocatable count).
@@ -82,7 +82,7 @@ def validate_csi_node(node: storage_v1.CSINode, field: Field) -> None:
 
 
 def validate_csi_node_update(new: storage_v1.CSINode, old: storage_v1.CSINode, field: Field) -> None:
-    """An update may only change the number of volumes of a driver that stays on the node."""
+    """For a driver that is already on the node, an update may only change the allocatable volume count."""
     validate_object_meta_update(new.metadata, old.metadata, field)
     validate_csi_node(new, field)
     for before in old.spec.drivers:

@@ -1,4 +1,4 @@
-"""The rules of DaemonSets.
+"""Validates DaemonSets.
 
 Source of the semantics: pkg/apis/apps/validation, pkg/registry/apps/daemonset/strategy.go, KEP-1591 (maxSurge).
 """

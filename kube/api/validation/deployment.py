@@ -1,4 +1,4 @@
-"""The rules of Deployments and ReplicaSets.
+"""Validates Deployments and ReplicaSets.
 
 Source of the semantics: pkg/apis/apps/validation, pkg/registry/apps/{deployment,replicaset}/strategy.go.
 """

@@ -1,4 +1,4 @@
-"""The fields that ResourceClaims, DeviceClasses and ResourceSlices have in common.
+"""Validates the fields that ResourceClaims, DeviceClasses and ResourceSlices have in common.
 
 Source of the semantics: pkg/apis/resource/validation (validation.go); KEP-4381.
 """
@@ -46,7 +46,9 @@ def validate_list(
     most: int,
     key: Callable[[T], Hashable] | None = None,
 ) -> None:
-    """Check all elements, and then that no two have the same ``key``. Too long a list has only this error."""
+    """Validates each element and checks that ``key`` is unique. If the list is too long, reports only that
+    error.
+    """
     if len(values) > most:
         field.too_many(len(values), most)
         return
@@ -69,7 +71,7 @@ def validate_pool_name(name: str, field: Field) -> None:
 
 
 def validate_qualified_name(name: str, field: Field) -> None:
-    """An identifier, which may follow a domain and a slash."""
+    """Requires a C identifier with an optional ``domain/`` prefix."""
     domain, slash, identifier = name.partition("/")
     if not slash:
         _validate_identifier(name, field)
@@ -120,7 +122,7 @@ def validate_effect(effect: str, field: Field) -> None:
 
 
 def validate_binding(device: Any, field: Field) -> None:
-    """The conditions that a device sets before or instead of its use. ``device`` can be an allocated one."""
+    """Validates the binding conditions and binding failure conditions of a device or an allocation result."""
     wanted, failures = device.binding_conditions, device.binding_failure_conditions
     for_wanted, for_failures = field.child("bindingConditions"), field.child("bindingFailureConditions")
     for conditions, at in ((wanted, for_wanted), (failures, for_failures)):

@@ -1,4 +1,4 @@
-"""The expressions in CEL that select devices, compiled and limited in cost.
+"""Compiles CEL device selectors and checks their estimated cost.
 
 Source of the semantics: k8s.io/dynamic-resource-allocation/cel (compile.go); KEP-4381.
 """
@@ -25,7 +25,9 @@ _MOST_ENTRIES: Final = 32
 
 
 class _AnyName(dict[str, Member]):
-    """The fields of a map whose values all have the same greatest length, which cost estimates look up by name."""
+    """A field table that returns the same type for any name, so that cost estimation can look up any map
+    key.
+    """
 
     def __init__(self, value: Type) -> None:
         super().__init__()
@@ -40,7 +42,7 @@ def _text(length: int) -> Type:
 
 
 def _by_domain(value: Type, fields: Mapping[str, Member] | None = None) -> Type:
-    """Maps domains to the names in them, and those to values."""
+    """Returns the CEL type of a nested map: domain -> name -> value."""
     names = Type(Kind.MAP, "map", (_text(32), value), fields=fields, max_elements=_MOST_ENTRIES)
     return Type(Kind.MAP, "map", (_text(63), names), max_elements=_MOST_ENTRIES)
 

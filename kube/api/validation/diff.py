@@ -1,4 +1,4 @@
-"""The difference between two values of an API type, for the messages about immutable specs.
+"""Formats a diff of two API values for error messages about immutable specs.
 
 Upstream prints the values as indented JSON and compares the lines (k8s.io/apimachinery/pkg/util/diff).
 """
@@ -15,15 +15,15 @@ from kube.apimachinery.gofmt import json_text
 
 _CONTEXT: Final = 3
 _MOST: Final = 2_000
-"""The most lines that are compared, because the time can grow with their square."""
+"""The maximum number of lines to compare, because diffing can take quadratic time."""
 
 _FIRST_LINE: Final = re.compile(r"([-+])(\d+)")
 
 
 def diff(old: Any, new: Any) -> str:
-    """The differing lines with three equal ones around them, or "" if the values are equal.
+    """Returns a unified diff with three lines of context, or an empty string if the values are equal.
 
-    Of long values, only a part is compared, which begins at the first difference.
+    For long values, only a window that starts at the first difference is compared.
     """
     before, after, start = _lines(old), _lines(new), 0
     if len(before) + len(after) > _MOST:
@@ -36,7 +36,7 @@ def diff(old: Any, new: Any) -> str:
 
 
 def _moved(header: str, by: int) -> str:
-    """The header ``@@ -1,7 +1,7 @@`` of some differing lines, with other line numbers."""
+    """Adds ``by`` to the line numbers in a hunk header such as ``@@ -1,7 +1,7 @@``."""
     return _FIRST_LINE.sub(lambda match: f"{match[1]}{int(match[2]) + by}", header)
 
 

@@ -1,4 +1,4 @@
-"""The rules of EndpointSlices.
+"""Validates EndpointSlices.
 
 Source of the semantics: pkg/apis/discovery/validation, KEP-752, KEP-2433 (hints).
 """
@@ -76,7 +76,7 @@ def _is_sound(address: str, family: str) -> bool:
 
 
 def _validate_address(address: str, family: str, field: Field, addresses: Field) -> None:
-    """``addresses`` is the list around ``field``, where upstream reports an address of the other family."""
+    """``addresses`` is the parent list of ``field``. Upstream reports a wrong IP family on the list."""
     match family:
         case "IPv4" | "IPv6":
             complaints = (

@@ -1,4 +1,4 @@
-"""The rule of domain-prefixed paths: ``acme.io/foo``.
+"""Validates domain-prefixed paths such as ``acme.io/foo``.
 
 Source of the semantics: k8s.io/apimachinery/pkg/util/validation (IsDomainPrefixedPath).
 """

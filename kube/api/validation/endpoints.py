@@ -1,4 +1,4 @@
-"""The rules of Endpoints.
+"""Validates Endpoints.
 
 Source of the semantics: pkg/apis/core/validation.
 """

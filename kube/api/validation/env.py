@@ -1,4 +1,4 @@
-"""The rules of environment variables and of references to an object's own fields (the downward API).
+"""Validates environment variables and downward API field references.
 
 Source of the semantics: pkg/apis/core/validation, KEP-4369 (names), KEP-3721 (env files).
 """
@@ -55,7 +55,7 @@ _BYTE_DIVISORS: Final = ("1", *(f"1{unit}" for unit in "kMGTPE"), *(f"1{unit}i" 
 
 
 def validate_env(variables: Sequence[v1.EnvVar], volumes: Mapping[str, v1.Volume], field: Field) -> None:
-    """``volumes`` are the pod's, by name."""
+    """``volumes`` maps the pod's volume names to its volumes."""
     for variable_field, variable in field.each(variables):
         if not variable.name:
             variable_field.child("name").required()
@@ -90,13 +90,13 @@ def _validate_source(source: v1.EnvVarSource, value: str, field: Field) -> None:
 
 
 def split_subscript(field_path: str) -> tuple[str, str] | None:
-    """The path and the subscript of ``metadata.labels['app']``, or None if there is no subscript."""
+    """Splits ``metadata.labels['app']`` into path and subscript. Returns None if there is no subscript."""
     path, bracket, subscript = field_path.removesuffix("']").partition("['")
     return (path, subscript) if field_path.endswith("']") and bracket and path else None
 
 
 def validate_field_ref(selector: v1.ObjectFieldSelector, fields: tuple[str, ...], field: Field) -> None:
-    """A reference to one of ``fields``, or to a label or annotation by subscript."""
+    """Requires a reference to one of ``fields``, or to a label or annotation by subscript."""
     api_version, field_path = selector.api_version, selector.field_path
     if api_version == "v1" and field_path in fields:
         return
@@ -171,7 +171,7 @@ def _validate_file_key_ref(selector: v1.FileKeySelector, field: Field) -> None:
 
 
 def _validate_file_volume(name: str, volumes: Mapping[str, v1.Volume], field: Field) -> None:
-    """Files with variables must be in a volume of the type emptyDir."""
+    """Requires that an env file is in an emptyDir volume."""
     at = field.child("fileKeyRef", "volumeName")
     if name not in volumes:
         at.not_found(name)

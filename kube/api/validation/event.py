@@ -1,4 +1,4 @@
-"""The rules of Events.
+"""Validates Events.
 
 Both core/v1 and events.k8s.io/v1 write the same stored kind, and the newer API has stricter rules.
 
@@ -22,14 +22,16 @@ _UNMATCHED: Final = "does not match event.namespace"
 
 
 def validate_event(event: Event, field: Field) -> None:
-    """An event that is created through core/v1. Any path segment can be its name."""
+    """Validates an Event created through core/v1, where any valid path segment is allowed as the name."""
     _validate_content(event, _COMPONENT, field)
     if not field.errors:
         validate_object_meta(event.metadata, True, names.path_segment_name, field, any_finalizer=True)
 
 
 def _validate_content(event: Event, reporter: str, field: Field) -> None:
-    """The rules of every event. ``reporter`` is this version's field for the reporting component."""
+    """Runs the checks common to both Event APIs. ``reporter`` is the name of the reporting component's
+    field.
+    """
     about, namespace = event.involved_object.namespace, event.metadata.namespace
     if event.event_time is None:
         matches = namespace == about or (not about and namespace in ("", "default"))
@@ -64,7 +66,7 @@ def validate_event_update(new: Event, old: Event, field: Field) -> None:
 
 
 def validate_new_event(event: Event, field: Field) -> None:
-    """An event that is created through events.k8s.io/v1."""
+    """Validates an Event created through events.k8s.io/v1."""
     _validate_content(event, _CONTROLLER, field)
     validate_object_meta(event.metadata, True, names.name_is_dns_subdomain, field)
     _validate_series(event, field)
@@ -107,7 +109,7 @@ _IMMUTABLE: Final = (
 
 
 def validate_new_event_update(new: Event, old: Event, field: Field) -> None:
-    """An event that is updated through events.k8s.io/v1. Only its series may change."""
+    """Validates an Event update through events.k8s.io/v1. Only the series may change."""
     _validate_content(new, _CONTROLLER, field)
     validate_object_meta_update(new.metadata, old.metadata, field)
     if new.series != old.series:

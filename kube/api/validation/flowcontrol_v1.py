@@ -1,4 +1,4 @@
-"""The rules of FlowSchemas and PriorityLevelConfigurations.
+"""Validates FlowSchemas and PriorityLevelConfigurations.
 
 Source of the semantics: pkg/apis/flowcontrol/validation, KEP-1040 (priority and fairness; shuffle sharding).
 """
@@ -76,7 +76,7 @@ def _validate_policy_rules(rules: flowcontrol_v1.PolicyRulesWithSubjects, field:
 
 
 def _validate_subject(subject: flowcontrol_v1.Subject, field: Field) -> None:
-    """A subject has the one field that belongs to its kind."""
+    """Requires that only the field matching the subject's kind is set."""
     fields: dict[str, tuple[str, Any]] = {
         "ServiceAccount": ("serviceAccount", subject.service_account),
         "User": ("user", subject.user),
@@ -111,7 +111,9 @@ def _validate_service_account(account: flowcontrol_v1.ServiceAccountSubject, fie
 
 
 def _validate_list(values: Sequence[str], missing: str, others: str, field: Field) -> bool:
-    """Whether there are values without a wildcard, which can be validated one by one."""
+    """Checks that the list is not empty and that ``*`` stands alone. Returns True if its items need
+    validation.
+    """
     if not values:
         field.required(missing)
         return False
@@ -227,7 +229,9 @@ def _validate_response(response: flowcontrol_v1.LimitResponse, field: Field) -> 
 
 
 def _validate_queuing(queuing: flowcontrol_v1.QueuingConfiguration, field: Field) -> None:
-    """The queues of a flow, its hand, are chosen with 60 bits of a hash. That must be enough for all possible hands."""
+    """Shuffle sharding picks a flow's queues from 60 bits of a hash, which limits ``queues`` and
+    ``handSize``.
+    """
     queues, hand = queuing.queues, queuing.hand_size
     if queuing.queue_length_limit <= 0:
         field.child("queueLengthLimit").invalid(queuing.queue_length_limit, "must be positive")

@@ -1,4 +1,4 @@
-"""The rules of numbers that may be percentages: maxSurge, maxUnavailable, minAvailable.
+"""Validates int-or-percent fields: maxSurge, maxUnavailable and minAvailable.
 
 Source of the semantics: pkg/apis/apps/validation (ValidatePositiveIntOrPercent, IsNotMoreThan100Percent).
 """
@@ -17,12 +17,12 @@ def validate_positive_int_or_percent(value: int | str, field: Field) -> None:
 
 
 def percent_value(value: int | str) -> int | None:
-    """The number before the percent sign, or None if the value is not a percentage."""
+    """Returns the number before the percent sign, or None if the value is not a percentage."""
     return None if isinstance(value, int) or names.percent(value) else int(value[:-1])
 
 
 def int_or_percent_value(value: int | str) -> int:
-    """The number of either form, or 0 if the text is neither."""
+    """Returns the numeric value of an integer or a percentage, or 0 if the string is invalid."""
     if isinstance(value, int):
         return value
     share = percent_value(value)

@@ -1,4 +1,4 @@
-"""The rules of Jobs: their spec, its generated selector, and what an update may change.
+"""Validates Jobs: the spec, the generated selector, and which fields an update may change.
 
 Source of the semantics: pkg/apis/batch/validation, pkg/registry/batch/job/strategy.go; KEP-2926 and KEP-5440 (what may
 change while a job is suspended), KEP-3715 (elastic indexed jobs), KEP-3850, KEP-4368 (managedBy).
@@ -25,7 +25,7 @@ from kube.apimachinery import names
 MAX_PARALLELISM: Final = 100_000
 MAX_FAILED_INDEXES: Final = 100_000
 COMPLETIONS_SOFT_LIMIT: Final = 100_000
-"""Jobs with more completions and with limits per index have lower limits for other fields."""
+"""Above this many completions, a Job with backoffLimitPerIndex has stricter limits on other fields."""
 _MANY_COMPLETIONS_LIMIT: Final = 10_000
 _MANAGED_BY_MAX: Final = 63
 _MODES: Final = ("NonIndexed", job_policies.INDEXED)
@@ -36,7 +36,7 @@ _NOT_INDEXED: Final = "requires indexed completion mode"
 
 
 def validate_job(job: Job, field: Field, old: Job | None = None) -> None:
-    """``old`` is the stored job that ``job`` is to replace."""
+    """On an update, ``old`` is the stored Job."""
     validate_object_meta(job.metadata, True, names.name_is_dns_subdomain, field)
     prefixed = old is None or all(label in old.spec.template.metadata.labels for label in _GENERATED_LABELS)
     _validate_generated_selector(job, prefixed, field)
@@ -83,7 +83,7 @@ def _validate_spec(spec: JobSpec, old: Job | None, field: Field) -> None:
 
 
 def validate_job_spec(spec: JobSpec, accepted: PodTemplateSpec | None, field: Field) -> None:
-    """The spec of a Job, or of the template of a CronJob, without its selector."""
+    """Validates the spec of a Job or of a CronJob's job template, except for the selector."""
     field.counters(
         spec,
         "parallelism",
@@ -193,7 +193,9 @@ def _validate_completions(new: JobSpec, old: JobSpec, field: Field) -> None:
 
 
 def _allow_while_suspended(new: PodTemplateSpec, old: Job, features: Features) -> PodTemplateSpec:
-    """The old template with the new values of those fields that may change at this time."""
+    """Returns the old template with the new values of the fields that may change while the Job is
+    suspended.
+    """
     is_stopped = not old.status.active and (old.status.start_time is None or is_true(old.status, "Suspended"))
     template = old.spec.template
     if not old.spec.suspend:

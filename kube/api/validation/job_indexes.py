@@ -1,4 +1,4 @@
-"""Lists of the indexes of a Job: ``1,3-5,7``.
+"""Parses the index lists of an Indexed Job, such as ``1,3-5,7``.
 
 Source of the semantics: pkg/apis/batch/validation, KEP-2214 (indexed jobs), KEP-3850 (backoff per index).
 """
@@ -14,11 +14,11 @@ _NUMBER: Final = re.compile(r"[+-]?[0-9]+")
 
 
 class IndexesError(ValueError):
-    """A malformed list of indexes. The message names the fault."""
+    """Raised for a malformed index list."""
 
 
 def count_indexes(text: str, completions: int) -> int:
-    """The number of indexes in the list. Raises IndexesError."""
+    """Returns the number of indexes in the list. Raises IndexesError if the list is malformed."""
     total, last = 0, None
     for interval in text.split(",") if text else ():
         first, end = _parse_interval(interval, completions)
@@ -52,7 +52,7 @@ def _parse_index(text: str, completions: int) -> int:
 
 
 def overlap(completed: str, failed: str, completions: int) -> int | None:
-    """The first index that is in both lists. Malformed intervals are ignored."""
+    """Returns the first index that is in both lists, or None. Malformed intervals are ignored."""
     ends = _sound_intervals(failed, completions)
     for first, end in _sound_intervals(completed, completions):
         for other_first, other_end in ends:

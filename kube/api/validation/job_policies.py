@@ -1,4 +1,4 @@
-"""The rules of a Job's pod failure policy, success policy and pod replacement policy.
+"""Validates a Job's pod failure policy, success policy and pod replacement policy.
 
 Source of the semantics: pkg/apis/batch/validation; KEP-3329, KEP-3998, KEP-3939.
 """

@@ -1,7 +1,6 @@
-"""The rules of a Job's status: counters, indexes and conditions.
+"""Validates a Job's status: counters, indexes and conditions.
 
-Most rules only apply to an update that changes the fields which they are about. So a stored status can always
-be written again.
+Most checks run only if the update changes the fields involved, so an unchanged status is always accepted.
 
 Source of the semantics: pkg/apis/batch/validation, pkg/registry/batch/job/strategy.go
 (getStatusValidationOptions).
@@ -103,7 +102,7 @@ def _validate_outcome(job: Job, changed: set[str], field: Field) -> None:
             field.child("completionTime").invalid(end, detail)
         if end is None and complete:
             field.child("completionTime").required("completionTime is required for Complete jobs")
-    # Times are strings in one format, so they can be compared as text.
+    # Timestamps have a fixed format, so they can be compared as strings.
     if changed & {"start", "completion"} and start is not None and end is not None and end < start:
         field.child("completionTime").invalid(end, "must be equal to or after `startTime`")
     if changed & {"failed", "failed indexes"} and failed and not is_true(status, _FAILURE_TARGET):

@@ -1,4 +1,4 @@
-"""The rules of LimitRanges.
+"""Validates LimitRanges.
 
 Source of the semantics: pkg/apis/core/validation; the API page "Limit Ranges".
 """
@@ -78,7 +78,7 @@ def _validate_item(item: LimitRangeItem, field: Field) -> None:
 def _validate_order(
     item: LimitRangeItem, name: str, field: Field, default: Quantity | None, default_request: Quantity | None
 ) -> None:
-    """Min <= default request <= default <= max."""
+    """Checks that min <= default request <= default <= max."""
     least, most = item.min.get(name), item.max.get(name)
     minimum, maximum = (least, "min value"), (most, "max value")
     request = (default_request, "default request value")

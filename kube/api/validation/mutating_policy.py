@@ -1,4 +1,4 @@
-"""The rules of MutatingAdmissionPolicies and their bindings.
+"""Validates MutatingAdmissionPolicies and their bindings.
 
 Source of the semantics: pkg/apis/admissionregistration/validation, KEP-3962.
 """
@@ -45,7 +45,7 @@ def _validate_spec(
 
 
 def _validate_mutation(mutation: admission.Mutation, expressions: Expressions, field: Field) -> None:
-    """A mutation has the patch that belongs to its type, and no other."""
+    """Requires that only the patch field matching ``patchType`` is set."""
     kind = mutation.patch_type
     field.child("patchType").one_of(kind, tuple(_PATCH_TYPES))
     if kind not in _PATCH_TYPES:

@@ -1,4 +1,4 @@
-"""The rules of Namespaces, of their status and of the finalize subresource.
+"""Validates Namespaces and their status and finalize subresources.
 
 Source of the semantics: pkg/apis/core/validation; the API page "Namespaces".
 """

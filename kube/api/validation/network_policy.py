@@ -1,4 +1,4 @@
-"""The rules of NetworkPolicies.
+"""Validates NetworkPolicies.
 
 Source of the semantics: pkg/apis/networking/validation, KEP-2079 (endPort), KEP-4858 (strict CIDRs).
 """
@@ -107,7 +107,7 @@ Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 
 def _network(text: str) -> Network | None:
-    """The network of a CIDR in any spelling, or None if it is not a CIDR."""
+    """Parses a CIDR, canonical or not. Returns None if it is invalid."""
     prefix, _, length = text.partition("/")
     address = checks.parse_ip(prefix)
     if address is None or not (length.isascii() and length.isdigit()):

@@ -1,4 +1,4 @@
-"""The rules of the networking kinds, by type."""
+"""Maps each networking.k8s.io/v1 type to its validation rules."""
 
 from __future__ import annotations
 

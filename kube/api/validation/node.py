@@ -1,4 +1,4 @@
-"""The rules of Nodes.
+"""Validates Nodes.
 
 Source of the semantics: pkg/apis/core/validation; the API page "Nodes".
 """
@@ -29,7 +29,7 @@ _NO_FEATURE: Final = (
 
 
 class _Address(msgspec.Struct, frozen=True, rename="pascal"):
-    """How upstream prints a node address."""
+    """A node address, with the field names that upstream uses in error messages."""
 
     type: str
     address: str
@@ -58,7 +58,7 @@ def _validate_resources(node: Node, field: Field) -> None:
 
 
 def _validate_features(features: Sequence[str], field: Field) -> None:
-    """The names of features are sorted and unique."""
+    """Requires feature names to be well formed, sorted and unique."""
     for i, feature in enumerate(features):
         if len(feature) > DNS1123_SUBDOMAIN_MAX:
             detail = f"must be no more than {DNS1123_SUBDOMAIN_MAX} characters"

@@ -1,4 +1,4 @@
-"""The rules of RuntimeClasses.
+"""Validates RuntimeClasses.
 
 Source of the semantics: pkg/apis/node/validation, KEP-585, KEP-688 (overhead).
 """

@@ -1,4 +1,4 @@
-"""The rules of PersistentVolumes.
+"""Validates PersistentVolumes.
 
 Source of the semantics: pkg/apis/core/validation; the API page "Persistent Volumes"; KEP-3751.
 """
@@ -30,7 +30,7 @@ _SOURCES: Final = (
     *("quobyte", "cephfs", "iscsi", "cinder", "fc", "flex_volume", "azure_file", "vsphere_volume"),
     *("photon_persistent_disk", "portworx_volume", "azure_disk", "scale_io", "local", "storageos", "csi"),
 )
-"""In upstream's order: only the first source that is given is validated."""
+"""The order matches upstream's, because only the first source that is set gets validated."""
 _VALIDATORS: Final[Mapping[str, checks.Validator]] = {
     **volume_sources.SHARED,
     "local": volume_sources.validate_local,

@@ -1,4 +1,4 @@
-"""The rules of PersistentVolumeClaims, and of the claim templates inside pods.
+"""Validates PersistentVolumeClaims and the PVC templates in pods.
 
 Source of the semantics: pkg/apis/core/validation, KEP-1790 (recovery from a failed expansion), KEP-3751 (volume
 attributes classes).
@@ -128,7 +128,9 @@ def _mask_storage_class(
     changed: v1.PersistentVolumeClaimSpec,
     field: Field,
 ) -> v1.PersistentVolumeClaimSpec:
-    """The class may move from the beta annotation to the field, or be set for the first time."""
+    """Masks the allowed storage class changes: setting it for the first time, or moving it from the beta
+    annotation.
+    """
     given, was = (
         new.metadata.annotations.get(STORAGE_CLASS),
         old.metadata.annotations.get(STORAGE_CLASS),

@@ -1,4 +1,4 @@
-"""The rules of pods, templates of pods, bindings and log requests.
+"""Validates Pods, PodTemplates, Bindings and PodLogOptions.
 
 Source of the semantics: pkg/apis/core/validation; KEP-277 (ephemeral containers), KEP-3838 (gated pods).
 """
@@ -49,7 +49,7 @@ _UPDATABLE: Final = (
 
 
 def validate_metadata_and_spec(pod: v1.Pod, field: Field) -> None:
-    """The rules for every write of a pod."""
+    """Runs the checks common to creating and updating a pod."""
     metadata, spec = pod.metadata, pod.spec
     validate_object_meta(metadata, True, names.name_is_dns_subdomain, field)
     if metadata.annotations:
@@ -69,7 +69,9 @@ def _validate_spec(spec: v1.PodSpec, metadata: ObjectMeta, field: Field) -> None
 
 @once_for_equals
 def _is_sound(spec: v1.PodSpec, features: Features) -> bool:
-    """Whether the spec is valid in a pod of any name. The claims of ephemeral volumes are named after their pod."""
+    """Returns whether the spec is valid for any pod name. The PVC name of an ephemeral volume depends on the
+    pod name.
+    """
     if any(volume.ephemeral is not None for volume in spec.volumes):
         return False
     return is_sound(_validate_spec, spec, _NO_METADATA, features=features)
@@ -122,7 +124,7 @@ def validate_pod_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
 
 
 def _validate_images(new: Sequence[v1.Container], old: Sequence[v1.Container], field: Field) -> bool:
-    """Whether the number of containers is unchanged, so that they can be compared one by one."""
+    """Validates the updated images. Returns False if containers were added or removed."""
     if len(new) != len(old):
         field.forbidden("pod updates may not add or remove containers")
         return False
@@ -150,7 +152,7 @@ def _validate_deadline(new: v1.PodSpec, old: v1.PodSpec, field: Field) -> bool:
 
 
 def _mask_updatable(new: v1.PodSpec, old: v1.PodSpec) -> v1.PodSpec:
-    """The new spec with the old values of those fields that may change."""
+    """Returns the new spec with its mutable fields reset to the old values."""
     seconds = new.termination_grace_period_seconds
     if (old.termination_grace_period_seconds or 0) < 0 and seconds == 1:
         seconds = old.termination_grace_period_seconds
@@ -170,7 +172,9 @@ def _with_images_of(new: Sequence[v1.Container], old: Sequence[v1.Container]) ->
 
 
 def _mask_gated(masked: v1.PodSpec, old: v1.PodSpec, field: Field) -> v1.PodSpec:
-    """Until a gated pod is scheduled, its node selector and affinity may become stricter."""
+    """Validates and masks the node selector and node affinity, which may become stricter while a pod is
+    gated.
+    """
     if masked.node_selector != old.node_selector:
         validate_node_selector_mutation(masked.node_selector, old.node_selector, field.child("nodeSelector"))
         masked = replace(masked, node_selector=old.node_selector)
@@ -186,7 +190,7 @@ def _mask_gated(masked: v1.PodSpec, old: v1.PodSpec, field: Field) -> v1.PodSpec
 
 
 def validate_ephemeral_containers_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
-    """The ephemeralcontainers subresource: containers may be added, never changed or removed."""
+    """Validates an update of the ephemeralcontainers subresource, which may only add containers."""
     if is_mirror_pod(old):
         field.forbidden("static pods do not support ephemeral containers")
         return
@@ -213,7 +217,7 @@ def validate_binding(binding: v1.Binding, field: Field) -> None:
         target.child("name").invalid(binding.target.name, *complaints)
     if not binding.target.name:
         target.child("name").required()
-    metadata = binding.metadata  # its annotations and labels are copied to the pod
+    metadata = binding.metadata  # A Binding's annotations and labels are copied to the pod.
     if metadata.annotations:
         validate_annotations(metadata.annotations, field.child("metadata", "annotations"))
     if metadata.labels:

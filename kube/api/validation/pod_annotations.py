@@ -1,4 +1,4 @@
-"""The rules of annotations that mean something on pods.
+"""Validates well-known pod annotations.
 
 Source of the semantics: pkg/apis/core/validation, KEP-2255 (deletion cost).
 """

@@ -1,4 +1,4 @@
-"""The rules of the pods/resize subresource, which changes the cpu and memory of running containers and pods.
+"""Validates the pods/resize subresource, which changes the CPU and memory of running containers and pods.
 
 Source of the semantics: pkg/apis/core/validation, KEP-1287, KEP-5419 (pod level).
 """
@@ -98,7 +98,7 @@ def _validate_order(
 
 
 def _validate_containers(new: v1.PodSpec, old: v1.PodSpec, masked: v1.PodSpec, field: Field) -> None:
-    """``masked`` is the new spec with the old cpu and memory."""
+    """``masked`` is the new spec with CPU and memory reset to the old values."""
     for name, afters, befores in (
         ("initContainers", new.init_containers, old.init_containers),
         ("containers", new.containers, old.containers),
@@ -136,8 +136,8 @@ def _validate_kept(
 def _mask_pod_level(
     new: v1.ResourceRequirements | None, old: v1.ResourceRequirements | None, field: Field
 ) -> v1.ResourceRequirements | None:
-    """The new requirements of the whole pod with the old cpu and memory. None if the pod had no requirements
-    before, and the new ones are only about cpu and memory.
+    """Returns the new pod-level resources with CPU and memory reset to the old values. Returns None if the
+    old pod had no pod-level resources and the update adds only CPU and memory.
     """
     at = field.child("resources")
     if new is None:
@@ -166,6 +166,6 @@ def _mask_requirements(new: v1.ResourceRequirements, old: v1.ResourceRequirement
 
 
 def _mask_list(new: Mapping[str, Quantity], old: Mapping[str, Quantity]) -> Mapping[str, Quantity]:
-    """The new list with the old cpu and memory."""
+    """Returns the new resource list with CPU and memory reset to the old values."""
     kept = {name: quantity for name, quantity in new.items() if name not in _RESIZABLE}
     return {**kept, **{name: old[name] for name in _RESIZABLE if name in old}}

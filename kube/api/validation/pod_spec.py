@@ -1,4 +1,4 @@
-"""The rules of a pod's spec, which also apply to the templates in controllers.
+"""Validates pod specs, including those in the templates of workloads.
 
 Source of the semantics: pkg/apis/core/validation; the API page "Pod".
 """
@@ -59,7 +59,7 @@ def validate_pod_template_spec(template: v1.PodTemplateSpec, field: Field) -> No
 
 
 def validate_pod_spec(spec: v1.PodSpec, meta: ObjectMeta | None, field: Field) -> None:
-    """``meta`` is the pod's metadata, None for a template: some rules hold for pods only."""
+    """``meta`` is the pod's metadata, or None for a template, which skips the pod-only checks."""
     if spec.termination_grace_period_seconds is None:
         field.child("terminationGracePeriodSeconds").required()
     pod = PodContext.of(spec, validate_volumes(spec.volumes, meta, field.child("volumes")))
@@ -195,7 +195,7 @@ def _validate_claim_reference(claim: v1.PodResourceClaim, field: Field) -> None:
 
 
 def _validate_host_network_ports(spec: v1.PodSpec, is_pod: bool, field: Field) -> None:
-    """On the host's network, a pod's ports are the host's. A template may leave them to be defaulted."""
+    """With hostNetwork, hostPort must equal containerPort. A template may leave hostPort unset."""
     for container_field, container in field.each(spec.containers):
         for port_field, port in container_field.child("ports").each(container.ports):
             if (is_pod or port.host_port) and port.host_port != port.container_port:

@@ -1,4 +1,4 @@
-"""The rules of updates to a pod's status.
+"""Validates pod status updates.
 
 Source of the semantics: pkg/apis/core/validation; KEP-753 (sidecars).
 """
@@ -37,7 +37,7 @@ def validate_pod_status_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
             at.forbidden("may not be set on pods that are already bound to a node")
     if status.observed_generation < 0:
         field.child("status", "observedGeneration").invalid(status.observed_generation, _NEGATIVE)
-    if before.qos_class:  # a pod from a dump may lack it, and its kubelet could never write a status
+    if before.qos_class:  # A pod restored from a dump may lack qosClass, so allow setting it.
         field.child("status", "qosClass").immutable(status.qos_class, before.qos_class)
     _validate_transitions(new, old, field.child("status"))
     if status.resource_claim_statuses:
@@ -65,17 +65,17 @@ def _validate_conditions(conditions: Sequence[v1.PodCondition], field: Field) ->
 
 @once_for_equals
 def _are_sound_conditions(conditions: Sequence[v1.PodCondition]) -> bool:
-    """Pods that start together on one kubelet share their conditions."""
+    """The result is cached, because pods that start together on a kubelet have identical conditions."""
     return is_sound(_validate_conditions, conditions)
 
 
 def _validate_transitions(new: v1.Pod, old: v1.Pod, field: Field) -> None:
-    """A container that has terminated for good may not run again."""
+    """Rejects a status that restarts a terminated container against its restart policy."""
     spec, after, before = old.spec, new.status, old.status
     if not (
         before.container_statuses or before.init_container_statuses or before.ephemeral_container_statuses
     ):
-        return  # no container has run
+        return  # No container has run yet.
     for name, now, then, containers in (
         ("containerStatuses", after.container_statuses, before.container_statuses, spec.containers),
         (
@@ -104,7 +104,9 @@ def _may_go_on(
     containers: Sequence[v1.Container],
     spec: v1.PodSpec,
 ) -> bool:
-    """Whether a terminated container may have its new state. ``containers`` is empty for ephemeral ones."""
+    """Returns whether a terminated container's new state is allowed. ``containers`` is empty for ephemeral
+    containers.
+    """
     found = next((each for each in now if each.name == status.name), None)
     if found is None or found.state.terminated is not None:
         return True
@@ -127,7 +129,7 @@ def _validate_host_ips(new: v1.PodStatus, old: v1.PodStatus, field: Field) -> No
 
 
 def _validate_ips(addresses: Sequence[str], before: Collection[str], field: Field) -> None:
-    """Addresses that are already stored may stay, in any spelling."""
+    """Addresses that are already stored are accepted even if they are not in canonical form."""
     for at, address in field.each(addresses):
         if address not in before:
             at.check(address, checks.legacy_ip(field))

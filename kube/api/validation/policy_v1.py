@@ -1,4 +1,4 @@
-"""The rules of PodDisruptionBudgets.
+"""Validates PodDisruptionBudgets.
 
 Source of the semantics: pkg/apis/policy/validation, KEP-85, KEP-3017 (unhealthyPodEvictionPolicy).
 """

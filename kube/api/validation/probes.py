@@ -1,4 +1,4 @@
-"""The rules of probes and lifecycle hooks, and of the actions that both are made of.
+"""Validates probes, lifecycle hooks and their handlers.
 
 Source of the semantics: pkg/apis/core/validation, KEP-3960 (sleep), KEP-4960 (stop signals).
 """
@@ -17,7 +17,7 @@ _SCHEMES: Final = ("HTTP", "HTTPS")
 
 
 def validate_liveness_probe(probe: v1.Probe, grace_period: int | None, field: Field) -> None:
-    """Startup probes have the same rules."""
+    """Validates a liveness or startup probe."""
     _validate_probe(probe, grace_period, field)
     if probe.success_threshold != 1:
         field.child("successThreshold").invalid(probe.success_threshold, "must be 1")
@@ -51,7 +51,7 @@ def validate_lifecycle(lifecycle: v1.Lifecycle, grace_period: int | None, os_nam
 def _validate_handler(
     handler: v1.Probe | v1.LifecycleHandler, grace_period: int | None, field: Field
 ) -> None:
-    """A handler has one action. If there are several, only the first is validated."""
+    """Requires exactly one action. If several are set, only the first is validated."""
     own = "grpc" if isinstance(handler, v1.Probe) else "sleep"
     given = field.given(handler, "exec", "http_get", "tcp_socket", own)
     if not given:

@@ -1,4 +1,4 @@
-"""The rules of volumes that project objects into files: Secrets, ConfigMaps, the downward API, tokens, certificates.
+"""Validates volumes that project Secrets, ConfigMaps, the downward API, tokens or certificates into files.
 
 Source of the semantics: pkg/apis/core/validation; the API page "Projected Volumes"; KEP-3257, KEP-4317.
 """
@@ -81,7 +81,9 @@ def validate_projected(source: v1.ProjectedVolumeSource, field: Field) -> None:
 
 @memoize(256)
 def _is_sound(source: v1.ProjectedVolumeSource) -> bool:
-    """Whether a projected volume is valid. Nearly all pods have the same one, with a token."""
+    """Returns whether a projected volume is valid. Cached, because nearly all pods have the same token
+    volume.
+    """
     return is_sound(_validate_sources, source)
 
 

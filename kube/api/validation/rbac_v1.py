@@ -1,4 +1,4 @@
-"""The rules of roles and bindings.
+"""Validates RBAC roles and bindings.
 
 Source of the semantics: pkg/apis/rbac/validation.
 """
@@ -20,7 +20,9 @@ from kube.apimachinery import names
 
 GROUP: Final = "rbac.authorization.k8s.io"
 MAX_SUBJECTS: Final = 5_000
-"""Upstream has no limit. The authorizer learns all subjects of a binding at once, while other requests wait."""
+"""Upstream has no such limit. The authorizer indexes a binding's subjects in one step, which blocks other
+requests.
+"""
 
 
 Binding = rbac_v1.RoleBinding | rbac_v1.ClusterRoleBinding
@@ -62,7 +64,7 @@ def validate_policy_rule(rule: rbac_v1.PolicyRule, namespaced: bool, field: Fiel
 
 
 def validate_binding(binding: Binding, field: Field, *, stored: int = 0) -> None:
-    """``stored`` is the number of subjects that the binding has now."""
+    """``stored`` is the number of subjects in the stored binding."""
     namespaced = isinstance(binding, rbac_v1.RoleBinding)
     validate_object_meta(binding.metadata, namespaced, names.path_segment_name, field)
     kinds = ("Role", "ClusterRole") if namespaced else ("ClusterRole",)
@@ -87,7 +89,7 @@ def _validate_role_ref(ref: rbac_v1.RoleRef, kinds: tuple[str, ...], field: Fiel
 def _validate_subjects(
     subjects: Sequence[rbac_v1.Subject], namespaced: bool, field: Field, stored: int
 ) -> None:
-    if len(subjects) > max(MAX_SUBJECTS, stored):  # older releases had no limit
+    if len(subjects) > max(MAX_SUBJECTS, stored):  # Stored bindings may predate the limit.
         field.too_many(len(subjects), MAX_SUBJECTS)
         return
     for at, subject in field.each(subjects):

@@ -1,4 +1,4 @@
-"""The rules of ReplicationControllers.
+"""Validates ReplicationControllers.
 
 Source of the semantics: pkg/apis/core/validation.
 """

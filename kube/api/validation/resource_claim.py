@@ -1,4 +1,4 @@
-"""ResourceClaims: the devices that pods ask for, and those that they get.
+"""Validates ResourceClaims (device requests and allocation results) and their templates.
 
 Source of the semantics: pkg/apis/resource/validation (validation.go); KEP-4381.
 """
@@ -39,7 +39,7 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.struct import NO_RAW
 
 _MOST: Final = 32
-"""The most requests, constraints and allocated devices."""
+"""The maximum number of requests, constraints or allocated devices in a ResourceClaim."""
 _MOST_ALTERNATIVES: Final = 8
 _MOST_CONDITIONS: Final = 8
 _MOST_ADDRESSES: Final = 16
@@ -58,7 +58,7 @@ _NO_REQUEST: Final = (
 _ONE_KIND: Final = "exactly one of `exactly` or `firstAvailable` is required"
 
 Requests = Mapping[str, frozenset[str]]
-"""The names of a claim's requests, each with the names of its alternatives."""
+"""Maps each request name in a ResourceClaim to the names of its subrequests."""
 
 
 def validate_claim(claim: v1.ResourceClaim, field: Field) -> None:
@@ -171,7 +171,7 @@ def _validate_toleration(toleration: v1.DeviceToleration, field: Field) -> None:
     validate_effect(toleration.effect, field.child("effect"))
 
 
-# -- the status
+# -- Status validation
 
 
 def validate_claim_status_update(new: v1.ResourceClaim, old: v1.ResourceClaim, field: Field) -> None:
@@ -207,7 +207,7 @@ def validate_claim_status_update(new: v1.ResourceClaim, old: v1.ResourceClaim, f
 
 
 def _id_of(device: Any) -> str:
-    """Names an allocated device, or one with a status."""
+    """Returns the ID ``driver/pool/device[/shareID]`` of an allocation result or a device status."""
     parts = (device.driver, device.pool, device.device, device.share_id)
     return "/".join(part for part in parts if part is not None)
 

@@ -1,4 +1,4 @@
-"""The rules of ResourceQuotas.
+"""Validates ResourceQuotas.
 
 Source of the semantics: pkg/apis/core/validation; the API page "Resource Quotas"; KEP-3751 (attributes classes).
 """
@@ -17,7 +17,9 @@ from kube.apimachinery import names
 from kube.apimachinery.quantity import Quantity
 
 MAX_LIMITS: Final = 5_000
-"""Upstream has no limit. The quota controller computes the usage of all resources at once, while others wait."""
+"""Upstream has no such limit. The quota controller computes a quota's usage in one step, which blocks other
+tasks.
+"""
 _POD_COUNT: Final = frozenset({"pods"})
 _COMPUTE: Final = frozenset(
     {"cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"}
@@ -32,7 +34,7 @@ _VALID_FOR: Final[Mapping[str, frozenset[str]]] = {
     "BestEffort": _POD_COUNT,
     "VolumeAttributesClass": _CLAIMS,
 }
-"""The resources that a quota with this scope can limit."""
+"""Maps each scope to the resources that a quota with that scope can limit."""
 _EXISTS_ONLY: Final = (
     "BestEffort",
     "NotBestEffort",
@@ -68,8 +70,8 @@ def _validate_status(quota: v1.ResourceQuota, field: Field) -> None:
 
 
 def _validate_spec(spec: v1.ResourceQuotaSpec, field: Field, stored: int = 0) -> None:
-    """``stored`` is the number of limits that the quota has now."""
-    if len(spec.hard) > max(MAX_LIMITS, stored):  # older releases had no limit
+    """``stored`` is the number of hard limits in the stored quota."""
+    if len(spec.hard) > max(MAX_LIMITS, stored):  # Stored quotas may predate the limit.
         field.child("hard").too_many(len(spec.hard), MAX_LIMITS)
         return
     _validate_quantities(spec.hard, field.child("hard"))

@@ -1,4 +1,4 @@
-"""ResourceSlices: the devices that drivers offer.
+"""Validates ResourceSlices, in which DRA drivers publish their devices.
 
 Source of the semantics: pkg/apis/resource/validation (validation.go); KEP-4381, KEP-4815 (counters), KEP-5075 (shares).
 """
@@ -26,7 +26,7 @@ from kube.apimachinery import names
 
 _MOST_DEVICES: Final = 128
 _MOST_ADVANCED_DEVICES: Final = 64
-"""If one of them has taints, consumes counters or has an attribute that is a list."""
+"""This lower limit applies if any device has taints, consumes counters or has a list attribute."""
 _MOST_PROPERTIES: Final = 32
 _MOST_VALUES: Final = 48
 _MOST_TAINTS: Final = 16
@@ -114,7 +114,7 @@ def _is_advanced(device: v1.Device) -> bool:
 
 
 def _places(value: Any, attributes: Sequence[str], field: Field) -> list[str]:
-    """The fields that are set, of those that choose the devices' nodes. Reports fields that are set to nothing."""
+    """Validates the node selection fields, and returns the names of those that are set."""
     given = []
     for attribute, (at, place) in zip(attributes, field.members(value, *attributes), strict=True):
         if place is None:
@@ -197,7 +197,7 @@ def _validate_map(
 
 
 def _validate_counters(set_name: str, counters: Mapping[str, v1.Counter], field: Field, name: str) -> None:
-    """A set of counters, or the part of one that a device consumes. ``name`` is the field with the set's name."""
+    """Validates a counter set or a counter consumption. ``name`` is the field that holds the set's name."""
     field.child(name).check_required(set_name, names.dns1123_label)
     at = field.child("counters")
     if not counters:

@@ -1,4 +1,4 @@
-"""The rules of the kinds for devices, by type."""
+"""Maps each resource.k8s.io/v1 (DRA) type to its validation rules."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The rules of resource names, amounts, and what containers and pods request of them.
+"""Validates resource names, quantities, and the requests and limits of containers and pods.
 
 Source of the semantics: pkg/apis/core/validation, the API page "Resource Management for Pods and Containers".
 """
@@ -65,13 +65,13 @@ def _quantity_complaints(name: str, quantity: Quantity) -> tuple[str, ...]:
 
 
 def validate_resource_quantity(name: str, quantity: Quantity, field: Field) -> None:
-    """An amount of the resource: not negative, and whole where the resource is counted."""
+    """Requires a non-negative quantity, which must be an integer for countable resources."""
     if complaints := _quantity_complaints(name, quantity):
         field.invalid(quantity, *complaints)
 
 
 def validate_positive_quantity(quantity: Quantity, field: Field) -> bool:
-    """Whether the quantity is above zero."""
+    """Reports an error and returns False unless the quantity is positive."""
     if parse_quantity(quantity) > 0:
         return True
     field.invalid(quantity, checks.NOT_POSITIVE)
@@ -79,7 +79,7 @@ def validate_positive_quantity(quantity: Quantity, field: Field) -> bool:
 
 
 def validate_basic_quantity(quantity: Quantity, field: Field) -> bool:
-    """Whether the quantity, in whole units, is not negative."""
+    """Reports an error and returns False if the quantity, rounded to an integer, is negative."""
     if value(quantity) >= 0:
         return True
     field.invalid(value(quantity), "must be a valid resource quantity")
@@ -98,7 +98,9 @@ def validate_container_resources(
 
 @memoize(4096)
 def _are_sound(limits: tuple[tuple[str, Quantity], ...], requests: tuple[tuple[str, Quantity], ...]) -> bool:
-    """Whether the requirements of a container are valid. The containers of a cluster have few different ones."""
+    """Returns whether the requests and limits are valid. Cached, because most containers share a few
+    combinations.
+    """
     requirements = ResourceRequirements(limits=dict(limits), requests=dict(requests))
     return is_sound(_validate_requirements, requirements, validate_container_resource_name)
 
@@ -155,7 +157,7 @@ def _validate_claims(claims: Sequence[ResourceClaim], claim_names: Collection[st
 
 
 def _validate_claim(claim: ResourceClaim, seen: set[str], field: Field) -> None:
-    """A claim may be named once as a whole, or once for each of its requests."""
+    """A container may reference a ResourceClaim once as a whole, or once per request."""
     if claim.name in seen:
         field.duplicate(claim.name)
         return
@@ -171,7 +173,7 @@ def _validate_claim(claim: ResourceClaim, seen: set[str], field: Field) -> None:
 
 
 def validate_pod_level_resources(spec: PodSpec, claim_names: Collection[str], field: Field) -> None:
-    """The requirements of the pod as a whole, compared with those of its containers (KEP-2837)."""
+    """Validates pod-level resources against the resources of the containers (KEP-2837)."""
     stated = spec.resources
     if stated is None:
         return

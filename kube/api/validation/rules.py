@@ -1,4 +1,4 @@
-"""The validators of one kind."""
+"""``Rules`` holds the validators of one kind, and helpers here build update validators."""
 
 from __future__ import annotations
 
@@ -15,7 +15,9 @@ Update = Callable[[Any, Any, Field], None]
 
 
 def as_created(create: Create, *, any_finalizer: bool = False) -> Update:
-    """An update may change everything but the metadata, and has to give an object that could also be created."""
+    """Returns an update validator that checks the metadata changes and then validates the object as on
+    create.
+    """
 
     def update(new: Any, old: Any, field: Field) -> None:
         validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=any_finalizer)
@@ -25,7 +27,9 @@ def as_created(create: Create, *, any_finalizer: bool = False) -> Update:
 
 
 def revalidated(create: Create, update: Update) -> Update:
-    """As ``update``, for kinds whose updates upstream first checks as it would check new objects."""
+    """Returns an update validator that runs ``create`` and then ``update``, as upstream does for some
+    kinds.
+    """
 
     def both(new: Any, old: Any, field: Field) -> None:
         create(new, field)
@@ -35,12 +39,13 @@ def revalidated(create: Create, update: Update) -> Update:
 
 
 def metadata_only(new: Any, old: Any, field: Field) -> None:
-    """An update that is only checked for changes of the metadata."""
+    """Validates only the metadata changes of an update."""
     validate_object_meta_update(new.metadata, old.metadata, field)
 
 
 class Rules(Struct, frozen=True):
-    """``create(obj, field)``, ``update(new, old, field)`` and ``subresources[name](new, old, field)``.
+    """The validators of one kind, called as ``create(obj, field)``, ``update(new, old, field)`` and
+    ``subresources[name](new, old, field)``.
 
     ``update`` is None for kinds that can only be created, such as Bindings.
     """

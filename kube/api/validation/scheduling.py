@@ -1,4 +1,4 @@
-"""The rules of a pod's affinity, tolerations, topology spread constraints and scheduling gates.
+"""Validates a pod's affinity, tolerations, topology spread constraints and scheduling gates.
 
 Source of the semantics: pkg/apis/core/validation; KEP-3521 (gates), KEP-3633 (matchLabelKeys), KEP-5471 (Lt
 and Gt).
@@ -69,10 +69,10 @@ def _validate_pod_affinity_term(term: v1.PodAffinityTerm, field: Field) -> None:
 def _validate_label_keys(
     selector: LabelSelector | None, match: Sequence[str], mismatch: Sequence[str], field: Field
 ) -> None:
-    """The rules of ``matchLabelKeys`` and ``mismatchLabelKeys`` beside a selector.
+    """Validates ``matchLabelKeys`` and ``mismatchLabelKeys`` against the label selector.
 
-    Before validation, the keys of ``matchLabelKeys`` are merged into the selector of a new pod, so each may
-    be there once.
+    A new pod's ``matchLabelKeys`` are merged into the selector before validation, so each key may appear
+    there once.
     """
     if not match and not mismatch:
         return
@@ -198,7 +198,7 @@ def validate_only_deleted_scheduling_gates(
 
 
 def validate_node_selector_mutation(new: Mapping[str, str], old: Mapping[str, str], field: Field) -> None:
-    """The node selector of a gated pod may only get more labels."""
+    """Only additions to the node selector of a gated pod are allowed."""
     if any(new.get(key) != value for key, value in old.items()):
         detail = "only additions to spec.nodeSelector are allowed (no mutations or deletions)"
         field.invalid(new, detail)
@@ -207,7 +207,7 @@ def validate_node_selector_mutation(new: Mapping[str, str], old: Mapping[str, st
 def validate_node_affinity_mutation(
     new: v1.NodeAffinity | None, old: v1.NodeAffinity | None, field: Field
 ) -> None:
-    """The required terms of a gated pod may only get stricter."""
+    """The required node affinity terms of a gated pod may only become stricter."""
     before = old.required_during_scheduling_ignored_during_execution if old is not None else None
     if before is None:
         return
@@ -233,7 +233,7 @@ def _only_adds(new: v1.NodeSelectorTerm, old: v1.NodeSelectorTerm) -> bool:
 
 
 class _Taint(Struct, frozen=True, rename="pascal"):
-    """How upstream prints a taint."""
+    """A taint, with the field names that upstream uses in error messages."""
 
     key: str
     value: str

@@ -1,4 +1,4 @@
-"""The rules of PriorityClasses.
+"""Validates PriorityClasses.
 
 Source of the semantics: pkg/apis/scheduling/validation, pkg/apis/scheduling/v1/helpers.go.
 """
@@ -37,7 +37,9 @@ def validate_priority_class(priority_class: PriorityClass, field: Field) -> None
 
 
 def _system_fault(priority_class: PriorityClass) -> str:
-    """The difference from the system's class with this name, or "" if there is none."""
+    """Returns an error message if the class differs from the built-in one of that name, or an empty
+    string.
+    """
     name = priority_class.metadata.name
     value = SYSTEM_CLASSES.get(name)
     if value is None:

@@ -1,4 +1,4 @@
-"""The rules of PodGroups and Workloads.
+"""Validates PodGroups and Workloads.
 
 Source of the semantics: the validation tags in k8s.io/api/scheduling/v1beta1; KEP-4671 (gang scheduling).
 """
@@ -19,13 +19,13 @@ from kube.apimachinery import names
 _MOST_TEMPLATES: Final = 8
 _MOST_CLAIMS: Final = 4
 _FIXED: Final = ("resource_claims", "disruption_mode", "priority_class_name", "priority")
-"""The fields of a group, and of a template for groups, that never change."""
+"""The immutable fields of a PodGroup and of a PodGroup template."""
 _SET: Final = "field cannot be set once created"
 _UNSET: Final = "field cannot be cleared once set"
 
 
 def _check_union(field: Field, **members: object) -> None:
-    """Exactly one of the members must be there."""
+    """Requires that exactly one of the members is set."""
     choices, given = ", ".join(f"`{name}`" for name in members), [name for name in members if members[name]]
     if not given:
         field.invalid("", f"must specify one of: {choices}")
@@ -60,7 +60,7 @@ def _validate_claims(claims: Sequence[v1beta1.PodGroupResourceClaim], field: Fie
 
 
 def _validate_group(group: v1beta1.PodGroupSpec | v1beta1.PodGroupTemplate, field: Field) -> None:
-    """What a group and a template for groups have in common."""
+    """Validates the fields that PodGroups and their templates have in common."""
     _validate_policy(group.scheduling_policy, field.child("schedulingPolicy"))
     _validate_claims(group.resource_claims, field.child("resourceClaims"))
     mode = group.disruption_mode
@@ -87,7 +87,7 @@ def validate_pod_group(group: v1beta1.PodGroup, field: Field) -> None:
 def _validate_policy_update(
     new: v1beta1.PodGroupSchedulingPolicy, old: v1beta1.PodGroupSchedulingPolicy, field: Field
 ) -> None:
-    """The kind of the policy stays, but a gang may change its size."""
+    """The policy type is immutable, but a gang's minCount may change."""
     if (new.basic is None) != (old.basic is None):
         field.child("basic").invalid(None, IMMUTABLE)
     if (new.gang is None) != (old.gang is None):

@@ -1,4 +1,4 @@
-"""The rules of the security contexts of pods and containers, and of the annotations that they replace.
+"""Validates pod and container security contexts, and the legacy seccomp and AppArmor annotations.
 
 Privileged containers are allowed, as with ``--allow-privileged``.
 
@@ -85,13 +85,15 @@ def _sysctl_namespace(name: str) -> str:
 
 
 def _dotted(name: str) -> str:
-    """The name with dots between its parts. It may have been written with slashes."""
+    """Converts a slash-separated sysctl name to the dot-separated form."""
     separator = next((char for char in name if char in "./"), ".")
     return name if separator == "." else name.translate(str.maketrans("./", "/."))
 
 
 def validate_security_context(context: v1.SecurityContext, host_users: bool, field: Field) -> None:
-    """The security context of a container; ``host_users`` is false in a user namespace."""
+    """Validates a container's security context. ``host_users`` is False if the pod has its own user
+    namespace.
+    """
     if context.run_as_user is not None:
         field.child("runAsUser").check(context.run_as_user, names.user_id)
     if context.run_as_group is not None:
@@ -154,7 +156,7 @@ def _validate_apparmor(profile: v1.AppArmorProfile | None, field: Field) -> None
             field.child("type").not_supported(profile.type, _PROFILE_TYPES)
 
 
-# These annotations are older than the fields.
+# Legacy seccomp and AppArmor annotations, which predate the securityContext fields.
 
 
 def has_profile_annotations(annotations: Mapping[str, str]) -> bool:
@@ -186,7 +188,7 @@ def _validate_seccomp_annotation(profile: str, field: Field) -> None:
 
 
 def validate_annotations_match_fields(annotations: Mapping[str, str], spec: v1.PodSpec, field: Field) -> None:
-    """Where both an annotation and a field name a profile, they must name the same."""
+    """If an annotation and a field both specify a profile, they must match."""
     if not has_profile_annotations(annotations):
         return
     context = spec.security_context

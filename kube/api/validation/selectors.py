@@ -1,4 +1,4 @@
-"""The rules of label selectors, node selectors and topology selector terms.
+"""Validates label selectors, node selectors and topology selector terms.
 
 Source of the semantics: k8s.io/apimachinery/pkg/apis/meta/v1/validation and pkg/apis/core/validation.
 """
@@ -35,7 +35,9 @@ def validate_requirement(
     *,
     any_operator: bool = False,
 ) -> None:
-    """Whether the values fit the operator. ``any_operator`` accepts those of newer clients."""
+    """Checks that the values suit the operator. ``any_operator`` accepts unknown operators from newer
+    clients.
+    """
     match requirement.operator:
         case "In" | "NotIn":
             if not requirement.values:
@@ -61,7 +63,7 @@ def validate_node_selector(selector: v1.NodeSelector, field: Field) -> None:
 
 
 def validate_node_selector_term(term: v1.NodeSelectorTerm, field: Field, any_value: bool = False) -> None:
-    """``any_value`` allows values that no label can have, as in preferences."""
+    """``any_value`` allows invalid label values, which preferred scheduling terms accept."""
     for at, requirement in field.child("matchExpressions").each(term.match_expressions):
         _validate_expression(requirement, at, any_value)
     field.child("matchFields").validate_each(term.match_fields, _validate_field)

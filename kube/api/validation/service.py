@@ -1,4 +1,4 @@
-"""The rules of Services.
+"""Validates Services.
 
 Source of the semantics: pkg/apis/core/validation; the API page "Service"; KEP-5311 (names), KEP-2433 (topology mode),
 KEP-3015 (traffic distribution), KEP-1860 (IP mode).
@@ -39,7 +39,7 @@ _ONLY_LOAD_BALANCER: Final = "may only be used when `type` is 'LoadBalancer'"
 
 
 class _PortKey(msgspec.Struct, frozen=True, rename="pascal"):
-    """How upstream prints the pair that must be unique."""
+    """A protocol and port pair, in the form that upstream prints in duplicate errors."""
 
     name: str = ""
     protocol: str = ""
@@ -250,7 +250,7 @@ def _validate_ingress(ingress: v1.LoadBalancerIngress, field: Field) -> None:
 
 
 def validate_hostname(hostname: str, field: Field) -> None:
-    """The name of a load balancer."""
+    """Validates the hostname of a load balancer."""
     field.check(hostname, names.dns1123_subdomain)
     if checks.parse_ip(hostname) is not None:
         field.invalid(hostname, "must be a DNS name, not an IP address")

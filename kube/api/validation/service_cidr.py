@@ -1,4 +1,4 @@
-"""The rules of ServiceCIDRs and of the IPAddresses that are taken from them.
+"""Validates ServiceCIDRs and the IPAddresses allocated from them.
 
 Source of the semantics: pkg/apis/networking/validation, KEP-1880.
 """
@@ -60,7 +60,7 @@ def _validate_cidrs(cidr: ServiceCIDR, field: Field) -> None:
 
 
 def validate_service_cidr_update(new: ServiceCIDR, old: ServiceCIDR, field: Field) -> None:
-    """Ranges may not change, but one of the second IP family may be added."""
+    """Existing CIDRs are immutable, but a CIDR of the other IP family may be added."""
     validate_object_meta_update(new.metadata, old.metadata, field)
     after, before = new.spec.cidrs, old.spec.cidrs
     if len(after) != len(before) and (len(before), len(after)) != (1, 2):

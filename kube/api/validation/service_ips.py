@@ -1,4 +1,4 @@
-"""The rules of a Service's cluster IPs and IP families, and of their updates.
+"""Validates a Service's cluster IPs and IP families, on create and on update.
 
 Source of the semantics: pkg/apis/core/validation, KEP-563 (dual stack).
 """

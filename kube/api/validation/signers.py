@@ -1,4 +1,4 @@
-"""The rules of certificate signers' names, and of the trust bundles named after them.
+"""Validates the names of certificate signers and ClusterTrustBundles.
 
 Source of the semantics: pkg/apis/certificates/validation, KEP-3257.
 """
@@ -16,7 +16,7 @@ _SIGNER_MAX: Final = 2 * DNS1123_SUBDOMAIN_MAX + DNS1123_LABEL_MAX + 2
 
 
 def validate_signer_name(name: str, field: Field) -> None:
-    """``example.com/signer-name``."""
+    """Requires the form ``example.com/signer-name``."""
     if not name:
         field.required()
         return
@@ -46,12 +46,14 @@ def _report_label(field: Field, value: str, label: str, complaints: tuple[str, .
 
 
 def signer_of_bundle(name: str) -> str:
-    """The signer in the name of a ClusterTrustBundle, or "" if there is none."""
+    """Returns the signer encoded in a ClusterTrustBundle's name, or an empty string."""
     return name.rpartition(":")[0].replace(":", "/")
 
 
 def trust_bundle_name_complaints(name: str, signer: str) -> tuple[str, ...]:
-    """The bundle of a signer is named ``signer:name:rest``. Other bundles have a plain name."""
+    """Returns the errors in a bundle's name, which must start with ``domain:signer:`` if the bundle has a
+    signer.
+    """
     if not signer:
         if ":" in name:
             return ('ClusterTrustBundle without signer name must not have ":" in its name',)

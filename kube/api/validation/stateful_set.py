@@ -1,7 +1,7 @@
-"""The rules of StatefulSets and ControllerRevisions.
+"""Validates StatefulSets and ControllerRevisions.
 
-Each claim of ``volumeClaimTemplates`` counts as a volume of the pod template, and replaces a volume of the
-same name. An update does not validate the service name and the claims again, because it cannot change them.
+Each entry of ``volumeClaimTemplates`` counts as a volume of the pod template, and replaces a volume of the
+same name. The service name and the PVC templates are immutable, so updates do not validate them again.
 
 Source of the semantics: pkg/apis/apps/validation, pkg/registry/apps/statefulset/strategy.go, KEP-961,
 KEP-1847, KEP-3335.
@@ -88,7 +88,7 @@ def _validate_pods(spec: apps_v1.StatefulSetSpec, old: apps_v1.StatefulSetSpec |
 
 
 def with_claims(spec: apps_v1.StatefulSetSpec) -> PodTemplateSpec:
-    """The template with a volume for each of the set's claims, as its pods will have."""
+    """Returns the pod template with a volume added for each entry of ``volumeClaimTemplates``."""
     if not spec.volume_claim_templates:
         return spec.template
     claimed = {
@@ -105,7 +105,8 @@ def with_claims(spec: apps_v1.StatefulSetSpec) -> PodTemplateSpec:
 
 def _validate_strategy(strategy: apps_v1.StatefulSetUpdateStrategy, field: Field) -> None:
     rolling, at = strategy.rolling_update, field.child("rollingUpdate")
-    if rolling is not None and rolling.partition is None:  # as in upstream's internal version
+    # Upstream's internal type stores an unset partition as 0.
+    if rolling is not None and rolling.partition is None:
         rolling = replace(rolling, partition=0)
         strategy = replace(strategy, rolling_update=rolling)
     match strategy.type:

@@ -1,4 +1,4 @@
-"""The rules of StorageClasses and VolumeAttributesClasses.
+"""Validates StorageClasses and VolumeAttributesClasses.
 
 Source of the semantics: pkg/apis/storage/validation, pkg/apis/core/validation (topology selectors), KEP-3751.
 """
@@ -16,7 +16,7 @@ from kube.apimachinery import names
 
 MAX_PARAMETERS: Final = 512
 MAX_PARAMETERS_SIZE: Final = 256 * 1024
-"""Bytes of all keys and values together."""
+"""The maximum total size of all keys and values, in bytes."""
 _RECLAIM_POLICIES: Final = ("Delete", "Retain")
 _BINDING_MODES: Final = ("Immediate", "WaitForFirstConsumer")
 

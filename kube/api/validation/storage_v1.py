@@ -1,4 +1,4 @@
-"""The rules of the storage kinds, by type."""
+"""Maps each storage.k8s.io/v1 type to its validation rules."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The rules of VolumeAttachments.
+"""Validates VolumeAttachments.
 
 Source of the semantics: pkg/apis/storage/validation, pkg/registry/storage/volumeattachment/strategy.go.
 """
@@ -19,7 +19,7 @@ from kube.api.validation_base.metadata import validate_object_meta, validate_obj
 from kube.apimachinery import names
 
 MAX_METADATA_SIZE: Final = 256 * 1024
-"""Bytes of all keys and values together."""
+"""The maximum total size of all keys and values, in bytes."""
 _MESSAGE_MAX: Final = 1024
 _ONE_SOURCE: Final = "must specify exactly one of inlineVolumeSpec and persistentVolumeName"
 _INLINE: Final = "in the context of inline volumes"
@@ -60,7 +60,7 @@ def _validate_source(source: storage_v1.VolumeAttachmentSource, field: Field) ->
 
 
 def _validate_inline(spec: PersistentVolumeSpec, field: Field) -> None:
-    """An inline volume is a CSI volume without the fields that bind a volume to a claim."""
+    """An inline volume must be a CSI volume, and may not set the fields used for binding to a PVC."""
     for name, given in (("claimRef", spec.claim_ref is not None), ("capacity", bool(spec.capacity))):
         if given:
             field.child(name).forbidden(_NOT_INLINE)

@@ -1,4 +1,4 @@
-"""The rules of how a container mounts volumes and attaches block devices.
+"""Validates a container's volume mounts and block devices.
 
 Source of the semantics: pkg/apis/core/validation, KEP-3857 (recursive read-only mounts).
 """
@@ -19,7 +19,7 @@ _RECURSIVE: Final = ("Disabled", "Enabled", "IfPossible")
 def validate_volume_mounts(
     container: v1.Container | v1.EphemeralContainer, volumes: Mapping[str, v1.Volume], field: Field
 ) -> None:
-    """``volumes`` are the pod's sound volumes."""
+    """``volumes`` holds the pod's valid volumes, by name."""
     seen: set[str] = set()
     devices = container.volume_devices
     device_names = {device.name for device in devices} if devices else ()

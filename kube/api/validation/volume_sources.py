@@ -1,4 +1,4 @@
-"""The rules of the sources of volumes, in pods and in persistent volumes.
+"""Validates the volume sources of pods and PersistentVolumes.
 
 Most of these drivers are no longer part of Kubernetes, but the API still accepts and validates their sources.
 
@@ -27,7 +27,7 @@ _HOST_PATH_TYPES: Final = (
     "FileOrCreate",
     "Socket",
 )
-# Few volumes need these patterns, so they are text: compiling them would slow down every start.
+# These patterns are rarely needed, so they are not precompiled, which would slow down startup.
 _INITIATORS: Final = {
     "iqn": r"iqn\.[0-9]{4}-[0-9]{2}\.([a-zA-Z0-9.-]+)(:[^,;*&$|\s]+)\Z",
     "eui": r"\Aeui.[a-zA-Z0-9]{16}\Z",
@@ -43,7 +43,7 @@ _ISCSI_PORTAL: Final = (
 
 
 def requiring(*attributes: str) -> checks.Validator:
-    """A rule that only requires some fields."""
+    """Returns a validator that only checks that the given fields are set."""
 
     def validate(source: Any, field: Field) -> None:
         field.require(source, *attributes)
@@ -123,7 +123,7 @@ def validate_iscsi_portal(
     field: Field,
     bad_value: str,
 ) -> None:
-    """The name of an initiator consists of the volume's name and the portal, and must be short."""
+    """If initiatorName is set, ``<volume name>:<targetPortal>`` may have at most 64 characters."""
     if source.initiator_name is not None and len(f"{volume_name}:{source.target_portal}") > 64:
         field.invalid(bad_value, _ISCSI_PORTAL)
 
@@ -277,7 +277,7 @@ def validate_persistent_csi(source: core_v1.CSIPersistentVolumeSource, field: Fi
 
 
 def is_root(host_path: str) -> bool:
-    """Whether a path is ``/`` in any spelling."""
+    """Returns whether the path normalizes to ``/``."""
     return bool(host_path) and posixpath.normpath(host_path) in ("/", "//")
 
 
@@ -303,4 +303,4 @@ SHARED: Final[Mapping[str, checks.Validator]] = {
     "storageos": validate_storageos,
     "scale_io": requiring("gateway", "system", "volume_name"),
 }
-"""The sources that pods and persistent volumes both have, by attribute."""
+"""Validators for the volume sources common to pods and PersistentVolumes, keyed by attribute name."""

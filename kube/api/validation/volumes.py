@@ -1,4 +1,4 @@
-"""The rules of a pod's volumes.
+"""Validates a pod's volumes.
 
 Source of the semantics: pkg/apis/core/validation; the API page "Volumes".
 """
@@ -61,18 +61,18 @@ _ORDER: Final = (
     *("photon_persistent_disk", "portworx_volume", "azure_disk", "storageos", "projected", "scale_io"),
     *("csi", "ephemeral", "image"),
 )
-"""Upstream's order: only the first source that is given is validated."""
+"""The order matches upstream's, because only the first source that is set gets validated."""
 _SOURCES: Final = attrgetter(*_ORDER)
 _NAMES: Final = dict(zip(v1.Volume.__struct_fields__, v1.Volume.__struct_encode_fields__, strict=True))
 _AS_FIRST: Final = _NAMES | {"gce_persistent_disk": "persistentDisk"}
 _AS_SECOND: Final = _NAMES | {"cephfs": "cephFS", "downward_api": "downwarAPI"}
-"""The names of sources in upstream's errors."""
+"""The source names that upstream uses in error paths, including its typos."""
 
 
 def validate_volumes(
     volumes: Sequence[v1.Volume], meta: ObjectMeta | None, field: Field
 ) -> dict[str, v1.Volume]:
-    """The valid volumes by name. ``meta`` is the metadata of a pod, and None for a template."""
+    """Validates the volumes and returns the valid ones by name. ``meta`` is None for a pod template."""
     sound: dict[str, v1.Volume] = {}
     claims = _created_claims(volumes, meta)
     for at, volume in field.each(volumes):
@@ -92,7 +92,7 @@ def validate_volumes(
 
 
 def _created_claims(volumes: Sequence[v1.Volume], meta: ObjectMeta | None) -> frozenset[str]:
-    """The names of the claims that will be made for the pod's ephemeral volumes."""
+    """Returns the names of the PVCs that will be created for the pod's ephemeral volumes."""
     if meta is None or not meta.name:
         return frozenset()
     return frozenset(f"{meta.name}-{volume.name}" for volume in volumes if volume.ephemeral is not None)

@@ -1,4 +1,4 @@
-"""The rules of webhook configurations. An update may keep stored values that break newer rules.
+"""Validates admission webhook configurations. An update may keep stored values that violate newer rules.
 
 Source of the semantics: pkg/apis/admissionregistration/validation, KEP-492, KEP-3716 (match conditions).
 """
@@ -83,7 +83,7 @@ def _validate_webhook(webhook: Webhook, pure: bool, field: Field) -> None:
 
 
 def validate_fully_qualified_name(name: str, field: Field) -> None:
-    """The name is a domain with at least three segments."""
+    """Requires a domain name with at least three segments."""
     if not name:
         field.required()
     elif field.check_joined(name, names.dns1123_subdomain) and name.count(".") < 2:

@@ -1,4 +1,4 @@
-"""The rules that depend on a pod's operating system, such as those of Windows options and host processes.
+"""Validates the OS-specific parts of a pod, such as Windows options and host process containers.
 
 Source of the semantics: pkg/apis/core/validation, KEP-1981 (host process containers), KEP-2802 (``spec.os``).
 """
@@ -18,7 +18,7 @@ _SPEC_MAX_KIB: Final = 64
 _DOMAIN_MAX: Final = 256
 _USER_MAX: Final = 104
 
-# Few pods need these patterns, so they are text: compiling them would slow down every start.
+# These patterns are rarely needed, so they are not precompiled, which would slow down startup.
 _CONTROL: Final = r"[\x00-\x1f\x7f]"
 _NETBIOS: Final = r'[^\\/:*?"<>|.][^\\/:*?"<>|]{0,14}'
 _DNS_LABEL: Final = "[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?"
@@ -42,7 +42,7 @@ def validate_windows_options(options: v1.WindowsSecurityContextOptions | None, f
 
 
 def _user_name_complaints(text: str) -> list[str]:
-    r"""``DOMAIN\user``, the domain in NetBIOS or DNS form and optional."""
+    r"""Returns the errors in a Windows user name, which may be prefixed with a NetBIOS or DNS domain."""
     parts = text.split("\\")
     if not text:
         return ["runAsUserName cannot be an empty string"]

@@ -1,4 +1,4 @@
-"""Rules that all workloads share: selectors, templates and counters.
+"""Validation shared by all workloads: selectors, pod templates and replica counts.
 
 Source of the semantics: pkg/apis/apps/validation.
 """
@@ -18,7 +18,7 @@ MISMATCH: Final = "`selector` does not match template `labels`"
 
 
 def validate_workload_selector(selector: LabelSelector | None, field: Field, empty: str) -> None:
-    """A required selector that must select by something. ``empty`` is the error for one that does not."""
+    """Requires a non-empty selector. ``empty`` is the error message for an empty selector."""
     if selector is None:
         field.required()
         return
@@ -34,7 +34,7 @@ def validate_selected(template: PodTemplateSpec, selector: labels.Selector, fiel
 
 
 def parsed(selector: LabelSelector | None) -> labels.Selector | None:
-    """The selector, or None if it is malformed."""
+    """Parses the selector. Returns None if it is malformed."""
     try:
         return labels.from_label_selector(selector)
     except labels.SelectorError:
@@ -42,13 +42,15 @@ def parsed(selector: LabelSelector | None) -> labels.Selector | None:
 
 
 def validate_template(template: PodTemplateSpec, accepted: PodTemplateSpec | None, field: Field) -> None:
-    """``accepted`` is the stored template, which is valid. An equal one is not validated again."""
+    """Skips validation if the template equals ``accepted``, the stored template that was validated
+    earlier.
+    """
     if accepted is None or (template is not accepted and template != accepted):
         validate_pod_template_spec(template, field)
 
 
 def validate_long_running(template: PodTemplateSpec, kind: str, field: Field) -> None:
-    """The pods of a workload that never completes always restart, and have no deadline."""
+    """Requires restartPolicy Always and forbids activeDeadlineSeconds."""
     policy = template.spec.restart_policy
     if policy != "Always":
         field.child("spec", "restartPolicy").not_supported(policy, ("Always",))
@@ -58,7 +60,7 @@ def validate_long_running(template: PodTemplateSpec, kind: str, field: Field) ->
 
 
 def validate_shares(status: Any, field: Field, *attributes: str, ready: str = "readyReplicas") -> None:
-    """These counters may not exceed the number of replicas, nor the available replicas the ready ones."""
+    """Checks that the given counts do not exceed ``replicas``, and that available does not exceed ready."""
     for at, number in field.members(status, *attributes):
         if number > status.replicas:
             at.invalid(number, "cannot be greater than status.replicas")

@@ -1,1 +1,1 @@
-"""What the validation of built-in kinds and of custom resources share: fields, comparisons, object metadata."""
+"""Validation code shared by built-in kinds and custom resources: fields, equality and object metadata."""

@@ -1,4 +1,4 @@
-"""Whether Go's clients can trust the authorities of a bundle, in the words of client-go (transport.TLSConfigFor)."""
+"""Validates CA bundles, with the same error messages as client-go (transport.TLSConfigFor)."""
 
 from cryptography import x509
 
@@ -6,7 +6,9 @@ from kube.base.wire.pem import BLOCK
 
 
 def ca_bundle_complaint(bundle: bytes) -> str:
-    """The problem with the bundle, or "" if it has a certificate. An empty one stands for the system's authorities."""
+    """Returns an error message, or "" if the bundle has a valid certificate or is empty (meaning the system
+    CAs).
+    """
     if not bundle:
         return ""
     why, end = "", 0

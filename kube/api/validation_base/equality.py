@@ -1,7 +1,7 @@
-"""Semantic equality, for which the quantities ``1024`` and ``1Ki`` are equal, and so is JSON with other spaces.
+"""Semantic equality, which treats ``1024`` and ``1Ki`` as the same quantity and ignores whitespace in JSON.
 
-Source of the semantics: k8s.io/apimachinery/pkg/api/equality. Nil and empty lists and maps are one in API
-types.
+Source of the semantics: k8s.io/apimachinery/pkg/api/equality. The API types do not distinguish nil from
+empty.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from kube.apimachinery.serializer import is_same
 
 @cache
 def _quantity_fields(cls: type[Struct]) -> Mapping[str, bool]:
-    """For each field, whether it holds a quantity, an optional quantity, or a list or map of quantities."""
+    """Maps each field name to whether the field holds quantities, directly or in a list or map."""
     hints = get_type_hints(cls)
     return {name: _mentions_quantity(hint) for name, hint in hints.items()}
 
@@ -29,7 +29,7 @@ def _mentions_quantity(hint: object) -> bool:
 
 
 def semantic_equal(a: Any, b: Any) -> bool:
-    """Whether two values of one API type mean the same."""
+    """Returns whether two values of the same API type are semantically equal."""
     if a is b or a == b:
         return True
     if isinstance(a, Struct) and type(a) is type(b):

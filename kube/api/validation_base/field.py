@@ -1,11 +1,11 @@
-"""A field that is being validated, and the few checks that most fields need.
+"""``Field``, which represents the field being validated and offers the most common checks.
 
-Every validator has the shape ``validate_x(value, field)``: it looks at the value and reports what is wrong with it to
-the field, in upstream's words. ``str(field)`` is the path that the message begins with. Warnings are found in the same
-way.
+Every validator has the signature ``validate_x(value, field)`` and reports errors to ``field``, using
+upstream's messages. ``str(field)`` is the path that each message starts with. Warnings work the same way.
 
-Nearly every object is valid, and a path is only needed for a message. So ``errors_of`` first runs the validator with a
-field that has no path and stops at the first error. Only if there is one, it runs the validator again with paths.
+Nearly all objects are valid, and paths are only needed for messages. So ``errors_of`` first runs the
+validator with a field that tracks no path and stops at the first error. Only after an error does it run again
+with paths.
 """
 
 from __future__ import annotations
@@ -29,14 +29,14 @@ T = TypeVar("T")
 
 IMMUTABLE: Final = "field is immutable"
 PART: Final = 100
-"""The work for an element or an entry, see `kube.base.cost`."""
+"""The cost of validating one list item or map entry, in `kube.base.cost` units."""
 NEGATIVE: Final = "must be greater than or equal to 0"
 
 
 class Field(Path, frozen=True, gc=False):
-    """The place of a value in its object. All fields of one object share the lists of errors and warnings.
+    """The path of a value within an object. All fields of an object share the same error and warning lists.
 
-    ``Field()`` is the object as a whole.
+    ``Field()`` is the root of the object.
     """
 
     name: str | int | tuple[str] = ""
@@ -44,7 +44,7 @@ class Field(Path, frozen=True, gc=False):
     errors: list[FieldError] = msgspec.field(default_factory=list)
     warnings: list[str] = msgspec.field(default_factory=list)
     features: Features = LATEST
-    """Those of the server. A memoized check that reads them needs them as an argument."""
+    """The server's feature gates. A memoized check that depends on them must take them as an argument."""
 
     def child(self, name: str, *more: str) -> Field:
         child = Field(name, self, self.errors, self.warnings, self.features)
@@ -59,31 +59,33 @@ class Field(Path, frozen=True, gc=False):
         return Field((key,), self, self.errors, self.warnings, self.features)
 
     def each(self, values: Iterable[T]) -> Iterable[tuple[Field, T]]:
-        """The elements of a list, each with its field."""
+        """Returns a ``(field, item)`` pair for each list item."""
         return ((self.index(i), value) for i, value in enumerate(values))
 
     def members(self, struct: Any, *attributes: str) -> Iterator[tuple[Field, Any]]:
-        """The values of some attributes of a struct, each with its field."""
+        """Returns a ``(field, value)`` pair for each of the given struct attributes."""
         names = _wire_names(struct.__class__)
         return ((self.child(names[attribute]), getattr(struct, attribute)) for attribute in attributes)
 
     def given(self, struct: Any, *attributes: str) -> list[tuple[Field, Any]]:
-        """The ``members`` that are not None."""
+        """Returns a ``(field, value)`` pair for each of the given attributes that is not None."""
         return [(at, value) for at, value in self.members(struct, *attributes) if value is not None]
 
     def _report(self, error: Callable[..., FieldError], *arguments: Any) -> None:
         self.errors.append(error(self, *map(shown, arguments)))
 
     def add(self, error: FieldError) -> None:
-        """An error that was made elsewhere."""
+        """Records an existing FieldError."""
         self._report(lambda _: error)
 
     def warn(self, text: str, *, with_path: bool = True) -> None:
-        """A warning, which begins with the path unless its text names the field."""
+        """Records a warning, prefixed with the field's path unless ``with_path`` is False."""
         self.warnings.append(f"{self}: {text}" if with_path else text)
 
     def invalid(self, value: object, *details: str, named: bool = False) -> None:
-        """One error for each detail. ``named`` says that the text has a type of its own upstream."""
+        """Records one error per detail. Set ``named`` if the value has a named string type in Go (see
+        ``NamedText``).
+        """
         shown_value = NamedText(value) if named else value
         for detail in details:
             self._report(field.invalid, shown_value, detail)
@@ -95,7 +97,9 @@ class Field(Path, frozen=True, gc=False):
         self._report(field.forbidden, detail)
 
     def not_supported(self, value: object, supported: Iterable[str], *, named: bool = True) -> None:
-        """Most fields with a few supported values have a type of their own upstream. ``named`` says so."""
+        """``named`` means that the value has a named string type in Go, as most enums do (see
+        ``NamedText``).
+        """
         shown_value = NamedText(value) if named and isinstance(value, str) else value
         self._report(field.not_supported, shown_value, supported)
 
@@ -115,12 +119,14 @@ class Field(Path, frozen=True, gc=False):
         self._report(field.internal_error, error)
 
     def check(self, value: T, complaints: Callable[[T], Iterable[str]]) -> None:
-        """``complaints`` is a check of ``names``, such as ``label_key``."""
+        """Records each error that ``complaints``, a function such as ``names.label_key``, returns for the
+        value.
+        """
         if found := complaints(value):
             self.invalid(value, *found)
 
     def check_joined(self, value: T, complaints: Callable[[T], Sequence[str]], prefix: str = "") -> bool:
-        """As ``check``, with one error for all complaints. Returns whether the value is valid."""
+        """Records all messages from ``complaints`` as a single error. Returns whether the value is valid."""
         if found := complaints(value):
             self.invalid(value, prefix + ",".join(found))
         return not found
@@ -153,7 +159,7 @@ class Field(Path, frozen=True, gc=False):
             self.not_supported(value, supported, named=named)
 
     def unique(self, value: T, seen: set[T]) -> None:
-        """The value may not be in ``seen``, and is added to it."""
+        """Reports a duplicate if the value is in ``seen``, then adds it to ``seen``."""
         if value in seen:
             self.duplicate(value)
         seen.add(value)
@@ -170,7 +176,7 @@ class Field(Path, frozen=True, gc=False):
         if number is not None and number < 0:
             self.invalid(number, NEGATIVE)
 
-    # These methods name the fields of a struct by their attributes.
+    # The following methods take a struct and the Python names of its attributes.
 
     def require(self, struct: Any, *attributes: str) -> None:
         for at, value in self.members(struct, *attributes):
@@ -183,7 +189,7 @@ class Field(Path, frozen=True, gc=False):
             at.choice(value, supported, named=named)
 
     def check_members(self, struct: Any, **checks: Callable[[Any], Iterable[str]]) -> None:
-        """Checks the text of each field that is not absent."""
+        """Runs the given check on each attribute that differs from its default."""
         empty = _empty(struct.__class__)
         for (at, value), (attribute, check) in zip(
             self.members(struct, *checks), checks.items(), strict=True
@@ -192,12 +198,12 @@ class Field(Path, frozen=True, gc=False):
                 at.check(value, check)
 
     def counters(self, struct: Any, *attributes: str) -> None:
-        """None of the attributes may be negative."""
+        """Reports each of the given attributes that is negative."""
         for at, number in self.members(struct, *attributes):
             at.not_negative(number)
 
     def immutable(self, new: object, old: object, *attributes: str) -> None:
-        """The value may not change. Where attributes are given, only these may not change."""
+        """Reports an error if the value changed. If ``attributes`` are given, compares only those."""
         if not attributes:
             if not semantic_equal(new, old):
                 self.invalid(new, IMMUTABLE)
@@ -217,14 +223,16 @@ def _wire_names(cls: Any) -> dict[str, str]:
 
 
 class _FaultError(Exception):
-    """The object has at least one error."""
+    """Aborts the fast validation pass at the first error."""
 
 
 class _Pathless(Field, frozen=True, gc=False):
-    """Stands for every field of an object. It costs no allocation, and raises _FaultError at the first error."""
+    """A single Field reused for a whole object to avoid allocations. It raises ``_FaultError`` at the first
+    error.
+    """
 
     work: Work = msgspec.field(default_factory=current_work)
-    """The cost of the whole check. Reading it here is faster than calling ``spend``."""
+    """The current cost counter, kept here because that is faster than calling ``spend``."""
 
     def child(self, *_: str) -> Field:
         return self
@@ -239,8 +247,8 @@ class _Pathless(Field, frozen=True, gc=False):
 
     def each(self, values: Iterable[T]) -> Iterable[tuple[Field, T]]:
         if not values:
-            return ()  # `repeat` is an endless iterator
-        if values.__class__ in _SIZED or isinstance(values, Sized):  # the second check is slow
+            return ()  # The zip below would be truthy even for empty input.
+        if values.__class__ in _SIZED or isinstance(values, Sized):  # isinstance() on an ABC is slow
             self.work.spend(PART * len(values))
         return zip(repeat(self), values)
 
@@ -255,7 +263,7 @@ _SIZED: Final = (tuple, list)
 
 
 def is_sound(validator: Callable[..., None], *values: Any, features: Features = LATEST) -> bool:
-    """Whether a validator has no errors and no warnings to report about the values."""
+    """Returns whether the validator reports no errors or warnings for the values."""
     try:
         validator(*values, _Pathless(features=features))
     except _FaultError:
@@ -264,7 +272,7 @@ def is_sound(validator: Callable[..., None], *values: Any, features: Features = 
 
 
 def errors_of(validator: Callable[..., None], *values: Any, features: Features = LATEST) -> list[FieldError]:
-    """The errors that a validator reports about the values, which are whole objects."""
+    """Runs the validator on top-level objects and returns its errors."""
     try:
         validator(*values, _Pathless(features=features))
     except _FaultError:
@@ -273,7 +281,7 @@ def errors_of(validator: Callable[..., None], *values: Any, features: Features =
 
 
 def warnings_of(check: Callable[..., None], *values: Any) -> list[str]:
-    """The warnings that a check reports about the values, which are whole objects."""
+    """Runs the check on top-level objects and returns its warnings."""
     return [] if is_sound(check, *values) else _checked(check, *values).warnings
 
 

@@ -1,8 +1,9 @@
-"""Values of API types in the form in which upstream's messages show them.
+"""Converts API values to the form in which upstream prints them in error messages.
 
-Upstream validates objects in an internal version, and prints its values as JSON. There the fields have the names
-of Go, absent ones are printed as null, and some stand elsewhere. ``kube/api/types/internal.tsv`` lists the fields of
-the types whose names or order can't be derived from the served version.
+Upstream validates the internal version of an object and prints its values as JSON. In that version, fields
+have their Go names, unset fields are null, and some fields are nested differently.
+``kube/api/types/internal.tsv`` lists the fields of the types whose names or order can't be derived from the
+served version.
 """
 
 from collections.abc import Mapping
@@ -22,17 +23,19 @@ _TABLE: Final = Path(__file__).parent.parent / "types" / "internal.tsv"
 
 
 def shown(value: object) -> object:
-    """A value for a message. Only structs, and lists and maps of structs, change."""
+    """Prepares a value for an error message by converting API structs, also in lists and maps, to the
+    internal form.
+    """
     one = value
     if isinstance(value, (tuple, Mapping)):
         if not value:
-            return None  # an empty list or map is a nil one to upstream
+            return None  # Upstream prints an empty list or map as nil.
         one = next(iter(value.values() if isinstance(value, Mapping) else value))
     return msgspec.Raw(msgspec.json.encode(internal_form(value))) if isinstance(one, ApiStruct) else value
 
 
 def internal_form(value: Any) -> Any:
-    """A tree of dicts in upstream's order."""
+    """Converts an API value to nested dicts with upstream's internal field names and order."""
     if isinstance(value, ApiStruct):
         package = type(value).__module__.rpartition(".")[2].rpartition("_")[0]
         return _struct(value, package) if package else parse(encode(value))
@@ -62,7 +65,7 @@ def _struct(value: ApiStruct, package: str) -> dict[str, Any]:
 
 
 _CHOICES: Final = ("Items", "AdditionalProperties", "AdditionalItems")
-"""Fields that hold a schema or a value of another type. Upstream has a struct with both."""
+"""Fields that hold either a schema or another type. Upstream represents each as a struct with two members."""
 
 
 def _choice(name: str, value: Any) -> dict[str, Any] | None:
@@ -75,7 +78,7 @@ def _choice(name: str, value: Any) -> dict[str, Any] | None:
 
 
 def _shared_namespaces(spec: PodSpec) -> dict[str, Any]:
-    """Fields that stand in the security context of the internal version."""
+    """Returns the PodSpec fields that upstream's internal version keeps in the security context."""
     return {
         "HostNetwork": spec.host_network,
         "HostPID": spec.host_pid,
@@ -87,7 +90,7 @@ def _shared_namespaces(spec: PodSpec) -> dict[str, Any]:
 
 @cache
 def _fields(of: type[ApiStruct], package: str) -> tuple[tuple[str, str], ...]:
-    """The name and the attribute of each field, in upstream's order."""
+    """Returns the Go name and the Python attribute of each field, in upstream's order."""
     attributes = {field.encode_name: field.name for field in msgspec.structs.fields(of)}
     listed = _listed().get((package, of.__name__))
     if listed is None:

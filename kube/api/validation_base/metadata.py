@@ -1,4 +1,4 @@
-"""The rules of ObjectMeta: names, labels, annotations, owners, finalizers, and what an update may not change.
+"""Validates ObjectMeta: names, labels, annotations, owner references, finalizers and immutable fields.
 
 Source of the semantics: k8s.io/apimachinery/pkg/api/validation (objectmeta.go).
 """
@@ -18,7 +18,7 @@ from kube.base.cache import memoize, once_for_equals
 from kube.base.cost import spend
 
 TOTAL_ANNOTATIONS_SIZE: Final = 256 * 1024
-"""Bytes of all keys and values together."""
+"""The maximum total size of all keys and values, in bytes."""
 _FIELD_MANAGER_MAX: Final = 128
 _SUBRESOURCE_MAX: Final = 256
 _ORPHAN: Final = "orphan"
@@ -86,7 +86,7 @@ def validate_finalizers(finalizers: Sequence[str], field: Field) -> None:
 
 
 def validate_kube_finalizer_name(finalizer: str, field: Field) -> None:
-    """A finalizer without a domain must be one of Kubernetes' own."""
+    """A finalizer without a domain prefix must be one of the standard Kubernetes finalizers."""
     if "/" not in finalizer and finalizer not in _STANDARD_FINALIZERS:
         field.invalid(finalizer, "name is neither a standard finalizer name nor is it fully qualified")
 
@@ -172,8 +172,8 @@ def validate_object_meta(
 ) -> None:
     """Validates the metadata of a new object, whose name has already been generated if it has a generateName.
 
-    ``name_check`` is the kind's rule for names, such as ``names.name_is_dns_subdomain``. ``any_finalizer`` is
-    true for the few kinds that take finalizers without a domain which are not Kubernetes' own.
+    ``name_check`` validates the name, e.g. ``names.name_is_dns_subdomain``. ``any_finalizer`` is True for the
+    few kinds that accept non-standard finalizers without a domain prefix.
     """
     field = field.child("metadata")
     if meta.generate_name and (complaints := name_check(meta.generate_name, True)):
@@ -211,8 +211,8 @@ _IMMUTABLE: Final = attrgetter(*_IMMUTABLE_FIELDS)
 def validate_object_meta_update(
     new: ObjectMeta, old: ObjectMeta, field: Field, *, any_finalizer: bool = False
 ) -> None:
-    """Validates the metadata of an update. A name or an owner that stays the same was valid before, so it is not
-    validated again. Labels and annotations are, because a Binding can give invalid ones to its pod.
+    """Validates the metadata of an update. Unchanged names and owners are not validated again. Labels and
+    annotations always are, because a Binding can copy invalid ones to its pod.
     """
     field = field.child("metadata")
     if old.deletion_timestamp is not None:
@@ -242,7 +242,9 @@ def _validate_no_new_finalizers(new: Sequence[str], old: Sequence[str], field: F
 
 
 def validate_template_metadata(meta: ObjectMeta, field: Field, uid: str = "uID") -> None:
-    """The metadata of a claim template, which may only have labels and annotations. ``uid`` is upstream's name of that field."""
+    """Allows only labels and annotations in the metadata of a PVC or ResourceClaim template. ``uid`` is how
+    upstream spells that field in errors.
+    """
     validate_annotations(meta.annotations, field.child("annotations"))
     validate_labels(meta.labels, field.child("labels"))
     others = (name for name in meta.__struct_fields__ if name not in ("labels", "annotations"))

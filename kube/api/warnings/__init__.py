@@ -1,7 +1,7 @@
-"""Warnings about valid but unusual objects, kind by kind, with upstream's paths and messages.
+"""API warnings for valid but questionable objects, with upstream's field paths and messages.
 
-Each module has a table ``WARNINGS`` of type to ``Warnings``, and ``kinds`` has the module of each kind. A check has the
-shape of a validator and calls ``field.warn``. It expects a valid object.
+Each module has a ``WARNINGS`` table that maps types to ``Warnings``, and ``kinds`` maps each kind to its
+module. A check has the same signature as a validator, calls ``field.warn``, and expects a valid object.
 
-Checks run at every write, and most objects deserve no warning. So they must be fast for plain objects.
+Checks run on every write, and most objects get no warning, so that case must be fast.
 """

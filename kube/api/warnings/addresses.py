@@ -1,4 +1,4 @@
-"""Addresses and CIDRs that are written in an unusual way (k8s.io/apimachinery/pkg/util/validation, ip.go)."""
+"""Warnings about non-canonical IP addresses and CIDRs (k8s.io/apimachinery/pkg/util/validation, ip.go)."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def _plain(address: IPv4Address | IPv6Address) -> IPv4Address | IPv6Address:
 
 
 def odd_ip(text: str) -> str:
-    """The warning about an address, or ""."""
+    """Returns the warning for a non-canonical IP address, or an empty string."""
     if is_plain_ipv4(text):
         return ""
     address = parse_ip(text)

@@ -1,4 +1,4 @@
-"""Nodes and their runtimes, quotas, secrets and service accounts."""
+"""Warnings for Nodes, RuntimeClasses, ResourceQuotas, ResourceSlices, Secrets and ServiceAccounts."""
 
 from __future__ import annotations
 

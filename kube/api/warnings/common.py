@@ -1,4 +1,4 @@
-"""Checks that several kinds share: deprecated labels of nodes, and amounts of bytes that are not whole."""
+"""Warnings shared by several kinds: deprecated node labels and fractional byte quantities."""
 
 from __future__ import annotations
 
@@ -27,17 +27,19 @@ DEPRECATED: Final = {
     "scheduler.alpha.kubernetes.io/preferAvoidPods": "deprecated since v1.22; use Taints and Tolerations instead",
     "node-role.kubernetes.io/master": 'use "node-role.kubernetes.io/control-plane" instead',
 }
-"""Labels of nodes that have a newer name (pkg/api/node)."""
+"""Maps each deprecated node label to its warning (pkg/api/node)."""
 
 
 def warn_of_key(expression: Any, field: Field) -> None:
-    """``expression`` is a requirement for a label of nodes."""
+    """Warns if the selector requirement ``expression`` uses a deprecated node label."""
     if expression.key in DEPRECATED:
         field.child("key").warn(f"{expression.key} is {DEPRECATED[expression.key]}")
 
 
 def warn_of_term(term: NodeSelectorTerm, field: Field, *, preferred: bool = False) -> None:
-    """Validation allows preferences with values that no label can have."""
+    """Warns about deprecated labels, and about invalid label values in preferred terms, which validation
+    accepts.
+    """
     for at, expression in field.child("matchExpressions").each(term.match_expressions):
         warn_of_key(expression, at)
         for value_field, value in at.child("values").each(expression.values if preferred else ()):
@@ -51,13 +53,13 @@ def is_fractional(quantity: Quantity) -> bool:
 
 
 def warn_of_fraction(quantity: Quantity, field: Field) -> None:
-    """A number of bytes is whole. A fraction mostly comes from an `m` that should be an `M`."""
+    """Warns about a fractional byte count, which usually means that `m` was written instead of `M`."""
     if is_fractional(quantity):
         field.warn(f"fractional byte value {quote(quantity)} is invalid, must be an integer")
 
 
 def warn_of_storage(resources: Any, field: Field) -> None:
-    """The ``resources`` of a claim for a volume."""
+    """Warns about fractional storage sizes in the ``resources`` of a PVC."""
     for at, amounts in field.members(resources, "requests", "limits"):
         if "storage" in amounts:
             warn_of_fraction(amounts["storage"], at.key("storage"))

@@ -1,4 +1,4 @@
-"""Custom resource definitions, webhooks and admission policies."""
+"""Warnings for CRDs, webhook configurations and admission policies."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ _FORMATS: Final[Mapping[str, frozenset[str]]] = {
     "integer": frozenset(("int32", "int64")),
     "number": frozenset(("float", "double")),
 }  # fmt: skip
-"""The formats that are checked for each type. Those of strings are written without dashes."""
+"""The recognized formats for each schema type. String formats are listed without dashes."""
 _UNSUPPORTED_SET: Final = "x-kubernetes-list-type: set for items of type {} is not supported by server-side apply or CEL validation rules"
 _STATIC: Final = ".static.k8s.io"
 
 
 def _add_schemas(schema: JSONSchemaProps, found: list[JSONSchemaProps]) -> None:
-    """The schema and every schema inside it, if they have a format or a type of list."""
+    """Appends to ``found`` every nested schema, including this one, that has a format or a list type."""
     if schema.format or schema.x_kubernetes_list_type:
         found.append(schema)
     for schemas in (schema.all_of, schema.one_of, schema.any_of, schema.properties.values()):

@@ -1,4 +1,6 @@
-"""Whether a certificate and a private key belong together, in the words of Go's crypto/tls (X509KeyPair)."""
+"""Checks that a certificate matches a private key, with the error messages of Go's crypto/tls
+(X509KeyPair).
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,7 @@ def _blocks(pem: bytes) -> list[tuple[str, bytes]]:
 
 
 def key_pair_complaint(certificate: bytes, key: bytes) -> str:
-    """The problem with the pair, or "" if there is none."""
+    """Returns an error message, or an empty string if the key pair is valid."""
     certificates, keys = _blocks(certificate), _blocks(key)
     chain = [block for kind, block in certificates if kind == "CERTIFICATE"]
     private = [block for kind, block in keys if kind.endswith("PRIVATE KEY")]

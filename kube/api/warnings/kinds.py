@@ -1,4 +1,4 @@
-"""The table of all kinds with warnings."""
+"""The registry of all kinds that have warnings."""
 
 from __future__ import annotations
 
@@ -16,7 +16,9 @@ Check = Callable[..., None]
 
 
 class Warnings(Struct, frozen=True):
-    """``create(obj)``, ``update(new, old)`` and ``status(new, old)`` give the texts."""
+    """The functions ``create(obj)``, ``update(new, old)`` and ``status(new, old)``, which return a kind's
+    warnings.
+    """
 
     create: Callable[[Any], Texts] | None = None
     update: Callable[[Any, Any], Texts] | None = None
@@ -24,12 +26,14 @@ class Warnings(Struct, frozen=True):
 
 
 def warns(create: Check | None = None, update: Check | None = None, status: Check | None = None) -> Warnings:
-    """The warnings of a kind from its checks: ``create(obj, field)``, ``update(new, old, field)`` and ``status``."""
+    """Builds ``Warnings`` from the checks ``create(obj, field)``, ``update(new, old, field)`` and
+    ``status``.
+    """
     return Warnings(*(check and partial(warnings_of, check) for check in (create, update, status)))
 
 
 def always(check: Callable[[Any, Field], None]) -> Warnings:
-    """An update gets the same warnings as the creation."""
+    """Builds ``Warnings`` that run the same check on create and on update."""
     return warns(check, lambda new, _, field: check(new, field))
 
 
@@ -77,7 +81,7 @@ HOMES: Final[Mapping[str, tuple[str, ...]]] = {
         "core_v1.ReplicationController",
     ),
 }
-"""The kinds of each module."""
+"""Maps each module of this package to the kinds that it handles."""
 
 _MODULES: Final = {kind: module for module, kinds in HOMES.items() for kind in kinds}
 _NONE: Final = Warnings()
@@ -85,7 +89,7 @@ _NONE: Final = Warnings()
 
 @cache
 def warnings(cls: type) -> Warnings:
-    """The warnings of a kind. Its module is imported on first use."""
+    """Returns the ``Warnings`` of a kind, importing its module on first use."""
     module = _MODULES.get(f"{cls.__module__.rpartition('.')[2]}.{cls.__name__}")
     if module is None:
         return _NONE

@@ -1,4 +1,4 @@
-"""Services, their endpoints, ingresses and policies."""
+"""Warnings for Services, Endpoints, EndpointSlices, Ingresses and NetworkPolicies."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def _load_balancer(new: Any, _: Any, field: Field) -> None:
 
 
 def _endpoints(obj: Endpoints, field: Field) -> None:
-    """The controller writes addresses in the standard form."""
+    """Skips Endpoints managed by the controller, which always writes canonical addresses."""
     if obj.metadata.labels.get(_ENDPOINTS_MANAGED_BY) == "endpoint-controller":
         return
     for subset_field, subset in field.child("subsets").each(obj.subsets):

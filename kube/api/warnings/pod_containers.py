@@ -1,4 +1,6 @@
-"""The containers of a pod: repeated variables and ports, fractions of bytes, and replaced annotations."""
+"""Warnings for containers: duplicate environment variables and ports, fractional bytes and deprecated
+annotations.
+"""
 
 from __future__ import annotations
 
@@ -14,12 +16,12 @@ from kube.apimachinery.gofmt import quote
 APP_ARMOR_DEPRECATED: Final = 'deprecated since v1.30; use the "appArmorProfile" field instead'
 _MAX_PROFILE: Final = 4095
 _MOST_COMPARED: Final = 100
-"""The most definitions of one port that are compared with each further one."""
+"""Each port is compared with at most this many earlier definitions of the same port."""
 BYTES: Final = ("memory", "ephemeral-storage")
 
 
 def has_container_annotations(annotations: Mapping[str, str]) -> bool:
-    """Whether an annotation may be about one container, as ``container.….kubernetes.io/NAME`` was."""
+    """Returns whether there may be a per-container annotation (``container.….kubernetes.io/NAME``)."""
     return "container." in "\n".join(annotations)
 
 
@@ -54,7 +56,7 @@ def _warn_of_resources(resources: v1.ResourceRequirements, field: Field) -> None
 
 
 def _warn_of_variables(env: Sequence[v1.EnvVar], field: Field) -> None:
-    """A variable may extend its earlier value. Otherwise, kubectl apply may lose one of the two."""
+    """Warns about duplicate environment variables, unless the later one references the earlier value."""
     seen: set[str] = set()
     for at, variable in field.each(env):
         if variable.name not in seen:
@@ -76,14 +78,14 @@ def _warn_of_annotations(
         field.key(key).warn('non-functional in v1.27+; use the "seccompProfile" field instead')
     key = f"{APPARMOR_PREFIX}{container.name}"
     if is_pod or key not in annotations or (context is not None and context.app_armor_profile is not None):
-        return  # the annotations of a new pod become fields, which brings its own warning
+        return  # A new pod's annotations are converted to fields, which has a separate warning.
     pod = spec.security_context.app_armor_profile if spec.security_context is not None else None
     if pod is None or pod != app_armor_profile(annotations[key]):
         field.key(key).warn(APP_ARMOR_DEPRECATED)
 
 
 def app_armor_profile(annotation: str) -> v1.AppArmorProfile | None:
-    """The field for an annotation, or None if the annotation is not valid."""
+    """Converts an AppArmor annotation to a profile. Returns None if the annotation is invalid."""
     if annotation == "unconfined":
         return v1.AppArmorProfile(type="Unconfined")
     if annotation == "runtime/default":
@@ -117,7 +119,7 @@ def _warn_of_ports(ports: Iterable[tuple[Field, v1.ContainerPort]]) -> None:
 
 
 def _clash(port: v1.ContainerPort, other: v1.ContainerPort) -> str:
-    """How two definitions of one container port conflict, or "" if they do not."""
+    """Returns the kind of conflict between two definitions of a container port, or an empty string."""
     if port.host_ip == other.host_ip and port.host_port == other.host_port:
         return "duplicate"
     if not port.host_port or not other.host_port:
@@ -128,7 +130,7 @@ def _clash(port: v1.ContainerPort, other: v1.ContainerPort) -> str:
 
 
 def _printed(port: v1.ContainerPort) -> str:
-    """The port as Go prints it."""
+    """Formats the port as Go prints it."""
     return (
         f"{{Name:{port.name} HostPort:{port.host_port} ContainerPort:{port.container_port} "
         f"Protocol:{port.protocol} HostIP:{port.host_ip}}}"

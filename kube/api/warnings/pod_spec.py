@@ -1,7 +1,6 @@
-"""Pods and pod templates (pkg/api/pod, warnings.go).
+"""Warnings for pod specs and pod templates (pkg/api/pod, warnings.go).
 
-This checks every pod that a controller creates, and nearly none deserves a warning. So it only looks at parts
-that are there.
+This runs for every pod that a controller creates and rarely finds anything, so it skips unset fields early.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ _OLD_FIELDS: Final = frozenset({*_ANNOTATIONS, SECCOMP_POD_ANNOTATION})
 
 
 def are_remarkable(annotations: Mapping[str, str]) -> bool:
-    """Whether the warnings may depend on the annotations of a pod."""
+    """Returns whether any of the pod's annotations could cause a warning."""
     return not _OLD_FIELDS.isdisjoint(annotations) or has_container_annotations(annotations)
 
 
@@ -61,7 +60,7 @@ def warn_of_pod(spec: v1.PodSpec, meta: ObjectMeta, field: Field, *, is_pod: boo
 
 
 def _warn_of_placement(spec: v1.PodSpec, field: Field) -> None:
-    """Deprecated labels of nodes, and constraints that match no pod."""
+    """Warns about deprecated node labels and about spread constraints that match no pod."""
     for key in spec.node_selector:
         if key in DEPRECATED:
             field.child("nodeSelector").key(key).warn(DEPRECATED[key])
@@ -94,7 +93,9 @@ def _warn_of_annotations(spec: v1.PodSpec, annotations: Mapping[str, str], field
 
 
 def _warn_of_lists(spec: v1.PodSpec, field: Field) -> None:
-    """Elements with the same key are one element to kubectl apply."""
+    """Warns about duplicate list keys, which kubectl apply merges, empty secret names and fractional
+    overhead.
+    """
     _warn_of_duplicates([each.ip for each in spec.host_aliases], "ip", field.child("hostAliases"))
     at = field.child("imagePullSecrets")
     _warn_of_duplicates([each.name for each in spec.image_pull_secrets], "name", at)

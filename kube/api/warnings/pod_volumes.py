@@ -1,4 +1,4 @@
-"""The volumes of pods: removed drivers, and files with overlapping paths."""
+"""Warnings for pod volumes: removed drivers and overlapping file paths."""
 
 from __future__ import annotations
 
@@ -23,10 +23,10 @@ _GONE: Final = (
     ("cephfs", "cephfs", "deprecated in v1.28, non-functional in v1.31+"),
     ("rbd", "rbd", "deprecated in v1.28, non-functional in v1.31+"),
 )
-"""The drivers that were removed, by attribute, with their names in paths and the texts."""
+"""The removed volume drivers, as (attribute, name in field paths, warning)."""
 
 _MOST: Final = 200
-"""The most overlaps that one volume is warned about. A response has no room for more warnings."""
+"""The maximum number of overlap warnings per volume. More would not fit in a response."""
 
 File = tuple[str, str]
 """The path of a file in a volume, and its source."""
@@ -74,7 +74,7 @@ def _projected_warnings(volume: v1.ProjectedVolumeSource) -> Sequence[str]:
     """Nearly every pod has the same projected volume, with its token, so the result is memoized."""
     try:
         return _known_projected_warnings(volume)
-    except TypeError:  # a selector of trust bundles cannot be hashed
+    except TypeError:  # A trust bundle's label selector is not hashable.
         return _find_projected_warnings(volume)
 
 
@@ -123,7 +123,9 @@ def _projected(source: v1.VolumeProjection) -> list[File]:
 
 
 def _overlaps(files: Iterable[File]) -> Iterator[str]:
-    """Files with the same path, and files whose path is a folder of another file."""
+    """Yields a message for each pair of files where one path equals the other or is a parent directory of
+    it.
+    """
     seen: list[File] = []
     root = _Folder([], {})
     for name, source in files:
@@ -147,15 +149,15 @@ def _overlaps(files: Iterable[File]) -> Iterator[str]:
 
 
 class _Folder(NamedTuple):
-    """A place in a volume."""
+    """A node in the tree of a volume's file paths."""
 
     files: list[int]
-    """The files with just this path."""
+    """The indexes of the files with exactly this path."""
     parts: dict[str, _Folder]
 
 
 def _within(folder: _Folder) -> Iterator[int]:
-    """The files at a place and below."""
+    """Yields the indexes of the files at or below a node."""
     waiting = [folder]
     while waiting:
         found = waiting.pop()

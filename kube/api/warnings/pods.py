@@ -1,4 +1,4 @@
-"""Pods."""
+"""Warnings for Pods."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _NO_METADATA: Final = ObjectMeta()
 
 
 def _pod(pod: Pod, field: Field) -> None:
-    name = pod.metadata.name  # a DNS subdomain
+    name = pod.metadata.name  # already validated as a DNS subdomain
     if ("." in name or len(name) > names.DNS1123_LABEL_MAX) and (complaints := names.dns1123_label(name)):
         field.child("metadata", "name").warn(
             "this is used in the Pod's hostname, which can result in surprising behavior; "
@@ -31,12 +31,12 @@ def _pod(pod: Pod, field: Field) -> None:
 
 @once_for_equals
 def _is_sound(spec: PodSpec) -> bool:
-    """Whether no warning is due for the spec alone."""
+    """Returns whether the spec, without the metadata, causes no warnings."""
     return is_sound(warn_of_pod, spec, _NO_METADATA)
 
 
 def _status(new: Pod, _: Pod, field: Field) -> None:
-    """Kubelets write statuses all the time, and nearly never with an odd address."""
+    """Warns about non-canonical IPs. Status updates are frequent, so a quick check comes first."""
     status = new.status
     addresses = [each.ip for each in status.pod_ips] + [each.ip for each in status.host_ips]
     if not any(map(odd_ip, addresses)):

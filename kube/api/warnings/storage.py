@@ -1,4 +1,4 @@
-"""Volumes, claims, storage classes and the CSI objects."""
+"""Warnings for PersistentVolumes, PVCs, StorageClasses and CSI objects."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The controllers of pods: their templates, and names that become part of host names."""
+"""Warnings for workloads: their pod templates, and names that end up in pod hostnames."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ _MANY_AT_ONCE: Final = 10_000
 
 
 def _controller(check: Check, *, named: bool = False) -> Warnings:
-    """The names of pods begin with that of a ``named`` controller.
+    """Builds the ``Warnings`` of a workload kind. Set ``named`` if its pods are named after the workload.
 
-    Updates that leave the spec as it is bring no warnings: scaling and labelling change nothing about the template.
+    ``check`` is skipped for updates that do not change the spec, such as label changes.
     """
 
     def create(obj: Any, field: Field) -> None:

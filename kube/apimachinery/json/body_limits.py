@@ -1,10 +1,10 @@
-"""Limits on what a body contains, which is counted in its JSON text before anything is decoded.
+"""Limits on the content of a request body, checked on the raw JSON before it is decoded.
 
-The decoder holds the GIL until it has decoded the whole text, so the event loop waits for it even when
-it runs in a thread. Kubernetes itself only limits the length of the text.
+The decoder holds the GIL for the whole document, so it blocks the event loop even from a thread. Kubernetes
+itself only limits the size of the body.
 
-The limits hold for three parts of an object separately: its managed fields, the rest of its metadata, and all else. So
-neither what the server adds nor a label brings an accepted object over a limit.
+The limits apply separately to an object's managed fields, its other metadata, and the rest. So adding a
+label, or the fields that the server adds, cannot push an accepted object over a limit.
 """
 
 import re
@@ -19,36 +19,42 @@ from kube.apimachinery.json.text import MAX_DEPTH_EXCEEDED, JsonSyntaxError, che
 from kube.base.cost import spend
 
 MAX_BYTES: Final = 3 * 1024 * 1024
-"""The longest text, as in Kubernetes."""
+"""The maximum body size, as in Kubernetes."""
 
 MAX_VALUES: Final = 110_000
-"""The most fields and list items. The largest published objects, the definitions of Argo Workflows, have 35,000."""
+"""The maximum number of fields and list items. The largest published objects, the Argo Workflows CRDs, have
+35,000.
+"""
 
 MAX_OBJECTS: Final = 39_000
-"""The most objects in braces, which take more memory than other values. The same definitions have 13,000."""
+"""The maximum number of JSON objects, which take more memory than other values. The Argo Workflows CRDs have
+13,000.
+"""
 
 MAX_OBJECTS_OF_PODS: Final = 15_000
-"""The same limit for pods and their templates. Their lists are merged by keys, so each item has managed fields of its
-own. Published ones have up to 1,000."""
+"""The maximum number of JSON objects in a pod or pod template. It is lower because their lists are merged by
+key, so each item has its own managed fields. Published pods have up to 1,000.
+"""
 
 MAX_NAMES: Final = 20_000
-"""The most different names of fields, which include the keys of maps. Published objects have up to 600."""
+"""The maximum number of distinct field names and map keys. Published objects have up to 600."""
 
 MAX_DEPTH: Final = 400
-"""The most brackets around a value. Published objects have up to 40. Kubernetes allows 10,000, for which Python's stack
-has no room."""
+"""The maximum nesting depth. Published objects reach 40. Kubernetes allows 10,000, which would overflow
+Python's stack.
+"""
 
 UNCOUNTED: Final = 200_000
-"""No text up to this size, in bytes, can reach a limit, except that of the depth."""
+"""A body of up to this many bytes can only exceed the depth limit, so the other checks are skipped."""
 
 _STORABLE_NAMES: Final = 200_000
-"""No object that fits into the store has more different names."""
+"""An upper bound on the distinct field names of any object that fits in the store."""
 
 _PORTION: Final = 20_000
-"""The number of quotes to split at in one call, which holds the GIL too. It must be even."""
+"""The number of quotes to split at per call, which limits how long the GIL is held. It must be even."""
 
 _STEPS: Final = bytes.maketrans(b"[{]}", bytes((2, 2, 0, 0)))
-"""One more than what a bracket adds to the depth."""
+"""Translates each bracket to its change in depth plus one, because a byte cannot be negative."""
 _BESIDE_BRACKETS: Final = bytes(set(range(256)) - set(b"[{]}"))
 
 _THREE_DIGITS: Final = re.compile(rb"[0-9]{3}")
@@ -60,29 +66,31 @@ def too_many_values() -> ApiError:
 
 
 def check_content(data: bytes, max_objects: int = MAX_OBJECTS, stored: bytes = b"") -> None:
-    """Raises ApiError (400, 413). For ``offload``.
+    """Raises ApiError (400 or 413) if the body exceeds a limit. Meant to be run through ``offload``.
 
-    ``stored`` is the object that ``data`` replaces. It may be beyond a limit, by its defaults for example. Such an
-    object can be changed as long as it doesn't grow.
+    ``stored`` is the object that ``data`` replaces. If it already exceeds a limit, e.g. because of
+    defaulting, it can still be updated as long as it doesn't grow.
     """
     if len(data) > UNCOUNTED:
         _check_counts(data, stored, max_objects)
     if _brackets_beyond(data, MAX_DEPTH) and _too_deep(data) > _too_deep(stored):
         raise bad_request(MAX_DEPTH_EXCEEDED)
-    # The decoder has a hook only for other numbers. An integer beyond float64 has over 300 digits, so
-    # sampling every hundredth byte finds it.
+    # The decoder has no hook for integers. An integer that overflows float64 has over 300 digits, so sampling
+    # every hundredth byte finds it.
     if _THREE_DIGITS.search(data[::100]):
         _check_integers(data, stored)
 
 
 def check_growth(new: bytes, old: bytes, max_objects: int = MAX_OBJECTS) -> None:
-    """Like ``check_content``, for the result of a patch."""
+    """Checks the content limits on the result of a patch, if the patch made the object larger."""
     if len(new) > min(len(old), UNCOUNTED):
         check_content(new, max_objects, old)
 
 
 def most_values(stored: bytes) -> int:
-    """The number of values at which the conversion of a body to JSON may give up, if the body replaces ``stored``."""
+    """Returns how many values a body that replaces ``stored`` may have before its conversion to JSON is
+    aborted.
+    """
     return MAX_VALUES + _values(stored)
 
 
@@ -99,7 +107,9 @@ _METADATA: Final = msgspec.json.Decoder(_Metadata)
 
 
 def _metadata_of(data: bytes) -> tuple[bytes, bytes]:
-    """The text of an object's metadata, and that of the managed fields in it. Both are empty for other bodies."""
+    """Returns the raw JSON of an object's metadata and of its managed fields, or empty bytes if there are
+    none.
+    """
     try:
         metadata = _OBJECT.decode(data).metadata
         return bytes(metadata), bytes(_METADATA.decode(metadata).managed_fields)
@@ -108,7 +118,9 @@ def _metadata_of(data: bytes) -> tuple[bytes, bytes]:
 
 
 class _Counts(NamedTuple):
-    """What a text has outside of its strings, which may contain any number of colons and commas."""
+    """The numbers of values, objects and field names in a JSON document, ignoring punctuation inside
+    strings.
+    """
 
     values: int
     objects: int
@@ -119,7 +131,9 @@ class _Counts(NamedTuple):
 
     @property
     def different_names(self) -> int:
-        """An object inside of another one may have each name twice: its managed fields name it as ``f:name``."""
+        """Counts ``name`` and ``f:name`` once, because an embedded object repeats its names in its managed
+        fields.
+        """
         managed = sum(name.startswith(b"f:") for name in self.names)
         return max(managed, len(self.names) - managed)
 
@@ -130,7 +144,8 @@ def _check_counts(data: bytes, stored: bytes, max_objects: int) -> None:
     spend(len(data))
     if data.count(b":") <= MAX_NAMES and data.count(b"{") <= max_objects and _values(data) <= MAX_VALUES:
         return
-    # Managed fields have an object with a name for each field and for many list items.
+    # Managed fields have higher limits, because they need a named JSON object per field and per merged list
+    # item.
     limits = ((max_objects, MAX_NAMES), (max_objects, MAX_NAMES), (MAX_VALUES, MAX_VALUES))
     for new, old, (objects, names) in zip(_parts(data), _parts(stored), limits, strict=True):
         if new.values > max(MAX_VALUES, old.values):
@@ -146,7 +161,9 @@ def _too_many_names(limit: int) -> ApiError:
 
 
 def _parts(data: bytes) -> tuple[_Counts, _Counts, _Counts]:
-    """Three counts: everything but the metadata, the metadata without managed fields, and the managed fields."""
+    """Returns separate counts for the non-metadata fields, the metadata without managed fields, and the
+    managed fields.
+    """
     whole, metadata, managed = map(_counted, (data, *_metadata_of(data)))
     return whole.without(metadata), metadata.without(managed), managed
 
@@ -171,13 +188,13 @@ def _counted(data: bytes) -> _Counts:
 
 
 def _values(text: bytes) -> int:
-    """The number of values in a JSON text. It also counts commas and brackets in strings, and empty values twice."""
+    """Returns an upper bound on the number of JSON values, by counting all commas and opening brackets."""
     return text.count(b",") + text.count(b"{") + text.count(b"[")
 
 
 def _too_deep(data: bytes) -> int:
-    """The number of brackets that are too deep. Managed fields begin two levels down, and are three levels deeper than
-    their object.
+    """Counts the brackets beyond the depth limit. Managed fields start at depth 2 and may be nested 3 levels
+    deeper.
     """
     _, managed = _metadata_of(data)
     others = _brackets_beyond(data, MAX_DEPTH) - _brackets_beyond(managed, MAX_DEPTH - 2)

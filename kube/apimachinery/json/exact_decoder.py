@@ -1,7 +1,7 @@
-"""Reads bodies that msgspec rejects, as Go's decoder reads them.
+"""Decodes request bodies that msgspec rejects, with the behavior of Go's decoder.
 
-It accepts null and zero times where Go does, reports unknown and repeated fields, and has Go's error messages. Few
-bodies need it, so this may be slow.
+It accepts null and zero times where Go does, reports unknown and duplicate fields, and uses Go's error
+messages. Few bodies need it, so speed is not a concern.
 """
 
 from __future__ import annotations
@@ -16,20 +16,24 @@ from kube.apimachinery.json.walk import BadValueError, Walk
 
 
 def clean(kind: type, data: bytes, walk: Walk) -> Any:
-    """The body as a tree that msgspec accepts for the type. Raises JsonSyntaxError, BadValueError."""
+    """Parses the body into a tree that msgspec accepts for ``kind``. Raises JsonSyntaxError or
+    BadValueError.
+    """
     tree = jsontext.parse_exact(data)
     return shape_of(kind).clean(Pairs() if tree is None else tree, walk)
 
 
 def repeated_fields(data: bytes) -> tuple[str, ...]:
-    """The repeated fields of a body without a type. Raises JsonSyntaxError."""
+    """Returns a message for each duplicate field in an untyped body. Raises JsonSyntaxError."""
     walk = Walk()
     _report_repeated(jsontext.parse_exact(data), walk)
     return tuple(walk.problems)
 
 
 def _report_repeated(value: Any, walk: Walk) -> None:
-    """Calls only itself, so that Python's stack has room for the deepest body."""
+    """Uses one stack frame per nesting level, so that the deepest allowed body does not overflow the
+    stack.
+    """
     is_object = isinstance(value, Pairs)
     members: Iterable[tuple[Any, Any]] = value if is_object else enumerate(value)
     seen: set[str] = set()
@@ -45,7 +49,7 @@ def _report_repeated(value: Any, walk: Walk) -> None:
 
 
 def peek(data: bytes) -> tuple[str, str]:
-    """The apiVersion and kind of a body. Raises JsonSyntaxError, BadValueError."""
+    """Returns the apiVersion and kind of a body. Raises JsonSyntaxError or BadValueError."""
     tree = jsontext.parse_exact(data)
     if not isinstance(tree, Pairs):
         raise Walk().mismatch(tree, _GO_TYPE_META)

@@ -1,4 +1,4 @@
-"""Shapes of single values: strings, numbers, times, and values of any type (see `shapes`)."""
+"""``Shape`` subclasses for scalars (strings, numbers and times) and for free-form values. See `shapes`."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import is_zero
 
 KEPT_ZERO: Final = ""
-"""Stands in cleaned trees for a zero time that the object keeps."""
+"""A placeholder in normalized trees for a zero time that must be preserved."""
 
 
 class AnyShape(Shape):
-    """RawExtension, JSON and similar types, which keep any value."""
+    """The shape of free-form types such as RawExtension and JSON, which accept any value."""
 
     def clean(self, value: Any, walk: Walk) -> Any:
         if not walk.cuts_numbers:
@@ -67,7 +67,9 @@ class IntShape(Shape):
         raise walk.mismatch(value, self.go, literal=True)
 
     def _wrapped(self, whole: int) -> int:
-        """The lowest bits, as in Go. On amd64, an int64 made of a float64 beyond its range has only its sign bit set."""
+        """Truncates to the low bits, as Go does. On amd64, an out-of-range float64 converts to the minimum
+        int64.
+        """
         bits = whole if is_int64(whole) else 1 << 63
         return (bits + self._limit) % (2 * self._limit) - self._limit
 
@@ -108,8 +110,10 @@ _BASE64: Final = re.compile(r"[A-Za-z0-9+/]*", re.ASCII)
 
 
 def _illegal_byte(text: str) -> int:
-    """The position that Go reports: a wrong byte, wrong padding, or the start of an incomplete group."""
-    end = len(_BASE64.match(text)[0])  # type: ignore[index]  # the pattern matches nothing too
+    """Returns the offset that Go reports for invalid base64: a bad byte, bad padding, or an incomplete
+    group.
+    """
+    end = len(_BASE64.match(text)[0])  # type: ignore[index]  # the pattern always matches
     padding = text[end : end + 2]
     if not padding:
         return end // 4 * 4
@@ -126,13 +130,13 @@ class QuantityShape(Shape):
     def zero(self) -> Any:
         return "0"
 
-    def clean(self, value: Any, walk: Walk) -> Any:  # noqa: ARG002  # the interface
+    def clean(self, value: Any, walk: Walk) -> Any:  # noqa: ARG002  # required by the base class
         value = plain(value)
         return _checked(Quantity, value if isinstance(value, str | int | float) else "{}")
 
 
 class TimeShape(Shape):
-    """Time, MicroTime or Duration."""
+    """The shape of Time, MicroTime and Duration values."""
 
     def __init__(self, kind: type[str], *, keeps_zero: bool = False) -> None:
         self._kind = kind

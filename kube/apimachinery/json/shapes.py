@@ -1,8 +1,8 @@
-"""Reads a body that msgspec rejects, as Go's decoder would read it.
+"""Describes API types as Go's JSON decoder sees them, for bodies that msgspec rejects.
 
-A Shape is a type as Go's decoder sees it. Its method `clean` turns an exact tree (`jsontext.parse_exact`)
-into a tree that msgspec accepts. It drops and reports unknown fields, and replaces nulls by Go's values for
-them. Valid bodies do not come here, so this may be slow.
+``Shape.clean`` converts a tree from ``jsontext.parse_exact`` into one that msgspec accepts. It drops and
+reports unknown fields, and replaces nulls with Go's zero values. Valid bodies skip this code, so speed is not
+a concern.
 
 Sources of the behaviour and the messages: Go's encoding/json, sigs.k8s.io/json (strict decoding).
 """
@@ -25,9 +25,9 @@ from kube.apimachinery.time import Duration, MicroTime, Time
 
 
 class UnionShape(Shape):
-    """One of several types, which the JSON type of the value decides.
+    """The shape of a union. The value's JSON type selects the member.
 
-    Go needs a decoder of its own for such a type, and that one reports no unknown or repeated fields.
+    In Go such types have custom decoders, which do not report unknown or duplicate fields.
     """
 
     def __init__(self, members: tuple[Shape, ...]) -> None:
@@ -88,7 +88,7 @@ class MapShape(Shape):
 
 
 class StructShape(Shape):
-    """A Struct. Its fields are read on first use, because types refer to each other."""
+    """The shape of a Struct. Its fields are resolved on first use, because types can refer to each other."""
 
     def __init__(self, kind: type[msgspec.Struct]) -> None:
         self._struct = kind
@@ -174,7 +174,9 @@ def _shape_of_field(struct: type[msgspec.Struct], field: msgspec.structs.FieldIn
 
 
 _TIMES_BY_IDENTITY: Final = ("Event", "EventSeries")
-"""Upstream compares their times with `==`, by which the zero time of a body differs from that of an absent field."""
+"""Upstream compares the times of these types with `==`, which distinguishes an explicit zero time from an
+absent one.
+"""
 
 
 def _int_shape(annotation: Any) -> Shape:

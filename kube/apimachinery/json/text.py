@@ -1,7 +1,7 @@
 """Parsers for JSON, with the error messages of Go's decoder.
 
-A tree is made of dict, list, str, int, float, bool and None. The exact parser also keeps what a tree loses:
-the order of keys, repeated keys, and the spelling of numbers.
+A tree consists of dict, list, str, int, float, bool and None. The exact parser also preserves key order,
+duplicate keys and the original spelling of numbers.
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ JsonTree = Any
 
 
 class JsonSyntaxError(ValueError):
-    """The bytes are not JSON. The message is that of Go's decoder."""
+    """Raised for invalid JSON. The message matches that of Go's decoder."""
 
 
 class Pairs(list[tuple[str, Any]]):
-    """An object from the exact parser: its keys and values in order, with repetitions."""
+    """A JSON object from the exact parser: a list of (key, value) pairs that may contain duplicate keys."""
 
     __slots__ = ()
 
 
 Number = msgspec.Raw
-"""A number from the exact parser that is not a plain integer: its text as bytes."""
+"""The raw bytes of a number from the exact parser, used for anything but a plain integer."""
 
 
 def is_int64(number: int) -> bool:
@@ -37,13 +37,15 @@ def is_int64(number: int) -> bool:
 
 
 def check_range(text: str) -> None:
-    """Raises JsonSyntaxError for a number that Go's clients could not read."""
+    """Raises JsonSyntaxError if the number overflows a float64, so that Go clients could not decode it."""
     if math.isinf(float(text)):
         raise JsonSyntaxError(f"json: cannot unmarshal number {text} into Go value of type float64")
 
 
 def _float(text: str) -> float:
-    """Go writes a number without a fraction as an integer, and so do trees. Raises JsonSyntaxError."""
+    """Parses a float, returning an int if it is whole, since Go encodes it that way. Raises
+    JsonSyntaxError.
+    """
     check_range(text)
     number = float(text)
     return int(number) if number.is_integer() and abs(number) < 1e21 else number
@@ -66,11 +68,11 @@ MAX_DEPTH_EXCEEDED: Final = "exceeded max depth"
 
 
 def parse(data: bytes, *, verbatim: bool = False, in_range: bool = False) -> JsonTree:
-    """The tree of a JSON text. The last of repeated keys counts. Raises JsonSyntaxError.
+    """Parses JSON into a tree. If a key is duplicated, the last value wins. Raises JsonSyntaxError.
 
-    ``verbatim``: numbers with a fraction or an exponent are Numbers, which keep their spelling. ``in_range``: those
-    beyond float64 are refused. Otherwise they become Numbers, because an object of an earlier release may have them,
-    and infinity would be encoded as null.
+    With ``verbatim``, numbers with a fraction or an exponent become ``Number`` and keep their spelling. With
+    ``in_range``, numbers that overflow float64 are rejected. Otherwise they become ``Number``, because
+    objects stored by earlier releases may contain them, and infinity would be encoded as null.
     """
     try:
         return (_VERBATIM if verbatim else _TREE).decode(data)
@@ -84,16 +86,16 @@ def parse(data: bytes, *, verbatim: bool = False, in_range: bool = False) -> Jso
 
 
 def in_one_line(data: bytes) -> bytes:
-    """Free-form values keep the white space that they came with, but clients read a watch line by line."""
+    """Removes newlines, which free-form values may contain, because clients read a watch line by line."""
     return msgspec.json.format(data, indent=-1) if b"\n" in data else data
 
 
 def parse_exact(data: bytes) -> JsonTree:
-    """The tree with Pairs for objects and Number for numbers that are not integers. Raises JsonSyntaxError."""
+    """Parses JSON using ``Pairs`` for objects and ``Number`` for non-integers. Raises JsonSyntaxError."""
     text = data.decode("utf-8", "replace")
     try:
         tree = _EXACT.decode(text)
-        _ENCODE(tree)  # refuses lone surrogates, which Go replaces
+        _ENCODE(tree)  # raises on lone surrogates, which Go replaces
         return tree
     except json.JSONDecodeError as error:
         raise JsonSyntaxError(_in_gos_words(_with_bytes(error, data))) from None
@@ -104,7 +106,9 @@ def parse_exact(data: bytes) -> JsonTree:
 
 
 def plain(tree: JsonTree, *, verbatim: bool = False) -> JsonTree:
-    """An exact tree as an ordinary one. ``verbatim`` is as for `parse`."""
+    """Converts a tree from ``parse_exact`` to plain dicts and numbers. ``verbatim`` keeps ``Number``
+    values.
+    """
     if isinstance(tree, Pairs):
         return {key: plain(value, verbatim=verbatim) for key, value in tree}
     if isinstance(tree, list):
@@ -115,7 +119,7 @@ def plain(tree: JsonTree, *, verbatim: bool = False) -> JsonTree:
 
 
 def check_numbers(tree: JsonTree) -> None:
-    """Raises JsonSyntaxError if an exact tree has a number beyond float64."""
+    """Raises JsonSyntaxError if a tree from ``parse_exact`` has a number that overflows float64."""
     waiting = [tree]
     while waiting:
         value = waiting.pop()
@@ -126,7 +130,7 @@ def check_numbers(tree: JsonTree) -> None:
 
 
 def kind_of(value: Any) -> str:
-    """Go's name for the type of a JSON value."""
+    """Returns Go's name for the type of a JSON value."""
     match value:
         case str():
             return "string"
@@ -143,7 +147,7 @@ def kind_of(value: Any) -> str:
 
 
 def is_regular(data: bytes) -> bool:
-    """Whether a text is JSON with valid Unicode in all strings, and no fraction or exponent beyond float64."""
+    """Returns whether the data is valid JSON with valid Unicode and no float that overflows float64."""
     try:
         _UNTYPED.decode(data)
     except (msgspec.DecodeError, ValueError, RecursionError):
@@ -152,7 +156,7 @@ def is_regular(data: bytes) -> bool:
 
 
 def may_repeat_keys(data: bytes) -> bool:
-    r"""Whether an object in this JSON text may have a key twice. False is certain, and means that the text is regular.
+    r"""Returns whether the JSON may contain duplicate keys. False also guarantees that ``is_regular`` is true.
 
     A tree has each key once. If it is encoded again, only the colons of repeated keys are missing. Those that were
     escaped (`\u003a`) are not escaped any more.
@@ -178,7 +182,9 @@ def _integer(text: str) -> int | Number:
 
 
 def _pairs(items: list[tuple[str, Any]]) -> Pairs:
-    """Calling a Python function, unlike the class, releases the GIL between the objects of a long text."""
+    """A Python function, unlike the class itself, lets other threads take the GIL while a long document is
+    parsed.
+    """
     return Pairs(items)
 
 
@@ -200,7 +206,7 @@ def _replaced(match: re.Match[str]) -> str:
     return match[1] or "\ufffd"
 
 
-# Go's messages name the character and what it was expected to be; Python's decoder gives the place.
+# Go's messages name the bad character and its context, which are derived from Python's message and position.
 
 _TRUNCATED: Final = "unexpected end of JSON input"
 _LITERALS: Final = {"t": "true", "f": "false", "n": "null"}
@@ -235,7 +241,7 @@ _STRING_OR_BRACKET: Final = re.compile(r'"(?:[^"\\]|\\.)*"|[{}\[\]]', re.DOTALL)
 
 
 def _with_bytes(error: json.JSONDecodeError, data: bytes) -> json.JSONDecodeError:
-    """The same error, with every byte that is not UTF-8 as one character, as in UTF-16."""
+    """Returns the error from parsing again with each invalid UTF-8 byte preserved, e.g. for UTF-16 input."""
     if "\ufffd" not in error.doc:
         return error
     try:
@@ -251,9 +257,9 @@ def _in_gos_words(error: json.JSONDecodeError) -> str:
         return _TRUNCATED
     position = error.pos + _SKIPPED.get(problem, 0)
     if not problem.startswith("Invalid"):
-        position = _SPACE.match(text, position).end()  # type: ignore[union-attr]  # it matches nothing too
+        position = _SPACE.match(text, position).end()  # type: ignore[union-attr]  # always matches
     elif problem == "Invalid \\uXXXX escape":
-        position = _HEX.match(text, position).end()  # type: ignore[union-attr]  # it matches nothing too
+        position = _HEX.match(text, position).end()  # type: ignore[union-attr]  # always matches
     place = _PLACES.get(problem, "")
     if problem in ("Expecting ',' delimiter", "Extra data"):
         if fraction := _FRACTION.match(text, position):
@@ -269,7 +275,9 @@ def _in_gos_words(error: json.JSONDecodeError) -> str:
 
 
 def _bad_value(text: str, position: int) -> tuple[int, str]:
-    """The position of the wrong character in a literal or number, and Go's description of that place."""
+    """Returns the position of the bad character in a literal or number, and Go's description of the
+    context.
+    """
     literal = _LITERALS.get(text[position])
     if literal is not None:
         for offset, char in enumerate(literal):
@@ -281,7 +289,7 @@ def _bad_value(text: str, position: int) -> tuple[int, str]:
 
 
 def _inside(text: str, position: int) -> str:
-    """The bracket that is open at the position."""
+    """Returns the innermost unclosed bracket at the position."""
     brackets: list[str] = []
     for match in _STRING_OR_BRACKET.finditer(text, 0, position):
         if match[0] in ("{", "["):

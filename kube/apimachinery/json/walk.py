@@ -1,4 +1,4 @@
-"""The state of a decoder inside a body: its path, the problems found, and their messages.
+"""Tracks the decoder's current path in a body and the problems that it has found.
 
 Sources of the messages: Go's encoding/json, sigs.k8s.io/json (strict decoding).
 """
@@ -15,31 +15,31 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.text import Number, is_int64, kind_of
 
 MAX_PROBLEMS: Final = 100
-"""The number of unknown and repeated fields that are reported."""
+"""The maximum number of unknown and duplicate fields to report."""
 
 
 class Mismatch(msgspec.Struct, frozen=True):
     """A value of the wrong type in a field of a Struct.
 
-    ``wanted`` is the type without the name that Go may have for it: ``string``, ``[]string``. ``path`` leads to the
-    field, and has the Struct of each step.
+    ``wanted`` is the underlying Go type, such as ``string`` or ``[]string``. ``path`` has a (Struct, field
+    name) pair for each step to the field.
     """
 
     held: str
     """The Go type of the value: ``string``, ``bool``, ``int64``, ``float64``, ``slice`` or ``map``."""
     shown: str
-    """Its JSON type, with the number if that is out of range."""
+    """The value's JSON type, followed by the number itself if it is out of range."""
     wanted: str
     path: tuple[tuple[type[msgspec.Struct], str], ...]
     is_apart: bool = False
-    """Whether Go's type of the field has a decoder of its own, which does not know the path."""
+    """Whether the field's Go type has a custom decoder, whose errors do not include the path."""
 
     def message(self, field: str, wanted: str) -> str:
         return f"json: cannot unmarshal {self.shown} into Go struct field {field} of type {wanted}"
 
 
 class BadValueError(ValueError):
-    """A value that does not fit its field. The message is that of Go's decoder."""
+    """Raised for a value that is invalid for its field. The message matches that of Go's decoder."""
 
     def __init__(self, message: str, mismatch: Mismatch | None = None) -> None:
         super().__init__(message)
@@ -47,24 +47,24 @@ class BadValueError(ValueError):
 
 
 _GO_TYPES: Final = {"array": "slice", "number": "int64", "object": "map"}
-"""The types into which Go decodes JSON without a schema, where their names differ."""
+"""Maps JSON types to the Go types used for untyped decoding, where the names differ."""
 
 
 class Shape(ABC):
-    """A type, with its Go name, its zero value, and a method that reads a value."""
+    """Describes how Go decodes a type: its Go name, its zero value, and which JSON values it accepts."""
 
     go: str = "interface {}"
 
     def zero(self) -> Any:
-        """The value that Go uses for null in a list or a map."""
+        """Returns the value that Go uses for null in a list or a map."""
         return None
 
     @abstractmethod
     def clean(self, value: Any, walk: Walk) -> Any:
-        """The value in a form that msgspec accepts. Raises BadValueError."""
+        """Returns the value in a form that msgspec accepts. Raises BadValueError."""
 
     def takes(self, kind: str) -> bool:
-        """Whether this member of a union reads values of a JSON type."""
+        """Returns whether this shape, as a union member, accepts values of the JSON type ``kind``."""
         return kind == self.go
 
 
@@ -74,11 +74,11 @@ class Walk:
     __slots__ = ("_fields", "converts", "cuts_numbers", "path", "problems")
 
     def __init__(self, *, cuts_numbers: bool = False, converts: bool = False) -> None:
-        """``cuts_numbers``: an IntOrString may be beyond int32, as in objects of earlier releases. It is read as the
-        nearest int32.
+        """With ``cuts_numbers``, an IntOrString outside the int32 range is clamped. Earlier releases stored
+        such values.
 
-        ``converts``: numbers become integers as upstream converts its untyped objects, whose numbers are int64 or
-        float64. Source: k8s.io/apimachinery/pkg/runtime/converter.go.
+        With ``converts``, numbers are converted to integers as upstream does for unstructured objects, whose
+        numbers are int64 or float64. Source: k8s.io/apimachinery/pkg/runtime/converter.go.
         """
         self.cuts_numbers = cuts_numbers
         self.converts = converts
@@ -88,7 +88,9 @@ class Walk:
         self._fields: list[tuple[type[msgspec.Struct], str]] = []
 
     def report(self, what: str, name: str) -> None:
-        """`what` is `unknown` or `duplicate`, and `name` is a field of the current object."""
+        """Records that the field `name` of the current object is `unknown` or `duplicate`, as given by
+        `what`.
+        """
         if len(self.problems) < MAX_PROBLEMS:
             path = "".join((*self.path, f".{name}")).removeprefix(".")
             self.problems[f"{what} field {quote(path)}"] = None
@@ -114,7 +116,9 @@ class Walk:
     def mismatch(
         self, value: Any, go_type: str, *, literal: bool = False, is_apart: bool = False
     ) -> BadValueError:
-        """With `literal`, the message contains the number, which has the right type but the wrong range."""
+        """Returns the error for a value of the wrong type. With `literal`, an out-of-range number is included
+        in the message.
+        """
         kind = shown = kind_of(value)
         if literal and kind == "number":
             shown = f"number {_as_json(untyped(value)) if self.converts else spelled(value)}"
@@ -131,10 +135,12 @@ def spelled(value: int | Number) -> str:
 
 
 def untyped(value: int | Number) -> int | float:
-    """The number as it is in upstream's untyped objects: what int64 can't hold is rounded to a float64."""
+    """Returns the number as upstream's unstructured objects store it: an int64 if it fits, otherwise a
+    float64.
+    """
     return value if type(value) is int and is_int64(value) else float(spelled(value))
 
 
 def _as_json(number: float) -> str:
-    """A number as Go writes it: without an exponent up to 1e21."""
+    """Formats a number like Go's JSON encoder, which uses no exponent below 1e21."""
     return format(Decimal(repr(number)), "f") if abs(number) < 1e21 else repr(number)

@@ -1,4 +1,4 @@
-"""The fields in which two objects differ, and the set of all fields of an object."""
+"""Computes the fields in which two objects differ, and the field set of an object."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from kube.base.cost import spend
 
 
 class Comparison(msgspec.Struct, frozen=True):
-    """The fields that only the new object has, those with another value, and those that only the old one had."""
+    """The fields that were added, modified and removed between two objects."""
 
     added: FieldSet
     modified: FieldSet
@@ -27,12 +27,12 @@ def compare(node: Node, old: JsonTree, new: JsonTree) -> Comparison:
 
 
 def _set_of(paths: list[Path]) -> FieldSet:
-    """The set without the root of the object, which has no owner."""
+    """Returns the paths as a set, without the empty root path, which has no owner."""
     return frozenset(filter(None, paths))
 
 
 class _Comparing:
-    """One comparison, and the paths that it has found."""
+    """Walks two trees and collects the paths at which they differ."""
 
     def __init__(self) -> None:
         self.added: list[Path] = []
@@ -51,7 +51,9 @@ class _Comparing:
             self._visit_form(node, after, old, new, path)
 
     def _visit_form(self, node: Node, form: str, old: JsonTree, new: JsonTree, path: Path) -> None:
-        """Compares two values that differ. A value that does not have the form counts as empty."""
+        """Compares two unequal values as a map, list or scalar (``form``). A value of another form counts as
+        empty.
+        """
         if form == "map":
             kind = node.map
             old_map = old if isinstance(old, dict) else {}
@@ -80,7 +82,7 @@ class _Comparing:
                 _all_fields(fields.get(key) or other, value, (*path, f"f:{key}"), self.removed)
 
     def _visit_list(self, kind: List, old: list[JsonTree], new: list[JsonTree], path: Path) -> None:
-        """Items that a list has several times are compared as one value."""
+        """List items with duplicate keys are compared together, as a single value."""
         before, after = _grouped(kind, old), _grouped(kind, new)
         for element in {**before, **after}:
             left, right = before.get(element, []), after.get(element, [])
@@ -109,7 +111,7 @@ def _grouped(kind: List, items: list[JsonTree]) -> dict[str, list[JsonTree]]:
 
 
 def _all_fields(node: Node, value: JsonTree, path: Path, found: list[Path]) -> None:
-    """Collects a field that is only on one side, with everything below it."""
+    """Appends the path of a field, and the paths of everything below it, to ``found``."""
     if value:
         if isinstance(value, dict):
             kind = node.map
@@ -135,7 +137,7 @@ def _all_fields(node: Node, value: JsonTree, path: Path, found: list[Path]) -> N
 
 
 def field_set(node: Node, tree: JsonTree) -> FieldSet:
-    """The fields that an applied tree sets: its leaves, the keys of its maps, and the items of its lists.
+    """Returns the fields that an applied configuration sets: its leaves, map keys and list items.
 
     Raises ElementError.
     """
@@ -165,7 +167,7 @@ def _set_fields(node: Node, value: JsonTree, path: Path, found: list[Path]) -> N
 
 
 def _set_keys(kind: Map, value: dict[str, JsonTree], path: Path, found: list[Path]) -> None:
-    """A key of a map belongs to its manager, and so does a declared field without parts."""
+    """Collects the owned paths of a map: every undeclared key, and every declared field that is a leaf."""
     spend(PART * len(value))
     fields, other = kind.fields, kind.element or DEDUCED
     for key, below in value.items():

@@ -1,4 +1,4 @@
-"""The answer to an apply that conflicts with other managers."""
+"""Builds the error response for a server-side apply that conflicts with other managers."""
 
 from collections.abc import Sequence
 
@@ -11,7 +11,7 @@ from kube.base.cost import in_order
 
 
 def apply_conflict(conflicts: Sequence[Conflict]) -> ApiError:
-    """409 with a cause for each field."""
+    """Returns a 409 error with a cause for each conflicting field."""
     ordered = in_order(conflicts, lambda each: (_order(each.manager), message_order(each.path)))
     causes = tuple(
         StatusCause(

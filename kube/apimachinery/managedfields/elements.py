@@ -1,4 +1,4 @@
-"""The elements of merged lists, and the equality of values."""
+"""Path elements for the items of merged lists, and equality of JSON values."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from kube.apimachinery.patch.json_patch import equal
 from kube.apimachinery.serializer import encode
 
 PART: Final = 10
-"""The work for one part of an object or list in one walk, for ``spend``."""
+"""The cost of visiting one map entry or list item, as passed to ``spend``."""
 
 
 class Absent:
@@ -19,15 +19,15 @@ class Absent:
 
 
 ABSENT: Final = Absent()
-"""Stands for a value that is not there, which is not the same as null."""
+"""A sentinel for a missing value, as opposed to null."""
 
 
 class ElementError(ValueError):
-    """An element of a list that has no place in it."""
+    """Raised for an item that is not valid in an associative list."""
 
 
 def element_of(kind: List, item: JsonTree) -> str:
-    """The path element for an item of a list that is merged. Raises ElementError."""
+    """Returns the path element that identifies an item of an associative list. Raises ElementError."""
     if kind.relation == "set":
         return _of_set(item)
     if not isinstance(item, dict):
@@ -58,7 +58,7 @@ def _of_set(item: JsonTree) -> str:
 
 
 def same(left: JsonTree, right: JsonTree) -> bool:
-    """Whether two values are equal. Unlike in Python, true is not 1."""
+    """Returns whether two JSON values are equal. Unlike in Python, true does not equal 1."""
     if left is right:
         return True
     if left != right:
@@ -69,7 +69,9 @@ def same(left: JsonTree, right: JsonTree) -> bool:
 
 
 def form_of(node: Node, value: JsonTree) -> str:
-    """Which form of the type a value has. Null, and a value of the wrong type, count as the first possible form."""
+    """Returns "map", "list" or "scalar". For null or a value of the wrong type, returns the first form that
+    the schema allows.
+    """
     if isinstance(value, dict):
         if node.map is not None:
             return "map"

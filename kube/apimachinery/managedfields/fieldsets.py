@@ -1,8 +1,8 @@
 """Sets of fields, and their encoding as ``fieldsV1``.
 
-A field is the path that leads to it: a tuple of elements as they are encoded, such as ``f:spec``, ``k:{"name":"a"}``
-(an element of a list by its key), ``v:"a"`` (by its value) and ``i:0``. Most objects of one client have the same set of
-fields, so both directions of the encoding are memoized, and equal sets share their bytes.
+A field is identified by its path, a tuple of encoded elements such as ``f:spec``, ``k:{"name":"a"}`` (a list
+item by key), ``v:"a"`` (by value) and ``i:0`` (by index). Most objects from one client have the same set of
+fields, so encoding and decoding are memoized, and equal sets share their bytes.
 """
 
 from __future__ import annotations
@@ -26,22 +26,24 @@ _RANKS: Final = {"f": 0, "k": 1, "v": 2, "i": 3}
 _SELF: Final = "."
 _CACHE_SIZE: Final = 1024
 _SET_BYTES: Final = 8
-"""About the memory of a set for each byte of its ``fieldsV1``."""
+"""The approximate memory that a decoded set uses per byte of its ``fieldsV1``."""
 
 
 def key_element(values: dict[str, Any]) -> str:
-    """The element for an item of a list by its key. ``values`` are in the order of their names."""
+    """Returns the path element for a list item with this key. ``values`` must be sorted by field name."""
     return f"k:{encode(values).decode()}"
 
 
 def value_element(value: Any) -> str:
-    """The element for an item of a set."""
+    """Returns the path element for an item of a set."""
     return f"v:{encode(value).decode()}"
 
 
 @memoize(_CACHE_SIZE)
-def _decoded(data: bytes) -> list[FieldSet]:  # noqa: ARG001  # the key
-    """Holds the set of a ``fieldsV1`` as soon as it is known, from either direction."""
+def _decoded(data: bytes) -> list[FieldSet]:  # noqa: ARG001  # the cache key
+    """Returns the cache slot for a ``fieldsV1``: a list that gets the field set when it is encoded or
+    decoded.
+    """
     return []
 
 
@@ -54,11 +56,11 @@ def to_fields(fields: FieldSet) -> msgspec.Raw:
 
 
 _ENCODE: Final = msgspec.json.Encoder().encode
-"""Keeps the order of keys."""
+"""This encoder preserves the order of keys."""
 
 
 def _nested(fields: Iterable[Path]) -> dict[str, Any]:
-    """The set as a tree, in which ``.`` marks a member that has others below it."""
+    """Converts the set to nested dicts, in which the key ``.`` marks a member that also has children."""
     root: dict[str, Any] = {}
     for path in fields:
         node = root
@@ -73,19 +75,19 @@ def _nested(fields: Iterable[Path]) -> dict[str, Any]:
 
 
 _LEAF: Final[dict[str, Any]] = {}
-"""A member that has nothing below it. Most members share this one."""
+"""The shared value for members without children."""
 
 
 def _in_order(tree: dict[str, Any]) -> dict[str, Any]:
-    """The tree with upstream's order of keys."""
+    """Returns the tree with its keys sorted in upstream's order."""
     keys = in_order(tuple(tree))
-    if keys and not keys[-1].startswith("f"):  # the order of fields is that of their names
+    if keys and not keys[-1].startswith("f"):  # `f:` keys alone are already in order
         keys = in_order(keys, _order)
     return {key: _in_order(below) if (below := tree[key]) else _LEAF for key in keys}
 
 
 def _order(element: str) -> tuple[Any, ...]:
-    """A flat tuple, because the garbage collector holds up all threads while it looks at nested ones."""
+    """Returns a sort key. It is flat because garbage collecting nested tuples would pause all threads."""
     if element == _SELF:
         return (-1,)
     kind, text = element[0], element[2:]
@@ -98,7 +100,9 @@ def _order(element: str) -> tuple[Any, ...]:
 
 
 def message_order(path: Path) -> list[tuple[Any, ...]]:
-    """The sort key of paths in messages: the members of an object come before what its other fields contain."""
+    """Returns the sort key for paths in messages, which puts an object's direct members before nested
+    ones.
+    """
     return [(1, *_order(element)) for element in path[:-1]] + [(0, *_order(path[-1]))]
 
 
@@ -112,7 +116,7 @@ def _value_order(value: Any) -> tuple[int, Any]:
 
 
 def from_fields(data: bytes) -> FieldSet:
-    """The set of a ``fieldsV1``. Elements of unknown kinds are left out. Raises ValueError."""
+    """Decodes a ``fieldsV1``, skipping elements with an unknown prefix. Raises ValueError."""
     known = _decoded(data)
     if known:
         return known[0]
@@ -130,7 +134,7 @@ def from_fields(data: bytes) -> FieldSet:
 
 def _read(tree: JsonTree, path: Path, found: list[Path]) -> None:
     if not isinstance(tree, dict):
-        raise ValueError(f"expected an object at {show(path)}")  # noqa: TRY004  # the value is wrong, not a caller
+        raise ValueError(f"expected an object at {show(path)}")  # noqa: TRY004  # bad data, not a bug
     for key, below in tree.items():
         if key == _SELF:
             continue
@@ -145,7 +149,7 @@ def _read(tree: JsonTree, path: Path, found: list[Path]) -> None:
 
 @memoize(_CACHE_SIZE)
 def _canonical(element: str) -> str | None:
-    """The element in its one spelling, or None if its kind is unknown. Raises ValueError."""
+    """Returns the element in canonical form, or None if its prefix is unknown. Raises ValueError."""
     if len(element) < 2 or element[1] != ":":
         raise ValueError(f"missing colon: {element}")
     kind = element[0]
@@ -160,7 +164,7 @@ def _canonical(element: str) -> str | None:
 
 
 def show(path: Path) -> str:
-    """The path as messages have it: ``.spec.containers[name="a"].image``."""
+    """Formats a path for messages: ``.spec.containers[name="a"].image``."""
     return "".join(map(_show, path))
 
 
@@ -181,7 +185,7 @@ def _show_value(value: Any) -> str:
 
 
 def without(fields: FieldSet, excluded: FieldSet) -> FieldSet:
-    """The set without the excluded fields and everything below them."""
+    """Returns the set without the excluded fields and their descendants."""
     if not fields:
         return fields
     kept = list(fields)

@@ -1,4 +1,4 @@
-"""The upgrade from client-side apply, whose last configuration is in an annotation.
+"""Supports the upgrade from client-side apply, which stores the last applied configuration in an annotation.
 
 ``kubectl apply --server-side`` may change the fields that ``kubectl apply`` has set, and keeps the annotation up to
 date.
@@ -17,11 +17,13 @@ from kube.apimachinery.serializer import encode
 
 ANNOTATION: Final = "kubectl.kubernetes.io/last-applied-configuration"
 MAX_ANNOTATIONS: Final = 256 * 1024
-"""The bytes that all annotations of an object may have."""
+"""The maximum total size of an object's annotations, in bytes."""
 
 
 def allowed_conflicts(updater: Updater, live: JsonTree, api_version: str) -> FieldSet | None:
-    """Returns the fields that still are as client-side apply has set them, or None without a usable annotation."""
+    """Returns the fields that are unchanged since the last client-side apply, or None if the annotation is
+    unusable.
+    """
     text = _annotations(live).get(ANNOTATION)
     if not text:
         return None
@@ -35,7 +37,7 @@ def allowed_conflicts(updater: Updater, live: JsonTree, api_version: str) -> Fie
 
 
 def with_last_applied(tree: JsonTree, config: JsonTree) -> JsonTree:
-    """The object with ``config`` as its last configuration, if it has the annotation."""
+    """Returns the object with its last-applied annotation, if it has one, updated to ``config``."""
     held = _annotations(tree)
     if not held.get(ANNOTATION):
         return tree

@@ -1,4 +1,5 @@
-"""Maintains ``metadata.managedFields``: the entries of owners, their times, and their limits.
+"""Maintains the entries of ``metadata.managedFields``, including their timestamps and the limit on their
+number.
 
 Source of the semantics: k8s.io/apimachinery/pkg/util/managedfields/internal.
 """
@@ -21,7 +22,7 @@ from kube.apimachinery.time import Time
 APPLY: Final = "Apply"
 UPDATE: Final = "Update"
 MAX_UPDATERS: Final = 10
-"""The number of updaters with entries of their own. The oldest ones beyond it share one for each version."""
+"""The maximum number of Update entries. Beyond it, the oldest are merged into one entry per API version."""
 
 _ANCIENT: Final = "ancient-changes"
 _BEFORE_FIRST_APPLY: Final = "before-first-apply"
@@ -35,8 +36,9 @@ _END: Final = b'\\"}"'
 Entries = tuple[ManagedFieldsEntry, ...]
 
 RESET: Final[Entries] = (ManagedFieldsEntry(),)
-"""An update with this one empty entry removes all entries. An empty list does the same, but objects do not tell it
-from an absent one; so readers of requests replace it by this."""
+"""An update with this single empty entry clears the managed fields. So does an empty list, but a decoded
+object can't distinguish that from an absent one, so request decoding substitutes this value.
+"""
 
 _UNOWNED: Final[FieldSet] = frozenset(
     [("f:apiVersion",), ("f:kind",), ("f:metadata",)]
@@ -55,20 +57,20 @@ _UNOWNED: Final[FieldSet] = frozenset(
         )
     ]
 )
-"""Fields that identify an object, or that the server sets. They are in no entry."""
+"""Fields that identify an object or are set by the server. No manager owns them."""
 
 
 class ManagedFieldsError(ValueError):
-    """Entries that can't be read."""
+    """Raised for managedFields entries that can't be decoded."""
 
 
 class State:
-    """The decoded entries of one object."""
+    """The decoded managedFields of one object."""
 
     __slots__ = ("_sources", "owners", "times")
 
     def __init__(self, entries: Iterable[ManagedFieldsEntry] = (), *, are_stored: bool = True) -> None:
-        """Entries from a client are encoded again, because it may spell them in another way.
+        """If ``are_stored`` is False, the entries came from a client and are re-encoded in canonical form.
 
         Raises ManagedFieldsError.
         """
@@ -88,13 +90,13 @@ class State:
                 self._sources[manager] = owned, entry
 
     def after(self, owners: Owners) -> State:
-        """The state with other owners, and with the times of the present ones."""
+        """Returns a copy with the given owners, keeping the current timestamps."""
         found = State()
         found.owners, found.times, found._sources = owners, dict(self.times), self._sources
         return found
 
     def entries(self) -> Entries:
-        """The entries. Those that have not changed are the ones that were decoded."""
+        """Returns the encoded entries, reusing the original entries that have not changed."""
         return in_order([self._entry(*each) for each in self.owners.items()])
 
     def _entry(self, manager: Manager, owned: Owned) -> ManagedFieldsEntry:
@@ -114,7 +116,7 @@ class State:
 
 
 def in_order(entries: Iterable[ManagedFieldsEntry]) -> Entries:
-    """The entries in upstream's order."""
+    """Returns the entries sorted in upstream's order."""
     found = tuple(entries)
     return found if len(found) < 2 else tuple(sorted(found, key=_order))
 
@@ -124,7 +126,7 @@ def _order(entry: ManagedFieldsEntry) -> tuple[str, str, str, str, str]:
 
 
 def _manager_of(entry: ManagedFieldsEntry, index: int) -> Manager:
-    """Raises ManagedFieldsError."""
+    """Validates the entry and returns its manager. Raises ManagedFieldsError."""
     if entry.operation not in (APPLY, UPDATE):
         raise ManagedFieldsError("operation must be `Apply` or `Update`")
     if not entry.api_version:
@@ -146,9 +148,10 @@ class FieldManager:
         self._subresource = subresource
 
     def renewed(self, entries: Entries, changed: FieldSet, manager: str, now: Time) -> Entries | None:
-        """The entries after a manager has given new values to fields that it alone has, else None.
+        """Returns the entries with the manager's timestamp updated, or None unless it solely owns all changed
+        fields.
 
-        This is what ``update`` would find, in a fraction of its time.
+        This is a fast path that gives the same result as ``update``.
         """
         changed = self._updater.keep(changed)
         if not changed:
@@ -197,7 +200,8 @@ class FieldManager:
         now: Time,
         force: bool,
     ) -> tuple[JsonTree, State]:
-        """``live`` with the applied configuration, and the owners. It is ``live`` itself if nothing changes.
+        """Returns the merged object and the new ownership state. The object is ``live`` itself if nothing
+        changes.
 
         ``zero`` is the object with nothing set. Raises ApiError (409).
         """
@@ -236,10 +240,10 @@ class FieldManager:
 
 
 def _fields_without_owner(text: bytes) -> FieldSet | None:
-    """The set of a ``fieldsV1`` without the uid of the object's owner, or None if it can't be read.
+    """Decodes a ``fieldsV1`` with the owner reference's UID removed. Returns None if it is malformed.
 
-    So the objects that thousands of nodes renew share one set. References to owners are never in it, and a renewal of one
-    takes the long way.
+    Without the UID, the objects that thousands of nodes renew share one cached set. A change to an owner
+    reference never matches this set, so it takes the slow path.
     """
     try:
         return from_fields(_without_owner(text))
@@ -280,7 +284,7 @@ def _limit_updaters(state: State) -> None:
 
 
 def _identifier(manager: Manager) -> bytes:
-    """Upstream orders managers of the same time by this text."""
+    """Returns the key by which upstream orders managers that have the same timestamp."""
     text = {"manager": manager.name, "operation": manager.operation, "apiVersion": manager.api_version}
     if manager.subresource:
         text["subresource"] = manager.subresource

@@ -1,7 +1,7 @@
-"""Merges an applied object into the present one, and removes fields from an object.
+"""Merges an applied configuration into the live object, and removes fields from an object.
 
-Neither changes its arguments. The result shares unchanged parts with the present object, and is that object if
-nothing changes.
+The arguments are never mutated. A merge result shares unchanged parts with the live object, and is that
+object if nothing changes.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from kube.base.cost import spend
 
 
 def merge(node: Node, live: JsonTree, applied: JsonTree) -> JsonTree:
-    """``live`` with the values of ``applied``. Both must be valid trees of the type."""
+    """Returns ``live`` with ``applied`` merged into it. Both must be valid under the schema ``node``."""
     if live is applied:
         return live
     form = form_of(node, applied)
@@ -50,7 +50,7 @@ def _merge_map(kind: Map, live: dict[str, JsonTree], applied: dict[str, JsonTree
 
 
 def _merge_list(kind: List, live: list[JsonTree], applied: list[JsonTree]) -> list[JsonTree]:
-    """The items of both lists. Those that are applied come in the applied order."""
+    """Merges two associative lists. Applied items keep the order in which they were applied."""
     spend(PART * (len(live) + len(applied)))
     left = [element_of(kind, item) for item in live]
     wanted = {element_of(kind, item): item for item in applied}
@@ -60,7 +60,7 @@ def _merge_list(kind: List, live: list[JsonTree], applied: list[JsonTree]) -> li
     held = {element: item for element, item in zip(left, live, strict=True) if counts[element] == 1}
 
     def merged(element: str) -> JsonTree:
-        """The merged item. One that the present list has several times is replaced."""
+        """Returns the merged item. Duplicates in the live list are replaced by the applied item."""
         value = wanted[element]
         return merge(kind.element, held[element], value) if element in held else value
 
@@ -72,9 +72,9 @@ def _merge_list(kind: List, live: list[JsonTree], applied: list[JsonTree]) -> li
 
 
 def _order(left: list[str], right: list[str], counts: dict[str, int]) -> Iterator[tuple[str, int | None]]:
-    """The elements of the merged list, with the place of those that only the present list has.
+    """Yields the path elements of the merged list, each with its live index, or None if the item is applied.
 
-    An item of the present list keeps its place among the shared items around it.
+    An item that is only in the live list keeps its position relative to the items in both lists.
     """
     in_right, done = set(right), set[str]()
     shared = iter([element for element in right if element in counts])
@@ -107,7 +107,7 @@ def _order(left: list[str], right: list[str], counts: dict[str, int]) -> Iterato
 
 
 class Selection:
-    """A set of fields as a tree, for walks along an object."""
+    """A set of fields stored as a trie, for traversal alongside an object."""
 
     __slots__ = ("below", "members")
 
@@ -122,7 +122,9 @@ class Selection:
 
 
 def remove(node: Node, tree: JsonTree, fields: Selection) -> JsonTree:
-    """The tree without the fields. A list or an object that loses its last part becomes null, as upstream."""
+    """Returns the tree without the given fields. A list or object that becomes empty turns into null, as
+    upstream.
+    """
     if isinstance(tree, dict) and node.map is not None and not node.map.atomic:
         kept: dict[str, Any] = {}
         for key, value in tree.items():

@@ -1,7 +1,7 @@
-"""The managed fields of an object as the subresource ``scale`` has them, and back.
+"""Converts managed fields between an object and its ``scale`` subresource.
 
-Only the number of replicas is in both. Source of the semantics: k8s.io/apimachinery/pkg/util/managedfields
-(scalehandler.go), down to the entries without a time.
+They share only the replicas field. Source of the semantics, including entries without a timestamp:
+k8s.io/apimachinery/pkg/util/managedfields (scalehandler.go).
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ API_VERSION: Final = "autoscaling/v1"
 REPLICAS: Final[Path] = ("f:spec", "f:replicas")
 
 Paths = Mapping[str, Path]
-"""The field with the number of replicas, by API version, without versions that have no scale."""
+"""Maps each API version that has a scale subresource to the path of its replicas field."""
 
 
 def to_scale(entries: Entries, paths: Paths) -> Entries:
-    """The entries of the scale. Raises ManagedFieldsError."""
+    """Returns the managedFields for the object's Scale. Raises ManagedFieldsError."""
     state, found = State(entries), State()
     for manager, owned in state.owners.items():
         if paths.get(owned.api_version) in owned.fields:
@@ -31,9 +31,10 @@ def to_scale(entries: Entries, paths: Paths) -> Entries:
 
 
 def to_object(entries: Entries, scale: Entries, api_version: str, paths: Paths) -> Entries:
-    """The entries of the object after its scale was written in ``api_version``. Raises ManagedFieldsError.
+    """Returns the object's managedFields after its Scale was written in ``api_version``. Raises
+    ManagedFieldsError.
 
-    A manager that has lost the replicas of the scale loses those of the object.
+    A manager that lost ownership of replicas in the Scale also loses it in the object.
     """
     state, scaled, found = State(entries), State(scale).owners, State()
     for manager, owned in state.owners.items():

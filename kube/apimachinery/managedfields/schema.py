@@ -1,6 +1,6 @@
-"""The schema of a merge: which forms a value may have, and which lists and maps are merged by their parts.
+"""The schema used for merging: the allowed forms of each value, and which lists and maps are atomic.
 
-A built-in kind gets its schema from the field table, and a custom resource from the schema of its definition.
+A built-in kind gets its schema from the field table, and a custom resource from its CRD.
 """
 
 from __future__ import annotations
@@ -13,25 +13,29 @@ Relation = Literal["atomic", "set", "map"]
 
 
 class Node:
-    """The type of a value. It has several forms for a value that may be, for example, a number or an object."""
+    """The schema of a value, which may allow any combination of scalar, map and list."""
 
     __slots__ = ("list", "map", "scalar")
 
-    def __init__(self, scalar: Scalar = "", map: Map | None = None, list: List | None = None) -> None:  # noqa: A002  # the terms of JSON
+    def __init__(self, scalar: Scalar = "", map: Map | None = None, list: List | None = None) -> None:  # noqa: A002  # upstream's terms
         self.scalar: Scalar = scalar
         self.map = map
         self.list = list
 
     @property
     def is_atomic(self) -> bool:
-        """Whether the value has one owner for all its parts. A map decides before a list."""
+        """Whether the value is owned as a whole. If both are allowed, the map schema takes precedence over
+        the list.
+        """
         if self.map is not None:
             return self.map.atomic
         return not self.scalar and self.list is not None and self.list.relation == "atomic"
 
 
 class Map:
-    """An object. ``element`` is the type of the keys that are not declared; None if there may be none."""
+    """The schema of an object. ``element`` is the schema for undeclared keys, or None if they are not
+    allowed.
+    """
 
     __slots__ = ("_declare", "atomic", "element", "fields")
 
@@ -53,21 +57,22 @@ class Map:
             self.fields = fields
 
     def __getattr__(self, name: str) -> Any:
-        """Called only for attributes that have no value yet."""
+        """Resolves ``fields`` lazily on first access."""
         if name != "fields":
             raise AttributeError(name)
         self.fields = self._declare()
         return self.fields
 
     def child(self, key: str) -> Node:
-        """The type of a key's value. A key that is not allowed has any type."""
+        """Returns the schema of a key's value, or ``DEDUCED`` for a key that the schema does not allow."""
         return self.fields.get(key) or self.element or DEDUCED
 
 
 class List:
-    """An array. The elements of a ``set`` are scalars, and those of a ``map`` have a key of several fields.
+    """The schema of an array. The items of a ``set`` are scalars, and those of a ``map`` are identified by
+    key fields.
 
-    ``keys`` has the names of these fields in alphabetical order, with the default of each; None if it has none.
+    ``keys`` has a (name, default) pair for each key field, sorted by name. The default may be None.
     """
 
     __slots__ = ("element", "keys", "relation")
@@ -87,11 +92,11 @@ SCALAR: Final = Node("untyped")
 """A scalar of any type: a quantity, a time, a port by number or name."""
 
 UNTYPED: Final = Node("untyped")
-"""Any value, which has one owner for all its parts."""
+"""Any value, treated as atomic."""
 UNTYPED.map = Map(element=UNTYPED, atomic=True)
 UNTYPED.list = List(UNTYPED)
 
 DEDUCED: Final = Node("untyped")
-"""Any value. Its objects are merged by their keys."""
+"""Any value, with objects merged key by key."""
 DEDUCED.map = Map(element=DEDUCED)
 DEDUCED.list = List(UNTYPED)

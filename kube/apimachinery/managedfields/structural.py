@@ -1,4 +1,4 @@
-"""The merge schema of a custom resource, from the schema in its definition.
+"""Builds the merge schema of a custom resource from the OpenAPI schema in its CRD.
 
 Source of the semantics: k8s.io/kube-openapi/pkg/schemaconv (ToSchemaFromOpenAPI).
 """
@@ -24,7 +24,7 @@ from kube.apimachinery.managedfields.schema import (
 _SCALARS: Final[Mapping[str, Node]] = {"integer": NUMERIC, "number": NUMERIC, "boolean": BOOLEAN}
 _EMBEDDED: Final = "x-kubernetes-embedded-resource"
 _PLAIN_STRINGS: Final = ("", "byte")
-"""The formats of strings whose values must be strings. Others may be numbers as well."""
+"""The string formats that only accept strings. Other formats also accept numbers."""
 
 
 def merge_schema(schema: JsonTree, metadata: Node, *, preserve_unknown_fields: bool = False) -> Node:

@@ -1,8 +1,9 @@
-"""Caches what updates do to managed fields, because the objects of one template all go through the same changes.
+"""Caches the effect of updates on managed fields, because objects from one template all go through the same
+changes.
 
-Such changes differ in addresses, times, the ids of containers and the names of token volumes. These texts are numbered
-in their order, so that equal changes have equal keys, and what was found for one object holds for the next with its own
-texts.
+Such changes differ only in IP addresses, timestamps, container IDs and token volume names. The cache key
+replaces these strings with numbers, so a cached result can be reused for another object by substituting that
+object's strings.
 """
 
 from __future__ import annotations
@@ -23,17 +24,17 @@ _OWN_TEXT: Final = (
     rb"([0-9](?:[0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9:.]+Z|[0-9]*\.[0-9]+\.[0-9]+\.[0-9]+)"
     rb'|kube-api-access-[a-z0-9]{5}|[a-z-]++://[^"\\]+)'
 )
-"""A text that differs between objects of one template."""
+"""Matches a per-object string: a timestamp, an IP address, a token volume name or a container ID."""
 
 _OWN_VALUE: Final = re.compile(b':"' + _OWN_TEXT)
-"""Such a text as the value of a field. Elements of sets are left as they are, here and in the entries."""
+"""Matches a per-object string that is a field's value. Items of sets are never substituted."""
 
 _KEY_VALUE: Final = b'\\":\\"'
 _OWN_KEY: Final = re.compile(re.escape(_KEY_VALUE) + _OWN_TEXT)
-"""Such a text in the key of a list item, as entries have it."""
+"""Matches a per-object string in the key of a list item, as encoded in ``fieldsV1``."""
 
 _NEVER: Final = from_seconds(253_402_300_799)
-"""Stands for the time of the change."""
+"""A placeholder for the time of the change."""
 
 _MOST_TEXTS: Final = 100
 _MOST_BYTES: Final = 8 * 1024
@@ -44,21 +45,21 @@ _Key = tuple[str | bytes | int, ...]
 
 
 class _Outcome(NamedTuple):
-    """Describes one entry after a change. A place is the index of an earlier entry, or -1 if no earlier entry fits."""
+    """The cached recipe for one managedFields entry after a change."""
 
     same_as: int
-    """The place of the entry if it has not changed."""
+    """The index of the old entry if this entry is unchanged, otherwise -1."""
     time_of: int
-    """The place of the entry that had its time; -1 for the time of the change."""
+    """The index of the old entry whose timestamp is kept, or -1 to use the time of the change."""
     entry: ManagedFieldsEntry
     fields: tuple[bytes | int, ...]
-    """The ``fieldsV1`` in pieces. A number stands for a text that differs between changes, such as a list key. Empty if
-    no text differs.
+    """The ``fieldsV1`` as a template, in which an int is the index of a per-object string. Empty if there are
+    no such strings.
     """
 
 
 class Transitions:
-    """The cache for one resource or subresource."""
+    """Caches managedFields changes for one resource or subresource."""
 
     def __init__(self) -> None:
         self._known: LruCache[_Key, tuple[_Outcome, ...]] = LruCache(_MOST_CHANGES)
@@ -66,16 +67,17 @@ class Transitions:
     def entries(
         self, held: Entries, change: bytes, manager: str, now: Time, find: Callable[[Time], Entries]
     ) -> Entries:
-        """Returns what ``find`` returns for a time. It depends only on the time and the other arguments.
+        """Returns ``find(now)``, from the cache if possible. The result must depend only on this method's
+        arguments.
 
-        Equal changes must have equal bytes as their ``change``.
+        ``change`` is the cache key for the update, so equal updates must have equal bytes.
         """
         identities = b"\0".join([_name(entry).encode() + bytes(entry.fields_v1) for entry in held])
         if len(change) + len(identities) > _MOST_BYTES or len(held) >= MAX_UPDATERS:
             return find(now)
-        if _KEY_VALUE in change:  # a name with JSON in it would be taken for the key of a list item
+        if _KEY_VALUE in change:  # JSON inside a name could be mistaken for the key of a list item
             return find(now)
-        # Every second piece is an own text.
+        # The pieces at odd indexes are the per-object strings.
         pieces: list[Any] = [*_OWN_VALUE.split(change), b"", *_OWN_KEY.split(identities)]
         texts = sorted(set(pieces[1::2]))
         if len(texts) > _MOST_TEXTS:
@@ -102,7 +104,7 @@ def _outcome_of(entry: ManagedFieldsEntry, held: Entries, texts: list[bytes]) ->
     fields: list[bytes | int] = [first]
     for own, piece in zip(others[::2], others[1::2], strict=True):
         fields += _KEY_VALUE, texts.index(own) if own in texts else own, piece
-    # A decoded `Raw` keeps the whole document that it was a part of.
+    # Copy the `Raw`, which would otherwise keep the whole decoded document alive.
     entry = replace(entry, fields_v1=entry.fields_v1.copy())
     return _Outcome(same_as, time_of, entry, tuple(fields) if others else ())
 

@@ -1,4 +1,4 @@
-"""Updates and applies change the owners of fields as structured-merge-diff's merge.Updater does."""
+"""Computes how updates and applies change field ownership, like structured-merge-diff's merge.Updater."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from kube.base.cache import memoize
 from kube.base.cost import spend
 
 Filter = Callable[[FieldSet], FieldSet]
-"""Leaves out the fields that a write can't change: status in an update of the object itself, for example."""
+"""Drops the fields that a write can't change, such as the status in an update of the main resource."""
 
 
 class Manager(NamedTuple):
@@ -28,7 +28,7 @@ class Manager(NamedTuple):
 
 
 class Owned(NamedTuple):
-    """The fields of one owner, by their names in one API version."""
+    """The fields that one manager owns, with the API version that their paths refer to."""
 
     fields: FieldSet
     api_version: str
@@ -39,11 +39,11 @@ Owners = dict[Manager, Owned]
 
 
 class MissingVersionError(Exception):
-    """An API version in which the kind is not served any more. Its owners are forgotten."""
+    """Raised for an API version that is not served. Managers that used it are dropped."""
 
 
 class RemovedVersionError(Exception):
-    """An owner has used a version that its CRD no longer has.
+    """Raised if a manager's entry refers to a version that has been removed from the CRD.
 
     As in Kubernetes, an apply then fails, and an update clears the managed fields. Operators that migrate their CRDs
     test that they prevent this.
@@ -54,10 +54,10 @@ class Versions(Protocol):
     """The API versions of one kind. Both methods raise MissingVersionError."""
 
     def node(self, api_version: str) -> Node:
-        """The schema of a version."""
+        """Returns the merge schema of a version."""
 
     def convert(self, tree: JsonTree, api_version: str) -> JsonTree:
-        """An object of any version in the given one."""
+        """Converts an object of any version to the given version."""
 
 
 class Conflict(NamedTuple):
@@ -68,7 +68,7 @@ class Conflict(NamedTuple):
 
 
 class ConflictsError(Exception):
-    """An apply changes fields of others, and is not forced."""
+    """Raised if an apply without force would change fields that other managers own."""
 
     def __init__(self, conflicts: Iterable[Conflict]) -> None:
         super().__init__()
@@ -76,14 +76,14 @@ class ConflictsError(Exception):
 
 
 Trees = Callable[[str], tuple[JsonTree, JsonTree]]
-"""The object before and after a write in an API version. Both may lack parts that are equal.
+"""Returns the old and new object of a write in the given API version. Unchanged parts may be omitted.
 
 Raises MissingVersionError.
 """
 
 
 class Updater:
-    """The writes to one resource or subresource in one API version."""
+    """Computes field ownership for writes to one resource or subresource in one API version."""
 
     def __init__(self, versions: Versions, api_version: str, keep: Filter, keep_elsewhere: Filter) -> None:
         """``keep_elsewhere`` is the filter for the fields of other API versions."""
@@ -91,11 +91,11 @@ class Updater:
         self._version = api_version
         self.keep = keep
         self._keep_elsewhere = keep_elsewhere
-        # A cache of the module would keep the schemas of deleted definitions.
+        # The cache is per instance, because a global one would keep the schemas of deleted CRDs alive.
         self._under_schema = memoize(256)(reconciled)
 
     def update(self, owners: Owners, trees: Trees, manager: Manager) -> Owners:
-        """The owners after an object was replaced by another."""
+        """Returns the field owners after an update."""
         owners = self._reconciled(owners)
         changes = _Changes(self._versions, self._filter_of, trees)
         change = changes.at(self._version)
@@ -111,7 +111,7 @@ class Updater:
     def apply(
         self, owners: Owners, live: JsonTree, config: JsonTree, manager: Manager, *, force: bool
     ) -> tuple[JsonTree, Owners]:
-        """``live`` with the applied configuration, and the owners. It is ``live`` itself if nothing changes.
+        """Returns the merged object and the new owners. The object is ``live`` itself if nothing changes.
 
         Raises ConflictsError.
         """
@@ -132,7 +132,7 @@ class Updater:
         return merged, _taken(owners, changes, manager, force=force)
 
     def unchanged(self, applied: JsonTree, live: JsonTree) -> FieldSet:
-        """The fields of an applied configuration that have the same values in ``live``."""
+        """Returns the fields of an applied configuration that have the same values in ``live``."""
         node = self._versions.node(self._version)
         change = compare(node, applied, live)
         return field_set(node, applied) - change.modified - change.added - change.removed
@@ -141,7 +141,9 @@ class Updater:
         return self.keep if version == self._version else self._keep_elsewhere
 
     def _reconciled(self, owners: Owners) -> Owners:
-        """The owners under the present schema. Those of versions that are not served are gone."""
+        """Adapts the owners' field sets to the current schema, and drops owners whose version is not
+        served.
+        """
         found: Owners = {}
         for manager, owned in owners.items():
             try:
@@ -153,7 +155,7 @@ class Updater:
         return found
 
     def _pruned(self, merged: JsonTree, owners: Owners, last: Owned) -> JsonTree:
-        """The merged object without the fields that its manager no longer applies, if no other owner has them."""
+        """Removes the fields that the manager has stopped applying, unless another manager owns them."""
         try:
             tree = self._versions.convert(merged, last.api_version)
             node = self._versions.node(last.api_version)
@@ -171,7 +173,9 @@ class Updater:
         )
 
     def _with_owned(self, merged: JsonTree, pruned: JsonTree, owners: Owners, first: str) -> JsonTree:
-        """Gives back to ``pruned`` what has an owner, version by version; ``first`` comes first."""
+        """Restores to ``pruned`` the fields that still have an owner, one API version at a time, starting
+        with ``first``.
+        """
         owned: dict[str, FieldSet] = {first: EMPTY}
         for each in owners.values():
             owned[each.api_version] = owned.get(each.api_version, EMPTY) | each.fields
@@ -190,7 +194,7 @@ class Updater:
 
 
 class _Changes:
-    """One change of an object, compared in each API version that an owner needs."""
+    """Lazily compares the old and new object of a write, in each API version that a manager uses."""
 
     def __init__(self, versions: Versions, filter_of: Callable[[str], Filter], trees: Trees) -> None:
         self._versions = versions
@@ -199,7 +203,7 @@ class _Changes:
         self._found: dict[str, Comparison] = {}
 
     def at(self, version: str) -> Comparison:
-        """Raises MissingVersionError."""
+        """Returns the comparison in the given API version. Raises MissingVersionError."""
         found = self._found.get(version)
         if found is None:
             whole = compare(self._versions.node(version), *self._trees(version))
@@ -210,7 +214,9 @@ class _Changes:
 
 
 def _taken(owners: Owners, changes: _Changes, manager: Manager, *, force: bool) -> Owners:
-    """The owners after ``manager`` has changed fields of others. Raises ConflictsError unless it is forced."""
+    """Removes the changed fields from the other managers. Raises ConflictsError on a conflict unless
+    ``force`` is set.
+    """
     left: Owners = {}
     conflicts: list[Conflict] = []
     for other, owned in owners.items():
@@ -233,12 +239,14 @@ def _taken(owners: Owners, changes: _Changes, manager: Manager, *, force: bool) 
 
 
 def _covers(new: Owned, last: Owned) -> bool:
-    """Whether a manager applies everything again that it applied last. Then there is nothing to prune."""
+    """Returns whether the new apply includes all fields of the previous one, so that there is nothing to
+    prune.
+    """
     return new.api_version == last.api_version and last.fields <= new.fields
 
 
 def with_parents(node: Node, fields: FieldSet) -> FieldSet:
-    """The set with all declared fields that contain a member."""
+    """Returns the set plus every declared field that is an ancestor of one of its members."""
     found = set(fields)
     for path in fields:
         at: Node | None = node
@@ -252,14 +260,14 @@ def with_parents(node: Node, fields: FieldSet) -> FieldSet:
 
 
 def reconciled(node: Node, fields: FieldSet) -> FieldSet:
-    """The set under a schema in which some maps and lists may have become atomic since it was written."""
+    """Adapts a field set to a schema in which some maps or lists may have become atomic."""
     spend(PART * len(fields))
     found = frozenset([_within_atomic(node, path) for path in fields])
     return fields if found == fields else found
 
 
 def _within_atomic(node: Node, path: Path) -> Path:
-    """The path, up to the first part that has one owner."""
+    """Truncates the path at the first atomic map or list."""
     at: Node | None = node
     for depth, element in enumerate(path):
         if at is None:
@@ -271,7 +279,7 @@ def _within_atomic(node: Node, path: Path) -> Path:
 
 
 def _below(node: Node, element: str) -> Node | None:
-    """Returns the type of a part, or None if the schema does not have it."""
+    """Returns the schema of the child that ``element`` names, or None if there is no such child."""
     if element.startswith("f:"):
         return None if node.map is None else node.map.fields.get(element[2:]) or node.map.element
     return None if node.list is None else node.list.element

@@ -14,14 +14,14 @@ from kube.base.cost import spend
 
 
 def problems(node: Node, tree: JsonTree) -> list[str]:
-    """The complaints about values of the wrong type, unknown fields, and items that a list has twice."""
+    """Returns error messages for values of the wrong type, unknown fields and duplicate list items."""
     found: list[str] = []
     _check(node, tree, (), found)
     return found
 
 
 def complaint(found: list[str]) -> str:
-    """The problems as one message."""
+    """Joins the error messages into one."""
     return found[0] if len(found) == 1 else "\n  ".join(("errors:", *found))
 
 
@@ -77,7 +77,7 @@ def _add(found: list[str], path: Path, why: str) -> None:
 
 
 def _go(value: Any) -> str:
-    """A value as Go prints the structure around it."""
+    """Formats a value the way Go prints upstream's value wrapper: ``&{...}``."""
     return f"&{{{plain(value)}}}"
 
 

@@ -26,7 +26,7 @@ class HasMetadata(Protocol):
 
 
 class ApiObject(HasMetadata, Protocol):
-    """A stored object with its type."""
+    """A stored API object that also has a kind and an apiVersion."""
 
     @property
     def kind(self) -> str: ...
@@ -36,7 +36,7 @@ class ApiObject(HasMetadata, Protocol):
 
 
 def with_field(struct: S, field: str, value: Any) -> S:
-    """A copy of a struct with another value in one field, in half the time of ``replace``.
+    """Returns a copy of a struct with one field changed. This is twice as fast as ``replace``.
 
     No ``__post_init__`` runs, so an empty map must be ``EMPTY_MAP``.
     """
@@ -46,14 +46,14 @@ def with_field(struct: S, field: str, value: Any) -> S:
 
 
 def with_metadata(obj: Any, field: str, value: Any) -> Any:
-    """A copy of an object with another value in one field of its metadata. See ``with_field``."""
+    """Returns a copy of an object with one metadata field changed. See ``with_field``."""
     metadata = obj.metadata.__copy__()
     force_setattr(metadata, field, value)
     return replace(obj, metadata=metadata)
 
 
 class ConditionLike(Protocol):
-    """`meta.v1.Condition` and the kinds' own conditions."""
+    """The fields common to `meta.v1.Condition` and kind-specific conditions such as PodCondition."""
 
     @property
     def type(self) -> str: ...
@@ -69,7 +69,7 @@ C = TypeVar("C", bound=ConditionLike)
 
 
 def controller_of(meta: ObjectMeta) -> OwnerReference | None:
-    """The owner that manages the object, if it has one."""
+    """Returns the owner reference that is marked as the controller, or None."""
     for owner in meta.owner_references:
         if owner.controller:
             return owner
@@ -77,7 +77,7 @@ def controller_of(meta: ObjectMeta) -> OwnerReference | None:
 
 
 def is_controlled_by(obj: HasMetadata, owner: HasMetadata) -> bool:
-    """Whether `owner`, identified by its uid, manages the object."""
+    """Returns whether `owner` is the object's controller, comparing by UID."""
     controller = controller_of(obj.metadata)
     return controller is not None and controller.uid == owner.metadata.uid
 
@@ -85,7 +85,7 @@ def is_controlled_by(obj: HasMetadata, owner: HasMetadata) -> bool:
 def owner_reference(
     owner: ApiObject, *, controller: bool = True, block_owner_deletion: bool = True
 ) -> OwnerReference:
-    """A reference to the owner, by default as the controller that manages the object."""
+    """Returns an OwnerReference to `owner`, marked as the controller by default."""
     return OwnerReference(
         api_version=owner.api_version,
         kind=owner.kind,
@@ -109,9 +109,10 @@ def has_condition(conditions: Iterable[ConditionLike], type_: str) -> bool:
 
 
 def set_condition(conditions: tuple[C, ...], condition: C, now: Time) -> tuple[C, ...]:
-    """The conditions with this one added or replaced by type, or the same tuple if nothing changes.
+    """Adds the condition or replaces the one of the same type. Returns the same tuple if nothing changes.
 
-    The transition time stays while the status does. Otherwise it is that of the new condition, or `now`.
+    If the status is unchanged, so is the transition time. Otherwise it comes from the new condition, or is
+    `now`.
     """
     old = find_condition(conditions, condition.type)
     if old is not None and old.status == condition.status:

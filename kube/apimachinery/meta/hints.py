@@ -1,4 +1,4 @@
-"""Errors that name the right spelling when a program treats an API type like a dict or another client's model.
+"""Errors that suggest the correct usage when code treats an API type like a dict or another client's model.
 
 A ``__getattr__`` would slow down every access to every attribute, so each wrong name gets a descriptor.
 """
@@ -37,7 +37,9 @@ def _refuse_assignment(obj: ApiStruct, name: str, _: object) -> NoReturn:
 
 
 def add_hints(values: Iterable[Any]) -> None:
-    """Add the hints to the API types among these values. msgspec would replace a ``__setattr__`` of their base class."""
+    """Installs the hints on each API type in ``values``, because msgspec overrides an inherited
+    ``__setattr__``.
+    """
     for cls in values:
         if isinstance(cls, type) and issubclass(cls, ApiStruct) and cls is not ApiStruct:
             fields = cls.__struct_fields__

@@ -1,8 +1,7 @@
-"""The base of every generated API type, and the defaults that give each field its presence class.
+"""The base class of all generated API types, and the defaults that control whether a zero value is encoded.
 
-Go tells absent from zero by the field's declaration. Here the same is told by how the default is
-made: msgspec omits a field that *is* its default, and never omits one whose default comes from a
-factory.
+In Go, a field's declaration decides whether a zero value is omitted. Here the kind of default does: msgspec
+omits a field whose value *is* its default, and never omits one whose default comes from a factory.
 
 =================  ==========================================  =======================
 Go declaration     attribute                                   encoded when zero
@@ -17,7 +16,7 @@ value struct       ``T = shared(T)``                           yes, as ``{}``
 JSON value         ``Raw = always(NULL_RAW)``                  yes, as ``null``
 =================  ==========================================  =======================
 
-.. [1] Lists that get a default only if they are absent, and may not be given empty.
+.. [1] For lists that are defaulted only when absent, and for which an explicit empty list is invalid.
 """
 
 from collections.abc import Iterator, Mapping
@@ -31,10 +30,12 @@ Int64 = Annotated[int, msgspec.Meta(ge=-(2**63), le=2**63 - 1)]
 IntOrString = Int32 | str
 
 NO_RAW = msgspec.Raw()
-"""The absent value of an optional ``Raw``: msgspec has no ``Raw | None``. Compare by identity."""
+"""Marks an optional ``Raw`` as absent, because msgspec does not support ``Raw | None``. Compare by
+identity.
+"""
 
 NULL_RAW = msgspec.Raw(b"null")
-"""The zero of a ``Raw`` that is always encoded."""
+"""The zero value of a ``Raw`` field that is always encoded."""
 
 
 class _NotGiven(tuple[Any, ...]):
@@ -57,7 +58,9 @@ NOT_GIVEN: Final = _NotGiven()
 
 
 class _EmptyMap(dict[Any, Any]):
-    """Unlike a MappingProxyType, it can be copied and pickled. The copy is an ordinary dict."""
+    """A read-only empty dict. Unlike a MappingProxyType, it can be copied and pickled, which gives an
+    ordinary dict.
+    """
 
     __slots__ = ()
 
@@ -74,14 +77,14 @@ EMPTY_MAP: Mapping[Any, Any] = _EmptyMap()
 
 
 class ApiStruct(msgspec.Struct, frozen=True, omit_defaults=True, gc=False, forbid_unknown_fields=True):
-    """An immutable API type. Change one by ``msgspec.structs.replace``.
+    """An immutable API type. Use ``msgspec.structs.replace`` to make a modified copy.
 
-    ``gc=False`` is sound because an immutable tree of values has no reference cycles.
-    Unknown fields fail the decode; ``kube.apimachinery.serializer`` then takes the path that names them.
+    ``gc=False`` is safe because an immutable tree of values has no reference cycles. Unknown fields make
+    decoding fail; ``kube.apimachinery.serializer`` then falls back to a slower decoder that reports them.
     """
 
     def __repr__(self) -> str:
-        """``<Pod default/web>`` for an object with a name, and otherwise the fields that were given."""
+        """Returns ``<Pod default/web>`` for a named object, and otherwise lists the non-default fields."""
         kind, metadata = getattr(self, "kind", ""), getattr(self, "metadata", None)
         if kind and (name := getattr(metadata, "name", "")):
             namespace = getattr(metadata, "namespace", "")
@@ -107,7 +110,7 @@ class ApiStruct(msgspec.Struct, frozen=True, omit_defaults=True, gc=False, forbi
             )
 
         def __dir__(self) -> list[str]:
-            """Leaves out the wrong names of ``kube.apimachinery.meta.hints``."""
+            """Hides the hint attributes that ``kube.apimachinery.meta.hints`` adds."""
             return [name for name in object.__dir__(self) if hasattr(self, name)]
 
 
@@ -116,7 +119,7 @@ def _rebuild(cls: type[ApiStruct], fields: dict[str, Any]) -> ApiStruct:
 
 
 def given_fields(struct: Any) -> Iterator[tuple[str, Any]]:
-    """The attributes of a Struct that differ from their defaults."""
+    """Yields the name and value of each Struct attribute that differs from its default."""
     names = struct.__struct_fields__
     defaults = dict(zip(reversed(names), reversed(struct.__struct_defaults__), strict=False))
     for name in names:
@@ -127,10 +130,12 @@ def given_fields(struct: Any) -> Iterator[tuple[str, Any]]:
 
 
 def always(value: Any) -> Any:
-    """A default that is encoded even when the attribute has it."""
-    return msgspec.field(default_factory=repeat(value).__next__)  # faster than a function of Python
+    """Returns a field default that is encoded even when the field equals it."""
+    return msgspec.field(default_factory=repeat(value).__next__)  # faster than a Python function
 
 
 def shared(cls: type[ApiStruct]) -> Any:
-    """The default of a value struct: one shared zero instance, which is encoded as ``{}``."""
+    """Returns the default for a non-pointer struct field: a shared zero instance, which is encoded as
+    ``{}``.
+    """
     return msgspec.field(default_factory=repeat(cls()).__next__)

@@ -1,6 +1,6 @@
-"""The errors of patches, and the API's response to each.
+"""Patch errors, and the API error that each one maps to.
 
-Source of the answers: k8s.io/apiserver/pkg/endpoints/handlers/patch.go.
+Source of the responses: k8s.io/apiserver/pkg/endpoints/handlers/patch.go.
 """
 
 from __future__ import annotations
@@ -25,14 +25,14 @@ class PatchFormatError(PatchError):
 
 
 class PatchConflictError(PatchError):
-    """A patch that does not fit the object. The response is 422 without a reason, as upstream's."""
+    """A patch that does not apply to the object. As upstream, the response is a generic 422."""
 
     def to_api_error(self) -> ApiError:
         return errors.generic(422, "", server_message=str(self))
 
 
 class PatchTestError(PatchConflictError):
-    """The value of an operation `test` is another one."""
+    """Raised if the `test` operation of a JSON patch fails."""
 
 
 class PatchTooLargeError(PatchError):
@@ -43,7 +43,7 @@ class PatchTooLargeError(PatchError):
 
 
 class UnknownFieldError(PatchError):
-    """The schema has no such field; raised by implementations of PatchSchema."""
+    """Raised by PatchSchema implementations for a field that the schema does not have."""
 
     def __init__(self, struct: str, field: str) -> None:
         super().__init__(f"unable to find api field in struct {struct} for the json field {quote(field)}")

@@ -1,9 +1,9 @@
 """JSON patch (RFC 6902) over JSON pointers (RFC 6901).
 
-Errors are worded as in evanphx/json-patch, which upstream uses, and where it departs from the RFC so does this
-module: negative indices count from the end, ``replace`` sets a member that is absent, ``copy`` takes an absent one
-for null, and only ``replace`` and ``test`` can mean the whole document, and what stands before a pointer's first
-slash does not count.
+Error messages and deviations from the RFC follow evanphx/json-patch, which upstream uses: negative indices
+count from the end, ``replace`` sets an absent member, ``copy`` treats an absent member as null, only
+``replace`` and ``test`` can target the whole document, and anything before a pointer's first slash is
+ignored.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from kube.apimachinery.patch.errors import (
 
 MAX_OPERATIONS: Final = 10_000
 MAX_COPIED_BYTES: Final = 3 * 1024 * 1024
-"""The bytes of JSON that the operation `copy` may add to a document."""
+"""The maximum number of JSON bytes that `copy` operations may add to a document."""
 
 _MISSING: Final = "missing value"
 _BAD_INDEX: Final = "invalid index referenced"
@@ -35,10 +35,10 @@ _FIELDS: Final = frozenset({"op", "path", "from", "value"})
 
 
 def apply(document: JsonTree, patch: JsonTree) -> JsonTree:
-    """The document after the operations. Neither argument changes; the result may share their parts.
+    """Returns the patched document. The arguments are not mutated, but the result may share parts with them.
 
-    Raises PatchFormatError for what is no patch, PatchTooLargeError for more than MAX_OPERATIONS, PatchConflictError
-    for an operation that does not apply.
+    Raises PatchFormatError for a malformed patch, PatchTooLargeError for more than MAX_OPERATIONS operations,
+    and PatchConflictError for an operation that does not apply.
     """
     if patch is None:
         return document
@@ -61,7 +61,9 @@ def apply(document: JsonTree, patch: JsonTree) -> JsonTree:
 
 
 def unknown_fields(patch: JsonTree) -> tuple[str, ...]:
-    """The complaints of field validation about a patch. Raises PatchFormatError for a malformed operation."""
+    """Returns a message for each unknown field in the patch. Raises PatchFormatError for a malformed
+    operation.
+    """
     if not isinstance(patch, list | None):
         raise _not(patch, "[]handlers.jsonPatchOp")
     problems = []
@@ -85,7 +87,7 @@ def _not(value: object, go_type: str) -> PatchFormatError:
 
 
 def equal(left: JsonTree, right: JsonTree) -> bool:
-    """Equality of JSON values. Unlike in Python, true is not 1."""
+    """Compares two JSON values. Unlike in Python, true does not equal 1."""
     if isinstance(left, dict):
         return (
             isinstance(right, dict)
@@ -94,13 +96,13 @@ def equal(left: JsonTree, right: JsonTree) -> bool:
         )
     if isinstance(left, list):
         return isinstance(right, list) and len(left) == len(right) and all(map(equal, left, right))
-    if isinstance(right, Number):  # upstream compares the texts
+    if isinstance(right, Number):  # upstream compares numbers as written
         return msgspec.json.encode(left) == bytes(right)
     return isinstance(left, bool) is isinstance(right, bool) and bool(left == right)
 
 
 def _tokens(pointer: str) -> list[str] | None:
-    """The parts of a pointer, or None if it is malformed. The whole document has no parts."""
+    """Splits a JSON pointer into tokens. Returns [] for the whole document, and None if it is malformed."""
     if not pointer:
         return []
     parts = pointer.split("/")[1:]
@@ -108,7 +110,7 @@ def _tokens(pointer: str) -> list[str] | None:
 
 
 def _index(token: str, length: int) -> int:
-    """The position in a list of that length. Raises PatchConflictError."""
+    """Parses a list index and checks it against the length. Raises PatchConflictError."""
     if not _INDEX.fullmatch(token):
         raise PatchConflictError(f'strconv.Atoi: parsing "{token}": invalid syntax')
     index = int(token)
@@ -118,7 +120,7 @@ def _index(token: str, length: int) -> int:
 
 
 class _Run:
-    """The application of one patch. Parts of the document that this run has made may be changed in place."""
+    """Applies one JSON patch with copy-on-write: only containers that it has copied are changed in place."""
 
     def __init__(self, document: JsonTree) -> None:
         self.document = document
@@ -140,10 +142,12 @@ class _Run:
             raise PatchConflictError(f"Unexpected kind: {kind if isinstance(kind, str) else 'unknown'}")
         known(operation)
 
-    # Where a pointer leads
+    # Pointer resolution
 
     def _container(self, tokens: list[str] | None, *, change: bool) -> Any:
-        """The object or list that holds the value of the last token, or None. `change` copies the path to it."""
+        """Returns the parent container of the pointer's target, or None. `change` first copies the path to
+        make it writable.
+        """
         if not tokens:
             return None
         if change:
@@ -176,7 +180,9 @@ class _Run:
         return copy
 
     def _read(self, tokens: list[str] | None) -> Any:
-        """The value, None for an absent member, or _NOWHERE if there is no such container."""
+        """Returns the value at the pointer, None for an absent member, or ``_NOWHERE`` if the parent does not
+        exist.
+        """
         container = self._container(tokens, change=False)
         if container is None or not tokens:
             return _NOWHERE
@@ -184,7 +190,7 @@ class _Run:
             return container.get(tokens[-1])
         return container[_index(tokens[-1], len(container))]
 
-    # The operations
+    # Patch operations
 
     def _path(self, operation: dict[str, Any], member: str = "path") -> str:
         path = operation.get(member)
@@ -278,7 +284,7 @@ class _Run:
         self._insert("copy", path, self._duplicate(value))
 
     def _duplicate(self, value: Any) -> Any:
-        """A copy that shares nothing, within the limit on what copies may add."""
+        """Returns a deep copy. Raises PatchConflictError if all copies together exceed MAX_COPIED_BYTES."""
         text = msgspec.json.encode(value)
         self._copied += len(text)
         if self._copied > MAX_COPIED_BYTES:

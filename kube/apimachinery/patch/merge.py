@@ -1,6 +1,7 @@
 """JSON merge patch (RFC 7386).
 
-As in evanphx/json-patch, which upstream uses, the objects in a list of the patch lose their null members too.
+As in evanphx/json-patch, which upstream uses, null members are also removed from objects inside the patch's
+lists.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from kube.apimachinery.patch.json_patch import equal
 
 
 def merge(target: JsonTree, patch: JsonTree) -> JsonTree:
-    """The target with the patch merged in. Neither changes, but the result may share their parts.
+    """Returns the patched target. The arguments are not mutated, but the result may share parts with them.
 
     Raises PatchFormatError if the nesting is too deep.
     """
@@ -36,7 +37,7 @@ def _merge(target: JsonTree, patch: JsonTree) -> JsonTree:
 
 
 def diff(original: JsonTree, modified: JsonTree) -> JsonTree:
-    """The merge patch that turns `original` into `modified`. Both are objects.
+    """Returns the merge patch that turns the object `original` into the object `modified`.
 
     A merge patch cannot set a member to null. Such members of `modified` will be absent.
     """

@@ -26,37 +26,38 @@ Object = dict[str, Any]
 
 
 class PatchSchema(Protocol):
-    """How the fields of one type are patched."""
+    """Describes how the fields of one type are patched."""
 
     def child(self, json_name: str) -> PatchSchema:
-        """The schema of an object or map, or of a list's elements. Raises patch.errors.UnknownFieldError."""
+        """Returns the schema of a field, or of its items if it is a list. Raises
+        patch.errors.UnknownFieldError.
+        """
 
     def strategies(self, json_name: str) -> tuple[str, ...]:
-        """The parts of the field's patchStrategy: `merge`, `replace` and `retainKeys`."""
+        """Returns the field's patchStrategy values: `merge`, `replace` or `retainKeys`."""
 
     def merge_key(self, json_name: str) -> str:
-        """The field's patchMergeKey, or the empty string."""
+        """Returns the field's patchMergeKey, or an empty string."""
 
 
 class _Untyped:
-    """The schema for values without one, such as a RawExtension. Objects are merged, and lists replaced."""
+    """The schema for untyped values such as a RawExtension. Objects are merged, and lists are replaced."""
 
-    def child(self, json_name: str) -> PatchSchema:  # noqa: ARG002  # the protocol
+    def child(self, json_name: str) -> PatchSchema:  # noqa: ARG002  # required by the protocol
         return self
 
-    def strategies(self, json_name: str) -> tuple[str, ...]:  # noqa: ARG002  # the protocol
+    def strategies(self, json_name: str) -> tuple[str, ...]:  # noqa: ARG002  # required by the protocol
         return ()
 
-    def merge_key(self, json_name: str) -> str:  # noqa: ARG002  # the protocol
+    def merge_key(self, json_name: str) -> str:  # noqa: ARG002  # required by the protocol
         return ""
 
 
 UNTYPED: Final[PatchSchema] = _Untyped()
-"""The schema of what has none, such as a RawExtension."""
 
 
 def merge(original: Object, patch: JsonTree, schema: PatchSchema) -> Object:
-    """The object with the patch merged in. Both stay unchanged, but may share parts with it. Raises PatchError."""
+    """Returns the patched object, which may share parts with the unmodified arguments. Raises PatchError."""
     if not isinstance(patch, dict):
         raise PatchFormatError("invalid JSON document")
     try:
@@ -66,7 +67,7 @@ def merge(original: Object, patch: JsonTree, schema: PatchSchema) -> Object:
 
 
 def _integers(value: Any) -> Any:
-    """A value of the patch with 3 in place of 3.0, because fields with integers accept both."""
+    """Converts whole floats to ints recursively, because integer fields accept 3.0 as well as 3."""
     if isinstance(value, dict):
         return {key: _integers(item) for key, item in value.items()}
     if isinstance(value, list):
@@ -107,7 +108,7 @@ def _bad_directive(patch: Object) -> PatchError:
 
 
 def _retained(original: Object, keys: Any, patch: Object) -> Object:
-    """The original with the keys that the directive names. The patch may only set these."""
+    """Applies `$retainKeys`: keeps only the listed keys, and checks that the patch sets no others."""
     if not isinstance(keys, list):
         raise PatchFormatError("invalid patch format of retainKeys")
     kept = {key for key in keys if isinstance(key, str)}
@@ -124,7 +125,7 @@ _BAD_FORMAT: Final = {
 
 
 def _target(key: str, prefix: str) -> str:
-    """The field to which a directive's key refers."""
+    """Returns the field name in a directive key of the form `prefix/name`."""
     head, slash, name = key.partition("/")
     if not slash or head != prefix:
         raise PatchFormatError(_BAD_FORMAT[prefix])
@@ -148,7 +149,7 @@ def _kind(value: Any) -> str:
 
 
 def _strategy(schema: PatchSchema, name: str) -> str:
-    """The strategy of the field without retainKeys. Raises PatchError for contradicting strategies."""
+    """Returns the field's patch strategy, ignoring retainKeys. Raises PatchError if there are several."""
     others = [strategy for strategy in schema.strategies(name) if strategy != RETAIN]
     if len(others) > 1:
         raise PatchError(f"unexpected patch strategy: {plain(schema.strategies(name))}")
@@ -156,7 +157,7 @@ def _strategy(schema: PatchSchema, name: str) -> str:
 
 
 def _merge_value(held: Any, value: Any, schema: PatchSchema, name: str, *, deletes: bool) -> Any:
-    """Two values of one kind."""
+    """Merges two values of the same JSON type."""
     if isinstance(value, dict):
         child = schema.child(name)
         return value if _strategy(schema, name) == REPLACE else _merge_object(held, value, child)
@@ -170,7 +171,7 @@ _GONE: Final = object()
 
 
 def _take_over(merged: Object, name: str, value: Any) -> None:
-    """Sets members that the original lacks, or that have another type there."""
+    """Sets a field that is missing from the original object or has a different type there."""
     kept = _undirected(value)
     if kept is _GONE:
         merged.pop(name, None)
@@ -179,7 +180,7 @@ def _take_over(merged: Object, name: str, value: Any) -> None:
 
 
 def _undirected(value: Any) -> Any:
-    """A value of the patch without nulls and directives, or _GONE for an object that is a directive itself."""
+    """Strips nulls and directives from a patch value. Returns ``_GONE`` for an object with a `$patch` key."""
     if isinstance(value, dict):
         if DIRECTIVE in value:
             return _GONE
@@ -194,7 +195,7 @@ def _undirected(value: Any) -> Any:
     return value
 
 
-# Lists
+# List merging
 
 
 def _merge_list(
@@ -221,7 +222,7 @@ def _merge_list(
 
 
 def _of_objects(*lists: list[Any]) -> bool:
-    """Whether the elements are objects. All must have one type. Raises PatchError."""
+    """Returns whether the items are objects. Raises PatchError unless they all have the same type."""
     kinds = {_kind(item): None for items in lists for item in items}
     if _kind([]) in kinds:
         raise PatchConflictError("lists of lists are not supported")
@@ -231,14 +232,14 @@ def _of_objects(*lists: list[Any]) -> bool:
 
 
 def _identity(item: Any) -> tuple[bool, Any]:
-    """The key for comparing scalars. Unlike in Python, true is not 1."""
+    """Returns a comparison key for a scalar, such that true does not equal 1."""
     if isinstance(item, dict | list):
         raise PatchError(f"expected a scalar, but received a {_kind(item)}")
     return isinstance(item, bool), item
 
 
 def _key_of(item: Any, key: str) -> tuple[bool, Any]:
-    """The key of an element: the value of its merge key, or the element itself if there is no merge key."""
+    """Returns the value of the item's merge key, or the item itself if the list has no merge key."""
     if not key:
         return _identity(item)
     if not isinstance(item, dict):
@@ -249,7 +250,9 @@ def _key_of(item: Any, key: str) -> tuple[bool, Any]:
 
 
 def _apply_directives(held: list[Any], patch: list[Any], key: str) -> tuple[list[Any], list[Any]]:
-    """Both lists after applying the elements that are directives: `$patch: delete` and `$patch: replace`."""
+    """Applies `$patch: delete` and `$patch: replace` items, and returns the remaining live and patch
+    lists.
+    """
     others = [item for item in patch if DIRECTIVE not in item]
     gone: set[tuple[bool, Any]] = set()
     replace = False
@@ -282,12 +285,14 @@ def _merge_elements(held: list[Any], patch: list[Any], key: str, schema: PatchSc
         if found < len(merged):
             merged[found] = _merge_object(merged[found], item, schema)
         else:
-            merged.append(item)  # as it is: upstream obeys no directive in a new element
+            merged.append(item)  # unchanged, since upstream ignores directives in new items
     return merged
 
 
 def _merge_ordered(merged: Object, patch: Object, directive: str, schema: PatchSchema) -> None:
-    """Merges one list in the order of a `$setElementOrder`, and removes both from the patch."""
+    """Merges a list in the order given by `$setElementOrder`, and removes the list and the directive from the
+    patch.
+    """
     order = _as_list(patch.pop(directive))
     name = _target(directive, SET_ORDER)
     held = _as_list(merged.get(name, []))
@@ -312,22 +317,22 @@ def _as_list(value: Any) -> list[Any]:
 
 
 def _check_order(patch: list[Any], order: list[Any], key: str) -> None:
-    """Checks that the elements of the patch have the sequence of the order, without directives."""
+    """Checks that the patch items, other than directives, appear in the same sequence as in ``order``."""
     if not order or not patch:
         return
     wanted = iter([_key_of(item, key) for item in order])
     for item in patch:
         if isinstance(item, dict) and DIRECTIVE in item:
             continue
-        if _key_of(item, key) not in wanted:  # advances past what it does not find
+        if _key_of(item, key) not in wanted:  # `in` consumes the iterator up to the match
             raise PatchError(
                 f"The order in patch list:\n{plain(patch)}\n doesn't match {SET_ORDER} list:\n{plain(order)}\n"
             )
 
 
 def _ordered(merged: list[Any], order: list[Any], live_order: list[Any], key: str) -> list[Any]:
-    """The named elements in their order. The others keep their places before the elements that follow them in
-    the live list.
+    """Sorts the items by ``order``. Items not in ``order`` stay ahead of those that follow them in the live
+    list.
     """
     wanted, live = _places(order, key), _places(live_order, key)
     keyed = [(_key_of(item, key), item) for item in merged]
@@ -354,5 +359,5 @@ def _places(items: Iterable[Any], key: str) -> dict[tuple[bool, Any], int]:
 
 
 def _before(live: dict[tuple[bool, Any], int], left: tuple[bool, Any], right: tuple[bool, Any]) -> bool:
-    """Whether both are in the live list, with left before right."""
+    """Returns whether both keys are in the live list, with ``left`` before ``right``."""
     return left in live and right in live and live[left] < live[right]

@@ -1,6 +1,6 @@
 """Converts YAML bodies to JSON, as sigs.k8s.io/yaml does.
 
-PyYAML is imported with the first document, because the import takes 10 ms and most programs read no YAML.
+PyYAML is imported on first use, because the import takes 10 ms and most programs read no YAML.
 """
 
 from kube.apimachinery.yaml.errors import YamlError
@@ -10,16 +10,17 @@ __all__ = ["YamlError", "warnings_of", "yaml_to_json"]
 
 
 def yaml_to_json(data: bytes, repeated: list[str] | None = None, *, max_values: int | None = None) -> bytes:
-    """The JSON of the one document in `data`. Raises YamlError, and ApiError (413) for far more than `max_values`.
+    """Converts a single YAML document to JSON. Raises YamlError, or ApiError (413) if it far exceeds
+    `max_values`.
 
-    If a key is repeated, its last value counts, and `repeated`, if given, gets a message about it.
+    If a key is duplicated, the last value wins, and a message is appended to `repeated` if that is given.
     """
     load("kube.apimachinery.yaml.document")
-    from kube.apimachinery.yaml.document import convert  # noqa: PLC0415  # see above
+    from kube.apimachinery.yaml.document import convert  # noqa: PLC0415  # PyYAML is slow to import
 
     return convert(data, repeated, max_values)
 
 
 def warnings_of(repeated: str) -> list[str]:
-    """The complaint about repeated keys as warnings, one for each key."""
+    """Splits the error message about duplicate keys into one warning per key."""
     return [line.strip() for line in repeated.split("\n")[1:]] or [repeated]

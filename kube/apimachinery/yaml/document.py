@@ -22,13 +22,15 @@ from kube.apimachinery.json.body_limits import MAX_BYTES, too_many_values
 from kube.apimachinery.yaml.errors import EXCESSIVE_ALIASING, YamlError
 
 MAX_DEPTH: Final = 500
-"""The deepest nesting of a document. Every JSON parser accepts as much."""
+"""The maximum nesting depth of a document. Every JSON parser accepts this depth."""
 
 MAX_ALIASED_NODES: Final = 10_000
-"""The number of nodes that aliases may add. They may also add only as many bytes as a request's body may have."""
+"""The maximum number of nodes that aliases may add. The bytes they add are limited to the request body
+size.
+"""
 
 _EVENTS_OF_A_VALUE: Final = 3
-"""The most events of one value: its key, and the beginning and the end of a collection."""
+"""The maximum number of parser events per value: its key, and the start and end of a collection."""
 
 _LOADER: Final[Any] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
@@ -55,7 +57,9 @@ def convert(data: bytes, repeated: list[str] | None, max_values: int | None) -> 
 
 
 def _line_in_go(error: yaml.MarkedYAMLError) -> int | str:
-    """The line that go-yaml names, or "". It counts from 0, except for errors of the scanner, and never names line 0."""
+    """Returns the line number that go-yaml reports, or "". It is zero-based except for scanner errors, and 0
+    is omitted.
+    """
     at, around = (mark.line if mark else 0 for mark in (error.problem_mark, error.context_mark))
     return (at + isinstance(error, yaml.scanner.ScannerError) if at else around) or ""
 
@@ -65,13 +69,13 @@ def _events(data: bytes) -> Iterator[yaml.Event]:
 
 
 _MERGE: Final = object()
-"""The key of an entry that merges a map into the one around it."""
+"""A sentinel for the YAML merge key ``<<``."""
 
 _NO_KEY: Final = object()
 
 
 class _Anchored(NamedTuple):
-    """A value, with what an alias of it adds to the document."""
+    """An anchored value, with the size that each alias of it adds to the document."""
 
     value: Any
     nodes: int
@@ -80,7 +84,7 @@ class _Anchored(NamedTuple):
 
 
 class _Frame:
-    """An incomplete collection, with its number of nodes, the length of its scalars and its levels of nesting."""
+    """A collection being parsed, with its node count, total scalar length and nesting depth."""
 
     __slots__ = ("anchor", "depth", "items", "key", "length", "line", "merged", "nodes")
 
@@ -95,7 +99,7 @@ class _Frame:
 
 
 class _Builder:
-    """Builds the document of a stream from its events. The stream may contain other, empty documents."""
+    """Builds a document from YAML parser events. Additional documents in the stream must be empty."""
 
     def __init__(self) -> None:
         self.document: Any = None
@@ -186,7 +190,7 @@ class _Builder:
 
 
 def _is_nothing(event: yaml.NodeEvent) -> bool:
-    """Whether the document is empty."""
+    """Returns whether the event is the placeholder scalar of an empty document."""
     start, end = event.start_mark, event.end_mark
     return (
         isinstance(event, yaml.ScalarEvent)
@@ -237,7 +241,7 @@ def _scalar(event: yaml.ScalarEvent) -> Any:
 
 
 def _resolved(text: str) -> Any:
-    """The value of a plain scalar."""
+    """Resolves an unquoted scalar to a bool, null, number or string."""
     if text in _WORDS:
         return _WORDS[text]
     if text[0] not in _FIRST or len(text) > _LONGEST_NUMBER:
@@ -256,7 +260,9 @@ _DATE_OR_TIME: Final = re.compile(
 
 
 def is_string(text: str) -> bool:
-    """Whether every reader of YAML takes this plain scalar for a string. go-yaml quotes the others when it writes."""
+    """Returns whether all YAML parsers read this unquoted scalar as a string. If not, go-yaml quotes it on
+    output.
+    """
     if text in _WORDS:
         return text == "<<"
     return text[0] not in _FIRST or (_resolved(text) is text and _DATE_OR_TIME.fullmatch(text) is None)
@@ -284,7 +290,7 @@ _NOT_FINITE: Final = {"nan": "NaN", "inf": "+Inf", "-inf": "-Inf"}
 
 
 def _json_number(value: float) -> int | float:
-    """The float as Go prints it, without a fraction if it is a whole number."""
+    """Returns a whole float as an int, since Go prints it that way. Raises YamlError for NaN and infinity."""
     if not math.isfinite(value):
         raise YamlError(f"json: unsupported value: {_NOT_FINITE[str(value)]}")
     return int(value) if value.is_integer() and abs(value) < 1e21 else value

@@ -1,4 +1,4 @@
-"""The error of YAML documents."""
+"""The exception for invalid YAML."""
 
 from typing import Final
 
@@ -6,9 +6,10 @@ EXCESSIVE_ALIASING: Final = "yaml: document contains excessive aliasing"
 
 
 class YamlError(ValueError):
-    """The bytes are not a YAML document with a JSON form. The message is worded like go-yaml's.
+    """Raised for YAML that is invalid or has no JSON equivalent. The message is worded like go-yaml's.
 
-    ``answer`` is the same with the line that go-yaml names, for answers of the API. That is often the line before.
+    ``answer`` is the message for API responses. It has the line number that go-yaml reports, which is often
+    one less.
     """
 
     def __init__(self, message: str, answer: str = "") -> None:

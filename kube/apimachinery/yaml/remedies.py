@@ -1,4 +1,6 @@
-"""Tells the author of a YAML file what the parser's complaint means: a tab, a typographic quote, a colon in a value."""
+"""Adds hints to YAML syntax errors for common mistakes, such as a tab, a typographic quote or a colon in a
+value.
+"""
 
 import re
 import unicodedata
@@ -21,7 +23,7 @@ def deceptive(text: str) -> str:
 
 
 def remedy(complaint: str, text: str) -> str:
-    """What to append to the parser's complaint about the text; empty if nothing is known."""
+    """Returns a hint to append to the parser's error message, or an empty string."""
     place = _LINE.search(complaint)
     if place is None:
         control = _CONTROL.search(text)
@@ -31,7 +33,7 @@ def remedy(complaint: str, text: str) -> str:
     if any(sign in complaint for sign in _NOT_SEPARATED):
         return ': two objects need a line "---" between them'
     lines = text.split("\n")
-    for number in (int(place[1]), int(place[1]) - 1):  # the parser notices some faults a line late
+    for number in (int(place[1]), int(place[1]) - 1):  # the parser reports some errors one line late
         line = lines[number - 1] if 0 < number <= len(lines) else ""
         if line.startswith("```"):
             return f": line {number} is Markdown's, leave it out"

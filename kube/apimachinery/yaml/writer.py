@@ -13,7 +13,7 @@ _STRING: Final = "tag:yaml.org,2002:str"
 _BASE: Final[Any] = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 
 _WIDTH: Final = 2**31 - 1
-"""Go's writer does not fold long lines either."""
+"""Disables line folding, to match Go's output."""
 
 
 class _Dumper(_BASE):  # type: ignore[misc]  # the C library's class has no types
@@ -27,7 +27,7 @@ def _string(dumper: Any, text: str) -> yaml.ScalarNode:
 
 
 def _number(dumper: Any, number: Number) -> yaml.ScalarNode:
-    """A number beyond float64, which readers of YAML take for a string."""
+    """Writes a number that overflows float64 as a string, which is how YAML parsers read it."""
     return _string(dumper, bytes(number).decode())
 
 
@@ -36,6 +36,6 @@ _Dumper.add_representer(Number, _number)
 
 
 def write(tree: Any) -> str:
-    """The document of a JSON tree."""
+    """Serializes a JSON tree as a YAML document."""
     text: str = yaml.dump(tree, Dumper=_Dumper, default_flow_style=False, allow_unicode=True, width=_WIDTH)
-    return text.removesuffix("...\n")  # which libyaml adds after text that ends in empty lines
+    return text.removesuffix("...\n")  # libyaml adds this after a string that ends in blank lines

@@ -1,5 +1,5 @@
-"""Admission: plugins that change or refuse a write, between authorization and storage.
+"""Admission: plugins that mutate or reject a write, between authorization and storage.
 
-``interface`` and ``chain`` are generic. The built-in plugins are in ``plugins``. Those that follow objects of the
-cluster start in ``dynamic``: ``webhooks``.
+``interface`` and ``chain`` are generic, and the built-in plugins are in ``plugins``. Webhooks and policies,
+which are configured by API objects, are loaded by ``dynamic``.
 """

@@ -22,12 +22,12 @@ GVK = tuple[str, str, str]
 class Attributes(Struct, frozen=True):
     operation: Operation
     resource: Resource
-    """The row of the requested version."""
+    """The resource, in the version that was requested."""
     subresource: str
     namespace: str
-    """The namespace of the object. A Namespace is in the namespace of its own name."""
+    """The namespace of the object. For a Namespace, this is its own name."""
     name: str
-    """Empty if the server will generate it."""
+    """The object's name, which is empty if the server will generate it."""
 
     @property
     def kind(self) -> GVK:
@@ -50,7 +50,7 @@ def attributes(ctx: AdmissionContext) -> Attributes:
 
 
 def body_of(resource: Resource, subresource: str) -> Resource | Subresource:
-    """The row of the kind that requests to a resource or subresource carry."""
+    """Returns the resource or subresource that defines the kind of the request body."""
     row = resource.subresource(subresource) if subresource else None
     return resource if row is None or row.kind == resource.kind else row
 
@@ -61,8 +61,8 @@ def kind_of(resource: Resource, subresource: str) -> GVK:
 
 
 def admission_request(ctx: AdmissionContext, attributes: Attributes, row: Resource) -> AdmissionRequest:
-    """Returns what webhooks and expressions read about a request, without its objects. `row` is the version of
-    the resource that the rules name.
+    """Builds the AdmissionRequest for webhooks and CEL, without its objects. `row` is the resource version
+    that the rules matched.
     """
     return AdmissionRequest(
         kind=_kind(kind_of(row, attributes.subresource)),
@@ -90,12 +90,12 @@ def _resource(row: Resource) -> meta_v1.GroupVersionResource:
 
 
 def raw(obj: Any) -> Raw:
-    """An object or None as JSON."""
+    """Encodes an object, or None, as raw JSON."""
     return NULL_RAW if obj is None else Raw(encode(obj))
 
 
 def options_of(ctx: AdmissionContext) -> Any:
-    """The options of the request, as upstream passes them to admission. A patch has those of an update."""
+    """Returns the request's options as upstream passes them to admission. A patch gets UpdateOptions."""
     asked = ctx.options
     if ctx.operation == "CONNECT":
         return None

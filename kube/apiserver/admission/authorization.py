@@ -1,4 +1,4 @@
-"""The variables `authorizer` and `authorizer.requestResource` of expressions, over the server's authorizer."""
+"""Implements the CEL variables `authorizer` and `authorizer.requestResource` with the server's authorizer."""
 
 from typing import Any
 
@@ -12,7 +12,9 @@ from kube.cel.library.authorizer import Authorizer, Decision, Question, Resource
 def authorizer_values(
     authorizer: interface.Authorizer, user: UserInfo, attributes: Attributes
 ) -> dict[str, Any]:
-    """Their functions raise UndecidedError if an authorizer has to ask a webhook first."""
+    """Returns the CEL authorizer variables. Their functions raise UndecidedError if a webhook must be called
+    first.
+    """
 
     def decide(question: Question) -> Decision:
         who = user if question.service_account is None else service_account(*question.service_account)

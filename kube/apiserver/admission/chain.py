@@ -1,4 +1,4 @@
-"""The admission chain: all mutators in their order, and later all validators."""
+"""The admission chain, which runs all mutating plugins in order and then all validating plugins."""
 
 import time
 from collections.abc import Awaitable, Callable, Sequence
@@ -16,21 +16,23 @@ from kube.apiserver.storage.interface import Presence
 from kube.base.metrics import Metrics
 
 _MAX_PLANS: Final = 1024
-"""Plans outlive the definitions of custom resources, so a full table is emptied."""
+"""Plans for deleted CRDs are never removed, so the cache is cleared when it reaches this size."""
 
 _Key = tuple[str, str, str, str]
 """Operation, group, plural and subresource."""
 
 
 class _Plan(Struct, frozen=True):
-    """The methods of plugins that a step calls for an operation on a resource."""
+    """The plugin methods to call in one admission step, for one operation on one resource."""
 
     calls: tuple[Callable[[AdmissionContext], Any], ...]
     times: StepTimes
 
 
 class Chain:
-    """Plugins in their order. A plugin that mutates and validates is in both lists. ``stopwatch`` returns seconds."""
+    """The ordered admission plugins. A plugin can be both a mutator and a validator. ``stopwatch`` returns
+    seconds.
+    """
 
     def __init__(
         self,
@@ -44,7 +46,9 @@ class Chain:
         self.validators = tuple(validators)
         self._plans: dict[Step, dict[_Key, _Plan]] = {"admit": {}, "validate": {}}
         self._times = cache(partial(StepTimes, metrics or Metrics()))
-        """Plans with the same plugins share their times, so that their number does not grow with the resources."""
+        """Plans with the same plugins share a StepTimes, so that their number does not grow with the number
+        of resources.
+        """
         self._stopwatch = stopwatch
         for plugin in {*self.mutators, *self.validators}:
             if (presence := getattr(plugin, "configured_by", None)) is not None:
@@ -55,14 +59,14 @@ class Chain:
             plans.clear()
 
     def admit(self, ctx: AdmissionContext) -> Awaitable[Any]:
-        """The object after all mutators have changed it. Raises ApiError.
+        """Runs the mutating plugins and returns the resulting object. Raises ApiError.
 
-        If a webhook or policy has changed it, all run a second time, as KEP-1144 describes.
+        If a webhook or policy changes the object, all plugins are reinvoked once (KEP-1144).
         """
         return self._run("admit", ctx, ctx.object)
 
     def validate(self, ctx: AdmissionContext) -> Awaitable[None]:
-        """Raises the ApiError of the first validator that refuses."""
+        """Runs the validating plugins, and raises the ApiError of the first one that rejects the request."""
         return self._run("validate", ctx, None)
 
     async def _run(self, step: Step, ctx: AdmissionContext, result: Any) -> Any:
@@ -92,8 +96,8 @@ class Chain:
         return result
 
     def _plan(self, step: Step, key: _Key) -> _Plan:
-        """The plan for a request, which is made once for each operation on a resource. It leaves out the plugins that no
-        object of the cluster configures, and is made anew when the first one comes.
+        """Builds and caches the plan for an operation on a resource. Plugins without configuration objects
+        are skipped, and the plan is rebuilt when the first such object is created.
         """
         operation, group, plural, subresource = key
         calls = []

@@ -11,13 +11,13 @@ Operation = Literal["CREATE", "UPDATE", "DELETE", "CONNECT"]
 
 
 class Reinvocation(Struct):
-    """What mutating admission remembers from its first round to a possible second one."""
+    """The state that mutating admission carries from its first pass to a possible reinvocation."""
 
     is_second: bool = False
     is_wanted: bool = False
-    """Set by a plugin whose change the others have to see."""
+    """Set by a plugin whose change requires the other plugins to run again."""
     states: dict[str, Any] = field(default_factory=dict)
-    """By plugin."""
+    """Per-plugin state, keyed by plugin name."""
 
 
 class AdmissionContext(Context, frozen=True):

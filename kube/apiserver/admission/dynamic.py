@@ -1,6 +1,6 @@
-"""The plugins that objects of the cluster configure: webhooks and admission policies.
+"""The admission plugins that are configured by API objects: webhooks and admission policies.
 
-They cost nothing while there are no such objects. The first one loads the code.
+They cost nothing until the first such object exists, because their code is imported lazily.
 """
 
 from collections.abc import Callable
@@ -25,7 +25,7 @@ GROUP: Final = "admissionregistration.k8s.io"
 
 
 class Parts(Struct, frozen=True, kw_only=True):
-    """The parts of the API server that the plugins of this package need."""
+    """The API server components that dynamic admission plugins depend on."""
 
     registry: Registry
     stores: Stores
@@ -37,7 +37,9 @@ class Parts(Struct, frozen=True, kw_only=True):
 
 
 class _Dynamic:
-    """`module` has a class Dispatcher, which is called with the objects of the resource `plural`."""
+    """A plugin that lazily imports the Dispatcher class of `module`, and passes it the objects of the
+    resource `plural`.
+    """
 
     operations = EVERY_OPERATION
     resources = None
@@ -68,7 +70,7 @@ class _Validator(_Dynamic):
 
 
 def dynamic_plugins(parts: Parts) -> tuple[_Dynamic, ...]:
-    """In upstream's order."""
+    """Returns the webhook and policy plugins, in upstream's order."""
     return (
         _Mutator("MutatingAdmissionPolicy", "mutatingadmissionpolicies", "policies.mutating", parts),
         _Mutator("MutatingAdmissionWebhook", "mutatingwebhookconfigurations", "webhooks.mutating", parts),

@@ -1,4 +1,4 @@
-"""Evaluates the expressions of webhooks and policies for one request, within a budget.
+"""Evaluates the CEL expressions of webhooks and policies for one request, within a cost budget.
 
 Source of the semantics: k8s.io/apiserver/pkg/admission/plugin/cel (activation.go, composition.go) and
 plugin/webhook/matchconditions.
@@ -18,30 +18,30 @@ if TYPE_CHECKING:
 Runner = Callable[[Callable[[], Any]], Awaitable[Any]]
 
 BUDGET: Final = 10_000_000
-"""For all expressions of one binding of a policy."""
+"""The CEL cost budget for all expressions of one policy binding."""
 CONDITIONS_BUDGET: Final = 2_500_000
-"""For the match conditions of one webhook or policy."""
+"""The CEL cost budget for the match conditions of one webhook or policy."""
 
 _SPENT: Final = "validation failed due to running out of cost budget, no further validation rules will be run"
 
 
 class ExpressionError(Exception):
-    """One expression has no value."""
+    """Raised if a CEL expression fails to compile or evaluate."""
 
 
 class BudgetError(Exception):
-    """The budget is spent, so that no other expression may run either."""
+    """Raised if the cost budget is exhausted, after which no further expressions may run."""
 
 
 def runner(*, asks: bool) -> Runner:
-    """Returns the function that evaluates expressions for a request. Long ones run in a thread, unless they ask
-    authorizers, which change on the event loop.
+    """Returns the function that runs a request's expressions. Long ones run in a thread, unless they call
+    authorizers (``asks``), whose state is only safe to read on the event loop.
     """
     return settled if asks else offload
 
 
 class Activation:
-    """The values of the variables for one request, and what may still be spent."""
+    """The CEL variable bindings for one request, and the remaining cost budget."""
 
     def __init__(
         self, values: Mapping[str, Any], budget: int, variables: "Mapping[str, Expression] | None" = None
@@ -50,7 +50,7 @@ class Activation:
         self._values = {**values, "variables": _Variables(self, variables or {})}
 
     def run(self, expression: "Expression") -> Any:
-        """The value of an expression. Raises ExpressionError, BudgetError."""
+        """Returns the value of an expression. Raises ExpressionError or BudgetError."""
         if expression.program is None:
             raise ExpressionError(f"compilation error: {expression.fault}")
         try:
@@ -60,7 +60,7 @@ class Activation:
             raise ExpressionError(text) from None
 
     def evaluate(self, expression: "Expression") -> Any:
-        """The same for a program that exists. Raises EvaluationError, BudgetError."""
+        """Evaluates an expression that compiled successfully. Raises EvaluationError or BudgetError."""
         assert expression.program is not None
         try:
             value, cost = expression.program.evaluate(self._values)
@@ -104,9 +104,10 @@ class _Variables(Mapping[str, Any]):
 
 
 def meets(conditions: "Sequence[Expression]", activation: Activation, *, ignore: bool) -> bool:
-    """Whether a request meets all match conditions. One that is false decides, even if others fail.
+    """Returns whether a request meets all match conditions. A false condition takes precedence over errors.
 
-    Raises ExpressionError if some fail and none is false. With `ignore` (failurePolicy) that counts as false.
+    Otherwise a failing condition raises ExpressionError, or counts as false with `ignore` (failurePolicy
+    Ignore).
     """
     faults = []
     for condition in conditions:

@@ -7,11 +7,13 @@ from kube.apiserver.admission.context import AdmissionContext, Operation
 
 
 class Plugin(Protocol):
-    """Is called for these ``operations`` on these ``resources``, by group and plural. None means all.
+    """An admission plugin, called for ``operations`` on ``resources`` (group and plural pairs, or None for
+    all).
 
-    A plugin may have an attribute ``subresources`` with those that it is called for. "" stands for the object itself.
-    One that does nothing without certain objects may have their ``Presence`` as ``configured_by``. It is not called while
-    there are none. Plugins answer at once if they can, and return a coroutine only if they have to wait.
+    An optional ``subresources`` attribute lists the subresources to handle, with "" for the main resource. A
+    plugin that depends on configuration objects may set ``configured_by`` to their ``Presence``, and is
+    skipped while none exist. Plugins return synchronously if they can, and return a coroutine only if they
+    have to wait.
     """
 
     name: str
@@ -21,11 +23,13 @@ class Plugin(Protocol):
 
 class Mutator(Plugin, Protocol):
     def admit(self, ctx: AdmissionContext) -> Any:
-        """The changed object, or ``ctx.object``. Raises ApiError to refuse the request."""
+        """Returns the mutated object, or ``ctx.object`` if unchanged. Raises ApiError to reject the
+        request.
+        """
         ...
 
 
 class Validator(Plugin, Protocol):
     def validate(self, ctx: AdmissionContext) -> Coroutine[Any, Any, None] | None:
-        """Raises ApiError to refuse."""
+        """Raises ApiError to reject the request."""
         ...

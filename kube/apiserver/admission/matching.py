@@ -1,4 +1,4 @@
-"""Whether the rules and selectors of a webhook or policy choose a request.
+"""Matches requests against the rules and selectors of a webhook or policy.
 
 Source of the semantics: k8s.io/apiserver/pkg/admission/plugin/webhook/predicates and plugin/policy/matching.
 """
@@ -28,21 +28,21 @@ EXEMPT: Final = frozenset(
         *("MutatingAdmissionPolicy", "MutatingAdmissionPolicyBinding"),
     )
 )
-"""Kinds that no webhook or policy sees, so that a broken one can always be removed."""
+"""Kinds that bypass webhooks and policies, so that a broken configuration can always be removed."""
 
 
 class Criteria(Struct, frozen=True):
-    """The conditions under which a webhook, a policy or a binding sees a request."""
+    """The conditions under which a webhook, a policy or a binding applies to a request."""
 
     rules: Sequence[Rule]
     any_version: bool
-    """Whether a rule for another version of the same objects counts too (matchPolicy Equivalent)."""
+    """Whether a rule for another version of the same resource also matches (matchPolicy Equivalent)."""
     namespace_selector: Selector
     object_selector: Selector
     excluded: Sequence[Rule] = ()
-    """Requests that match one of these don't count."""
+    """Requests that match any of these rules are excluded."""
     error: str = ""
-    """Why a selector is malformed. Only the requests that match everything else fail with it."""
+    """The error of a malformed selector. It only fails requests that match all other criteria."""
 
 
 def criteria_of(
@@ -72,7 +72,7 @@ def is_exempt(attributes: Attributes) -> bool:
 def matching_row(
     criteria: Criteria, attributes: Attributes, equivalents: Callable[[Resource], Sequence[Resource]]
 ) -> Resource | None:
-    """The version of the resource that the first matching rule names, preferably the requested one."""
+    """Returns the resource in the version that the rules match, preferring the requested version, or None."""
 
     def find(rules: Sequence[Rule]) -> Resource | None:
         requested = attributes.resource
@@ -85,7 +85,7 @@ def matching_row(
 
 
 def matches(rule: Rule, attributes: Attributes, resource: Resource) -> bool:
-    """Whether a rule chooses the request if it were for this row."""
+    """Returns whether the rule would match the request if it were made for ``resource``."""
     return (
         _has(rule.operations, attributes.operation)
         and _has(rule.api_groups, resource.group)
@@ -107,13 +107,15 @@ def _in_scope(scope: str | None, cluster_wide: bool) -> bool:
 
 
 def _names(text: str, plural: str, subresource: str) -> bool:
-    """Whether `pods`, `pods/status`, `*/scale` or the like names a resource or subresource."""
+    """Returns whether a pattern such as `pods`, `pods/status` or `*/scale` matches the resource and
+    subresource.
+    """
     resource, _, sub = text.partition("/")
     return resource in ("*", plural) and sub in ("*", subresource)
 
 
 class Matcher:
-    """Finds namespaces in the server's watch cache."""
+    """Matches requests against ``Criteria``, looking up namespaces in the server's watch cache."""
 
     def __init__(self, namespaces: Lookup, versions: Versions) -> None:
         self._namespaces = namespaces
@@ -134,13 +136,13 @@ class Matcher:
         return row
 
     async def namespace(self, name: str) -> Any:
-        """The Namespace. Raises ApiError (404)."""
+        """Returns the Namespace. Raises ApiError (404) if it does not exist."""
         return await self._namespaces.require("", name)
 
     async def _matches_namespace(
         self, selector: Selector, ctx: AdmissionContext, attributes: Attributes
     ) -> bool:
-        """A cluster-wide object is in no namespace and always matches. A Namespace has its own labels."""
+        """Cluster-scoped objects always match, except for a Namespace, which is matched by its own labels."""
         if selector.empty or not attributes.namespace:
             return True
         resource = attributes.resource

@@ -1,4 +1,4 @@
-"""Upstream's metrics of admission (k8s.io/apiserver/pkg/admission/metrics)."""
+"""Admission metrics, with upstream's names (k8s.io/apiserver/pkg/admission/metrics)."""
 
 from itertools import cycle, pairwise
 from operator import sub
@@ -12,7 +12,8 @@ _SECONDS: Final = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5)
 
 
 class StepTimes:
-    """The times of a step that calls the plugins ``called``. Those in ``idle`` are counted too, and take no time.
+    """Records the latency of an admission step and of each plugin in ``called``. Plugins in ``idle`` are
+    recorded as taking no time.
 
     A run is reported as readings of a stopwatch: one before the first plugin, and one after each plugin.
     """
@@ -38,12 +39,12 @@ class StepTimes:
         self._idle = idle
         self._width = len(called) + 1
         self._recent: list[float] = []
-        """The readings of runs that are not counted yet, one run after the other."""
+        """The concatenated stopwatch readings of runs that have not been added to the histograms yet."""
         metrics.collect(f"admission {step} {operation} {called} {idle}", self._settle)
 
     def passed(self, readings: list[float]) -> None:
-        """Record a run in which no plugin refused the request."""
-        if len(readings) != self._width:  # a second round
+        """Records a run in which no plugin rejected the request."""
+        if len(readings) != self._width:  # the plugins were reinvoked
             self._observe(readings, "false")
             return
         self._recent += readings
@@ -51,7 +52,7 @@ class StepTimes:
             self._settle()
 
     def refused(self, readings: list[float]) -> None:
-        """Record a run whose last plugin refused the request."""
+        """Records a run whose last plugin rejected the request."""
         self._observe(readings, "true")
 
     def _observe(self, readings: list[float], rejected: str) -> None:
@@ -65,7 +66,7 @@ class StepTimes:
             self._plugins.child(name, *self._labels, "false").observe(0.0)
 
     def _settle(self) -> None:
-        """Count the recent runs, a plugin at a time."""
+        """Adds the buffered runs to the histograms, one plugin at a time."""
         recent, self._recent = self._recent, []
         if not recent:
             return

@@ -1,4 +1,4 @@
-"""Plugins for certificates: they check the right to approve, to sign and to attest, and refuse to sign certificates of
+"""Certificate plugins, which check the approve, sign and attest permissions and reject CSRs for cluster
 administrators.
 
 Source of the semantics: plugin/pkg/admission/certificates, pkg/certauthorization; KEP-1513.
@@ -24,13 +24,15 @@ _BUNDLES: Final[frozenset[Name]] = frozenset((("certificates.k8s.io", "clustertr
 
 
 class _SignerRights:
-    """The base of plugins that check a right for a signer."""
+    """The base class of plugins that check the user's permission for a signer."""
 
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
 
     async def _require(self, ctx: AdmissionContext, verb: str, signer: str, what: str) -> None:
-        """Raises ApiError (403). Rules name the signer, or all of its domain: `kubernetes.io/*`."""
+        """Raises ApiError (403) unless the user is authorized for the signer or its whole domain
+        (`kubernetes.io/*`).
+        """
         asked = Attributes(
             user=ctx.user, verb=verb, api_group="certificates.k8s.io", api_version="*", resource="signers"
         )
@@ -70,7 +72,9 @@ class ClusterTrustBundleAttest(_SignerRights):
     resources = _BUNDLES
 
     async def validate(self, ctx: AdmissionContext) -> None:
-        """Storage migration writes bundles without a change, so such an update needs no permission."""
+        """An update that leaves the spec unchanged needs no permission, so that storage migration can rewrite
+        bundles.
+        """
         new: ClusterTrustBundle = ctx.object
         old: ClusterTrustBundle | None = ctx.old_object
         if new.spec.signer_name and (old is None or old.spec != new.spec):
@@ -78,7 +82,9 @@ class ClusterTrustBundleAttest(_SignerRights):
 
 
 class CertificateSubjectRestriction:
-    """Members of `system:masters` may do everything, so the API does not hand out their certificates."""
+    """Rejects client certificate requests for the group `system:masters`, whose members bypass
+    authorization.
+    """
 
     name = "CertificateSubjectRestriction"
     operations = CREATE

@@ -1,4 +1,4 @@
-"""The plugins of a server in upstream's order (pkg/kubeapiserver/options/plugins.go)."""
+"""Builds the API server's admission chain, in upstream's order (pkg/kubeapiserver/options/plugins.go)."""
 
 from collections.abc import Collection, Iterable
 from typing import Any
@@ -84,7 +84,7 @@ def default_chain(
 def optional_plugins(
     enabled: Collection[str], table: ResourceTable, authorizer: Authorizer
 ) -> tuple[Any, ...]:
-    """The plugins that are off by default, for ``default_chain``."""
+    """Returns the enabled plugins among those that are off by default, to be passed to ``default_chain``."""
     if "OwnerReferencesPermissionEnforcement" not in enabled:
         return ()
     return (owner_references.OwnerReferencesPermissionEnforcement(table, authorizer),)

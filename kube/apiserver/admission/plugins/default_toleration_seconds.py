@@ -1,4 +1,4 @@
-"""DefaultTolerationSeconds: a pod stays five minutes on a node that is not ready or unreachable.
+"""DefaultTolerationSeconds: lets pods tolerate a not-ready or unreachable node for five minutes.
 
 Source of the semantics: plugin/pkg/admission/defaulttolerationseconds.
 """

@@ -1,4 +1,4 @@
-"""DefaultStorageClass and DefaultIngressClass: the default class for new claims and ingresses.
+"""DefaultStorageClass and DefaultIngressClass: assign the default class to new PVCs and Ingresses.
 
 Source of the semantics: plugin/pkg/admission/storage/storageclass/setdefault and
 plugin/pkg/admission/network/defaultingressclass.
@@ -20,8 +20,8 @@ from kube.apiserver.admission.plugins.lookup import CREATE, Lookup, Name, Stores
 
 
 class _DefaultClass:
-    """Sets ``attribute`` of the spec, unless it or the older ``annotation`` names a class. ``marks`` are the annotations
-    of a default class.
+    """Sets the spec field ``attribute`` to the default class, unless that field or the legacy ``annotation``
+    is set. ``marks`` are the annotations that mark a class as the default.
     """
 
     operations = CREATE

@@ -1,4 +1,4 @@
-"""LimitRanger: default resources for containers that set none, and limits for all.
+"""LimitRanger: applies the default resources of LimitRanges and enforces their bounds.
 
 Source of the semantics: plugin/pkg/admission/limitranger; the page "Limit Ranges".
 """
@@ -32,7 +32,9 @@ class LimitRanger:
         self.configured_by = stores["", "limitranges"].storage.presence
 
     async def _applying(self, ctx: AdmissionContext) -> Sequence[LimitRange]:
-        """The ranges for a request. Pods are checked when they are created or resized, claims with every write."""
+        """Returns the LimitRanges to apply. Pods are checked on create and resize, and PVCs on every
+        write.
+        """
         if ctx.operation == "UPDATE":
             is_other = ctx.resource.plural == "pods" and not ctx.subresource
             if is_other or ctx.old_object.metadata.deletion_timestamp:
@@ -55,11 +57,13 @@ class LimitRanger:
                 raise refusal(ctx, field.aggregate(found))
 
 
-# defaults
+# Applying defaults
 
 
 def with_defaults(pod: Pod, limit_range: LimitRange) -> Pod:
-    """The pod with the range's defaults in its containers, and an annotation that lists them."""
+    """Returns the pod with the LimitRange's defaults applied to its containers and listed in an
+    annotation.
+    """
     requests: dict[str, Quantity] = {}
     limits: dict[str, Quantity] = {}
     for item in limit_range.spec.limits:
@@ -102,7 +106,7 @@ def _filled(
     return tuple(filled)
 
 
-# bounds
+# Enforcing bounds
 
 
 def pod_faults(pod: Pod, limit_range: LimitRange) -> Iterator[str]:
@@ -136,7 +140,9 @@ def _faults(item: LimitRangeItem, requests: Quantities, limits: Quantities) -> I
 
 
 def _outside(extreme: str, kind: str, name: str, bound: Quantity, **given: Quantities) -> Iterator[str]:
-    """The first of the given amounts beyond a ``minimum`` or ``maximum``. The first one must be set."""
+    """Yields an error for the first of ``given`` that violates the bound, or if the first of them lacks the
+    resource.
+    """
     what, sign = f"{extreme} {name} usage per {kind} is {bound}", 1 if extreme == "maximum" else -1
     for position, (word, values) in enumerate(given.items()):
         if name not in values and position == 0:

@@ -1,4 +1,4 @@
-"""Reads of the cluster's objects for plugins, from the server's watch caches instead of the store."""
+"""Lets admission plugins read objects from the server's watch caches instead of the store."""
 
 from collections.abc import Mapping
 from typing import Any, Final
@@ -10,7 +10,7 @@ from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.errors import KeyNotFoundError
 
 Name = tuple[str, str]
-"""Group and plural."""
+"""A resource's API group and plural name."""
 
 Stores = Mapping[Name, Store]
 
@@ -19,15 +19,17 @@ WRITE: Final[frozenset[Operation]] = frozenset(("CREATE", "UPDATE"))
 EVERY_OPERATION: Final[frozenset[Operation]] = frozenset(("CREATE", "UPDATE", "DELETE", "CONNECT"))
 PODS: Final[frozenset[Name]] = frozenset((("", "pods"),))
 ITSELF: Final = frozenset(("",))
-"""The subresources of a plugin that looks only at the object itself."""
+"""The ``subresources`` value for a plugin that only handles the main resource."""
 
 
 _MAX_KEPT: Final = 16_384
-"""The size of the cache of one resource."""
+"""The maximum number of memoized results per resource."""
 
 
 class Lookup:
-    """The objects of one resource, from its watch cache. Results are memoized until the watch cache changes."""
+    """Reads the objects of one resource from its watch cache. Results are memoized until the watch cache
+    changes.
+    """
 
     def __init__(self, store: Store) -> None:
         self._storage = store.storage
@@ -36,7 +38,7 @@ class Lookup:
         self._resource = store.resource.group_resource
 
     def known(self, namespace: str, name: str) -> Any:
-        """The object if the watch cache has it, else None. Then ``get`` or ``require`` looks further."""
+        """Returns the object if it is in the watch cache, or None. On a miss, use ``get`` or ``require``."""
         found = self._memo.get((namespace, name))
         if found is None and self._storage.holds_state:
             entry = self._storage.peek(self._key(namespace, name))
@@ -45,11 +47,11 @@ class Lookup:
         return found
 
     def known_list(self) -> list[Any] | None:
-        """The objects of all namespaces if their list is kept, else None. Then ``list`` looks for them."""
+        """Returns the memoized list of objects in all namespaces, or None. On a miss, use ``list``."""
         return self._memo.get("")
 
     async def get(self, namespace: str, name: str) -> Any:
-        """The object, or None."""
+        """Returns the object from the watch cache, starting the cache if necessary, or None."""
         found = self.known(namespace, name)
         if found is None and not self._storage.holds_state:
             await self._storage.start()
@@ -57,25 +59,27 @@ class Lookup:
         return found
 
     async def get_live(self, namespace: str, name: str) -> Any:
-        """The same, but from the store."""
+        """Returns the object from the store, bypassing the cache, or None."""
         try:
             return (await self._storage.get(self._key(namespace, name))).object
         except KeyNotFoundError:
             return None
 
     async def find(self, namespace: str, name: str) -> Any:
-        """The object from the cache or, if it is too new for that, from the store. None if it does not exist."""
+        """Returns the object from the cache, falling back to the store, or None if it does not exist."""
         return await self.get(namespace, name) or await self.get_live(namespace, name)
 
     async def require(self, namespace: str, name: str) -> Any:
-        """The same. Raises ApiError (404) if the object does not exist."""
+        """Returns the object from the cache or the store. Raises ApiError (404) if it does not exist."""
         found = await self.find(namespace, name)
         if found is None:
             raise not_found(self._resource, name)
         return found
 
     async def list(self, namespace: str = "") -> list[Any]:
-        """All objects of a namespace, or of all. The list is shared and must not be changed."""
+        """Returns the objects in one namespace, or in all of them. The list is shared and must not be
+        modified.
+        """
         found: list[Any] | None = self._memo.get(namespace)
         if found is None:
             if not self._storage.holds_state:
@@ -93,7 +97,9 @@ class Lookup:
 
 
 def refusal(ctx: AdmissionContext, why: object) -> ApiError:
-    """403 with upstream's message (admission.NewForbidden). The generateName replaces a missing name."""
+    """Returns a 403 error like upstream's admission.NewForbidden, using generateName if the object has no
+    name.
+    """
     name = ctx.name
     if not name and ctx.object is not None:
         meta = ctx.object.metadata

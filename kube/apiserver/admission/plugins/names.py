@@ -1,4 +1,4 @@
-"""The names of the admission plugins, which settings are checked against before any plugin is made."""
+"""The names of the admission plugins, used to validate settings before any plugin is created."""
 
 from collections.abc import Collection
 from typing import Final
@@ -12,7 +12,7 @@ PLUGINS: Final = (
     *("PodResizeValidator", "MutatingAdmissionPolicy", "MutatingAdmissionWebhook"),
     *("ValidatingAdmissionPolicy", "ValidatingAdmissionWebhook", "ResourceQuota"),
 )
-"""Those that are on by default."""
+"""The plugins that are enabled by default."""
 OPTIONAL_PLUGINS: Final = ("OwnerReferencesPermissionEnforcement",)
 
 

@@ -1,5 +1,5 @@
-"""NamespaceLifecycle: new objects need an existing namespace that is not being deleted, and three namespaces
-can't be deleted.
+"""NamespaceLifecycle: rejects new objects in missing or terminating namespaces, and protects the system
+namespaces from deletion.
 
 Source of the semantics: k8s.io/apiserver/pkg/admission/plugin/namespace/lifecycle.
 """
@@ -14,7 +14,7 @@ from kube.apiserver.admission.plugins.lookup import Lookup, Name, Stores, refusa
 
 IMMORTAL: Final = frozenset(("default", "kube-system", "kube-public"))
 _REVIEW: Final = ("authorization.k8s.io", "localsubjectaccessreviews")
-"""A review may be about a namespace that does not exist."""
+"""An access review may refer to a namespace that does not exist."""
 
 
 class NamespaceLifecycle:
@@ -28,7 +28,7 @@ class NamespaceLifecycle:
     def admit(self, ctx: AdmissionContext) -> Any:
         namespace, resource = ctx.namespace, ctx.resource
         found = self._namespaces.known("", namespace) if namespace else None
-        if found is not None and found.status.phase != "Terminating":  # as for nearly every request
+        if found is not None and found.status.phase != "Terminating":  # the common case
             return ctx.object
         if not namespace:
             if (

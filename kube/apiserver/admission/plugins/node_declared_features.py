@@ -1,4 +1,5 @@
-"""NodeDeclaredFeatureValidator: a running pod changes only in ways that its node declares to support.
+"""NodeDeclaredFeatureValidator: rejects pod updates that need a feature which the pod's node does not
+declare.
 
 Source of the semantics: plugin/pkg/admission/nodedeclaredfeatures; KEP-5328.
 """
@@ -37,7 +38,7 @@ class NodeDeclaredFeatureValidator:
 
 
 def _needed(new: PodSpec, old: PodSpec) -> Iterator[str]:
-    """The features that a node must have for the change."""
+    """Yields the node features that the update requires."""
     if new.resources != old.resources:
         yield "InPlacePodLevelResourcesVerticalScaling"
     if any(

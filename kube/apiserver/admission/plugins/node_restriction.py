@@ -1,4 +1,5 @@
-"""NodeRestriction: a kubelet changes only its own Node, the pods on it, and objects under its name.
+"""NodeRestriction: limits a kubelet to modifying its own Node, the pods bound to it, and objects named after
+it.
 
 The Node authorizer decides by the request alone; this plugin sees the objects. Source of the semantics:
 plugin/pkg/admission/noderestriction.
@@ -35,7 +36,9 @@ _RESTRICTED: Final = ".node-restriction.kubernetes.io"
 _NODE_SIGNERS: Final = ("kubernetes.io/kubelet-serving", "kubernetes.io/kube-apiserver-client-kubelet")
 
 Check = Callable[[AdmissionContext, str], Coroutine[Any, Any, None] | None]
-"""Raises ApiError for a request that the named node may not make. Returns a coroutine if it has to wait for an object."""
+"""Raises ApiError if the given node may not make the request. Returns a coroutine if it needs to look up an
+object.
+"""
 
 
 class NodeRestriction:
@@ -118,7 +121,9 @@ class NodeRestriction:
             raise refusal(ctx, f"{shown} can not create pods that reference {resource}")
 
     async def _token(self, ctx: AdmissionContext, node: str) -> None:
-        """Tokens must be bound to a pod of the node, for an audience that a volume of the pod names."""
+        """Requires that the token is bound to a pod on this node, with an audience that one of the pod's
+        volumes uses.
+        """
         if ctx.operation != "CREATE" or ctx.subresource != "token":
             return
         spec = ctx.object.spec
@@ -170,7 +175,9 @@ class NodeRestriction:
             raise refusal(ctx, f"pod {quote(where)} {why}")
 
     async def _may_use_any_pod(self, ctx: AdmissionContext) -> bool:
-        """Whether the node may ask the request's signer for certificates of the account that no pod mounts."""
+        """Returns whether the node may request certificates from this signer even if the pod does not mount
+        them.
+        """
         asked = Attributes(
             user=ctx.user,
             verb="request-serviceaccounts-podcertificate-signer",
@@ -193,7 +200,9 @@ def _mounts_signer(pod: Pod, signer: str) -> bool:
 
 
 def _has_audience(pod: Pod, audience: str) -> bool:
-    """Drivers of CSI volumes can ask for tokens too. Their audiences are not checked."""
+    """Any audience is accepted if the pod may have a CSI volume, because CSI drivers can request tokens
+    too.
+    """
     for volume in pod.spec.volumes:
         if (
             volume.csi is not None
@@ -251,7 +260,9 @@ def _node(ctx: AdmissionContext, node: str) -> None:
 
 
 def _forbidden_labels(new: Mapping[str, str], old: Mapping[str, str]) -> list[str]:
-    """The changed labels that could bring other pods to the node."""
+    """Returns the changed labels that a kubelet may not set, because they could attract other pods to its
+    node.
+    """
     if new == old:
         return []
     changed = {key for key, _ in new.items() ^ old.items()}

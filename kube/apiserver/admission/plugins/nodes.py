@@ -1,4 +1,5 @@
-"""New nodes get a taint until they are ready, and pods get labels with the place of their node.
+"""TaintNodesByCondition taints new nodes as not ready, and PodTopologyLabels copies a node's topology labels
+to its pods.
 
 Source of the semantics: plugin/pkg/admission/nodetaint, plugin/pkg/admission/podtopologylabels; KEP-4742.
 """
@@ -18,8 +19,9 @@ NOT_READY: Final = Taint(key="node.kubernetes.io/not-ready", effect="NoSchedule"
 
 
 class TaintNodesByCondition:
-    """The taint keeps pods away until the node lifecycle controller sees that the node is ready. Nodes of this
-    process that are ready at once get none: with thousands of them, its removal would take half of the start.
+    """Taints new nodes until the node lifecycle controller sees that they are ready. In-process nodes that
+    register as ready are not tainted: with thousands of nodes, removing the taints would take half of the
+    startup time.
     """
 
     name = "TaintNodesByCondition"
@@ -37,7 +39,9 @@ class TaintNodesByCondition:
 
 
 class PodTopologyLabels:
-    """Adds the labels to bindings, which copy them to their pods, and to pods created with a node."""
+    """Adds the node's topology labels to Bindings, which pass them on to the pod, and to pods created with a
+    nodeName.
+    """
 
     name = "PodTopologyLabels"
     operations = CREATE

@@ -16,8 +16,8 @@ from kube.apiserver.authorization.interface import Attributes, Authorizer, Decis
 
 
 class OwnerReferencesPermissionEnforcement:
-    """Who changes the owners of an object must be allowed to delete it, and who blocks the deletion of an owner
-    must be allowed to update its finalizers.
+    """Changing an object's owners requires permission to delete it. Setting blockOwnerDeletion requires
+    permission to update the owner's finalizers.
     """
 
     name = "OwnerReferencesPermissionEnforcement"

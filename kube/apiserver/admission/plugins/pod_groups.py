@@ -1,4 +1,4 @@
-"""A PodGroup that was made from a template names a Workload that has this template.
+"""PodGroupWorkloadExists: checks that the Workload and template that a PodGroup references exist.
 
 Source of the semantics: plugin/pkg/admission/podgroup.
 """

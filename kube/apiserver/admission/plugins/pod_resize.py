@@ -1,4 +1,4 @@
-"""PodResizeValidator: a running pod can only grow as far as its node.
+"""PodResizeValidator: rejects a resize that exceeds the allocatable resources of the pod's node.
 
 Source of the semantics: plugin/pkg/admission/podresize; KEP-1287.
 """

@@ -1,4 +1,4 @@
-"""PodSecurity: labels of a namespace decide which pods are refused, and which only cause warnings or audit annotations.
+"""PodSecurity: rejects, warns about or audits pods, according to the labels of their namespace.
 
 Source of the semantics: k8s.io/pod-security-admission/admission; KEP-2579; the page "Pod Security Admission".
 """
@@ -26,7 +26,7 @@ AUDIT: Final = f"{PREFIX}audit"
 MODES: Final = ("enforce", "audit", "warn")
 _MODES: Final = frozenset((ENFORCE, WARN, AUDIT))
 MAX_PODS: Final = 3000
-"""The most pods of a namespace that are checked when its labels change."""
+"""The maximum number of existing pods to check when a namespace's labels change."""
 
 _VERSION: Final = re.compile(r"latest|v1\.(0|[1-9][0-9]{0,8})", re.ASCII)
 _PRIVILEGED: Final = Standard()
@@ -58,7 +58,9 @@ class PodSecurity:
         self._pods = Lookup(stores["", "pods"])
 
     async def validate(self, ctx: AdmissionContext) -> None:
-        """Raises ApiError: 403 for a pod that its namespace refuses, 422 for invalid labels."""
+        """Raises ApiError: 403 for a pod that violates the enforced standard, 422 for invalid namespace
+        labels.
+        """
         name = (ctx.resource.group, ctx.resource.plural)
         if name == _NAMESPACES:
             _check_labels(ctx)
@@ -111,7 +113,7 @@ class PodSecurity:
             self._metrics.evaluated(ctx, "audit", standard, allowed=False)
 
     async def _judge_content(self, ctx: AdmissionContext) -> None:
-        """Warn of existing pods that violate a new, stricter level. They stay."""
+        """Warns about existing pods that violate a new, stricter level. The pods keep running."""
         if ctx.operation != "UPDATE":
             return
         new = _enforced(ctx.object.metadata.labels)
@@ -123,7 +125,7 @@ class PodSecurity:
 
 
 def _content_warnings(namespace: str, standard: Standard, pods: Iterable[Pod], latest: int) -> list[str]:
-    """One warning for each set of violations, with the first of the pods."""
+    """Returns one warning per distinct set of violations, naming one of the affected pods."""
     ordered = _one_per_controller_first(pods)
     found: dict[str, list[str]] = {}
     for pod in ordered[:MAX_PODS]:
@@ -140,7 +142,7 @@ def _content_warnings(namespace: str, standard: Standard, pods: Iterable[Pod], l
 
 
 def _one_per_controller_first(pods: Iterable[Pod]) -> list[Pod]:
-    """The pods in an order that begins with one of each controller."""
+    """Reorders the pods so that one pod of each controller comes first."""
     first: list[Pod] = []
     rest: list[Pod] = []
     controllers: set[str] = set()
@@ -161,13 +163,15 @@ def _first_of(names: list[str]) -> str:
 
 
 def _enforced(labels: Mapping[str, str]) -> Standard:
-    """The enforced standard. A label with an unknown level counts as the strictest one."""
+    """Returns the standard to enforce. An unknown level is treated as restricted."""
     level = labels.get(ENFORCE, "privileged")
     return Standard(level if level in LEVELS else "restricted", _version(labels, "enforce"))
 
 
 def _warned(labels: Mapping[str, str]) -> Standard:
-    """The standard to warn of. By default it is the enforced one, because it applies to pods of templates."""
+    """Returns the standard to warn about. It defaults to the enforced one, so that violating pod templates
+    get warnings.
+    """
     if WARN in labels:
         level = labels[WARN]
         return Standard(level if level in LEVELS else "privileged", _version(labels, "warn"))
@@ -183,7 +187,7 @@ def _version(labels: Mapping[str, str], mode: str) -> str:
 
 
 def _matters(new: Pod, old: Pod) -> bool:
-    """Whether an update changes images or the number of containers, which the standards depend on."""
+    """Returns whether the update changes an image or the number of containers, which requires a new check."""
     return any(
         len(getattr(new.spec, each)) != len(getattr(old.spec, each))
         or any(
@@ -205,7 +209,7 @@ def _template(obj: Any) -> PodTemplateSpec | None:
 
 
 def _check_labels(ctx: AdmissionContext) -> None:
-    """New labels must be valid. Existing ones may stay."""
+    """Validates the Pod Security labels that this request adds or changes."""
     labels = ctx.object.metadata.labels
     old = {} if ctx.old_object is None else ctx.old_object.metadata.labels
     errors: list[FieldError] = []

@@ -1,4 +1,4 @@
-"""The checks of the Pod Security Standards, as they are in each version of Kubernetes.
+"""The individual checks of the Pod Security Standards, for each Kubernetes version.
 
 Source of the semantics: k8s.io/pod-security-admission/policy; KEP-2579; the page "Pod Security Standards". A
 check returns a reason and a detail, or None.
@@ -51,7 +51,7 @@ _SAFE_SYSCTLS: Final[Mapping[str, int]] = {
     "net.ipv4.tcp_syncookies": 0,
     "net.ipv4.tcp_wmem": 32,
 }
-"""The minor version that allowed each sysctl."""
+"""Maps each safe sysctl to the Kubernetes minor version that first allowed it."""
 _SELINUX_TYPES: Final[Mapping[str, int]] = {
     "": 0,
     "container_t": 0,
@@ -59,7 +59,7 @@ _SELINUX_TYPES: Final[Mapping[str, int]] = {
     "container_kvm_t": 0,
     "container_engine_t": 31,
 }
-"""The minor version that allowed each SELinux type."""
+"""Maps each SELinux type to the Kubernetes minor version that first allowed it."""
 _NEVER: Final = 1_000_000
 _PROFILES: Final = frozenset(("RuntimeDefault", "Localhost"))
 _RESTRICTED_VOLUMES: Final = frozenset(
@@ -79,7 +79,7 @@ _NO_CONTEXT: Final = SecurityContext()
 
 
 class Judged(Struct, frozen=True):
-    """A pod or a pod template, and the minor version of the standards."""
+    """The pod or pod template being checked, with the minor version of the standards to apply."""
 
     annotations: Mapping[str, str]
     spec: PodSpec
@@ -97,19 +97,19 @@ class Judged(Struct, frozen=True):
         return [each.name for each in self.containers() if is_bad(each.security_context or _NO_CONTEXT)]
 
     def setters(self, field: str, is_bad: Callable[[Any], bool]) -> str:
-        """The places that set a field to a bad value: the pod, containers, or both. "" if there are none."""
+        """Describes where the field has a forbidden value, e.g. 'pod and container "a"', or returns ""."""
         of_pod = ["pod"] if is_bad(self.of_pod(field)) else []
         names = self.bad(lambda context: is_bad(getattr(context, field)))
         return " and ".join(of_pod + ([_named(names)] if names else []))
 
     @property
     def is_windows(self) -> bool:
-        """Whether some checks do not apply because Windows nodes lack the features."""
+        """Whether the pod is exempt from Linux-only checks because it runs on Windows."""
         return self.minor >= 25 and self.spec.os is not None and self.spec.os.name == "windows"
 
     @property
     def has_own_users(self) -> bool:
-        """Whether some checks do not apply because the pod's root user has no rights on the node (KEP-127)."""
+        """Whether the pod is exempt from some checks because it runs in a user namespace (KEP-127)."""
         return self.minor >= 35 and self.spec.host_users is False
 
 
@@ -122,7 +122,7 @@ def _quoted(names: Iterable[str]) -> str:
 
 
 def _counted(word: str, names: Collection[str]) -> str:
-    """The word, in the plural unless there is one name."""
+    """Returns the word, pluralized unless there is exactly one name."""
     return word if len(names) == 1 else f"{word}s"
 
 
@@ -135,7 +135,7 @@ def _use(names: Collection[str]) -> str:
 
 
 def _forbidden_types(judged: Judged, field: str) -> tuple[str, list[str]]:
-    """The places that set a forbidden AppArmor or seccomp profile, and the types of these profiles."""
+    """Returns a description of where forbidden AppArmor or seccomp profiles are set, and their types."""
     types: set[str] = set()
 
     def is_bad(profile: Any) -> bool:
@@ -148,7 +148,7 @@ def _forbidden_types(judged: Judged, field: str) -> tuple[str, list[str]]:
 
 
 def _added_capabilities(judged: Judged, allowed: frozenset[str]) -> str:
-    """The error about added capabilities, "" if all of them are allowed."""
+    """Returns an error message if a container adds a capability that is not allowed, or an empty string."""
     added: set[str] = set()
 
     def adds(context: SecurityContext) -> bool:
@@ -162,7 +162,7 @@ def _added_capabilities(judged: Judged, allowed: frozenset[str]) -> str:
     return f"{_named(names)} must not include {_quoted(sorted(added))} in securityContext.capabilities.add"
 
 
-# baseline
+# Checks of the baseline level
 
 
 def app_armor_profile(judged: Judged) -> Violation | None:
@@ -312,7 +312,7 @@ def windows_host_process(judged: Judged) -> Violation | None:
     return "hostProcess", f"{setters} must not set securityContext.windowsOptions.hostProcess=true"
 
 
-# restricted
+# Checks of the restricted level
 
 
 def allow_privilege_escalation(judged: Judged) -> Violation | None:

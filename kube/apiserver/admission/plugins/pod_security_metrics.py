@@ -1,4 +1,4 @@
-"""Upstream's metrics of the Pod Security Standards (k8s.io/pod-security-admission/metrics)."""
+"""Pod Security metrics, with upstream's names (k8s.io/pod-security-admission/metrics)."""
 
 from typing import Final, Literal
 
@@ -27,7 +27,7 @@ class PodSecurityMetrics:
                 exemptions.child(operation, resource, "")
 
     def evaluated(self, ctx: AdmissionContext, mode: Mode, standard: Standard, *, allowed: bool) -> None:
-        """Upstream counts only refusals in the modes audit and warn."""
+        """Counts one evaluation. As upstream, callers report only violations in the audit and warn modes."""
         self._evaluations.child(
             "allow" if allowed else "deny",
             standard.level,

@@ -14,13 +14,13 @@ from kube.apiserver.admission.plugins import pod_security_checks as checks
 from kube.apiserver.admission.plugins.pod_security_checks import Check, Judged
 
 LEVELS: Final = ("privileged", "baseline", "restricted")
-"""From the laxest to the strictest."""
+"""Ordered from least to most restrictive."""
 LATEST: Final = 37
-"""The last minor version that changed a check. Later versions are the same."""
+"""The last Kubernetes minor version that changed a check. Later versions use the same checks."""
 
 
 class _Rule(Struct, frozen=True):
-    """A check, the minor version that added it, and the check of the lower level that it includes."""
+    """A check, the minor version that introduced it, and the baseline check that it supersedes."""
 
     check: Check
     since: int = 0
@@ -54,7 +54,7 @@ _RESTRICTED: Final = (
 
 @cache
 def _checks(level: str, minor: int) -> tuple[Check, ...]:
-    """The checks in the order in which upstream reports them."""
+    """Returns the checks of a level, in the order in which upstream reports them."""
     if level == "privileged":
         return ()
     rules = [rule for rule in _BASELINE if rule.since <= minor]
@@ -66,7 +66,7 @@ def _checks(level: str, minor: int) -> tuple[Check, ...]:
 
 
 class Standard(Struct, frozen=True):
-    """A level in a version, which is ``latest`` or ``v1.x``."""
+    """A Pod Security level and its version, which is ``latest`` or ``v1.x``."""
 
     level: str = "privileged"
     version: str = "latest"
@@ -77,7 +77,9 @@ class Standard(Struct, frozen=True):
     def violations(
         self, annotations: Mapping[str, str], spec: PodSpec, latest: int = LATEST
     ) -> dict[str, str]:
-        """The violations of a pod: reasons with their details, in upstream's words and order. ``latest`` is the server's minor version."""
+        """Returns the pod's violations as {reason: detail}, with upstream's wording and order. ``latest`` is
+        the server's minor version.
+        """
         minor = latest if self.version == "latest" else min(int(self.version[3:]), latest)
         judged = Judged(annotations, spec, minor)
         found = (check(judged) for check in _checks(self.level, minor))

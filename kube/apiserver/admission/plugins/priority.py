@@ -1,4 +1,4 @@
-"""Priority: a pod or PodGroup gets the number of its priority class, or of the default class if it names none.
+"""Priority: sets the priority of a pod or PodGroup from its PriorityClass, or from the default class.
 
 Source of the semantics: plugin/pkg/admission/priority; KEP-902 (non-preempting priorities).
 """
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from kube.api.types.scheduling_v1beta1 import PodGroup
 
 NO_CLASS: Final = PriorityClass(value=0, preemption_policy="PreemptLowerPriority")
-"""For pods without a class, if no class is the default."""
+"""Used for pods that name no PriorityClass when there is no default class."""
 
 
 class Priority:
@@ -49,7 +49,9 @@ class Priority:
         return _of_class(ctx, await self._class_of(ctx, ctx.object.spec.priority_class_name))
 
     async def _class_of(self, ctx: AdmissionContext, name: str) -> PriorityClass:
-        """Raises ApiError (403) for an unknown class."""
+        """Returns the named PriorityClass, or the default if ``name`` is empty. Raises ApiError (403) if it
+        does not exist.
+        """
         if not name:
             return _default_of(await self._classes.list()) or NO_CLASS
         found: PriorityClass | None = await self._classes.find("", name)
@@ -81,7 +83,9 @@ class Priority:
 
 
 def _default_of(classes: Iterable[PriorityClass]) -> PriorityClass | None:
-    """The default class. If a race has created several, the one with the lowest value counts."""
+    """Returns the default PriorityClass. If a race has created several, the one with the lowest value
+    wins.
+    """
     found: PriorityClass | None = None
     for each in classes:
         if each.global_default and (found is None or each.value < found.value):
@@ -106,7 +110,7 @@ def _with_class(spec: PodSpec, found: PriorityClass) -> PodSpec:
 
 
 def _check(ctx: AdmissionContext, spec: PodSpec, found: PriorityClass) -> None:
-    """Raises ApiError (403) if the pod sets another number or policy than its class."""
+    """Raises ApiError (403) if the pod's priority or preemption policy differs from that of its class."""
     if spec.priority is not None and spec.priority != found.value:
         why = (
             f"the integer value of priority ({spec.priority}) must not be provided in pod spec; "

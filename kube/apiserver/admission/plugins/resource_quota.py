@@ -1,8 +1,8 @@
 """ResourceQuota: limits the resources of a namespace.
 
-The usage is written to the quota's status before the object, by compare and swap, so that concurrent requests
-cannot both use the last of it. It is returned if the object is not written. If the outcome of the write is
-unknown, the quota controller counts again. Source of the semantics:
+Usage is added to the quota's status with compare-and-swap before the object is written, so that concurrent
+requests cannot exceed the quota together. It is refunded if the write fails. If the outcome of the write is
+unknown, the quota controller recalculates the usage. Source of the semantics:
 k8s.io/apiserver/pkg/admission/plugin/resourcequota; the page "Resource Quotas".
 """
 
@@ -56,7 +56,7 @@ class ResourceQuotaAdmission:
             restricted = _restricted(quota, ctx, extended)
             if not restricted:
                 continue
-            # An update can bring the object into the scopes of a quota.
+            # If an update moves the object into the quota's scope, its full usage is charged.
             delta = growth if old is None or quota_scopes.in_scope(quota, old) else used
             _check_stated(ctx, quota, restricted)
             if any(delta.get(name) for name in restricted):
@@ -67,7 +67,9 @@ class ResourceQuotaAdmission:
                 ctx.undo.append(partial(self._refund, ctx, quota, delta, restricted))
 
     async def _extended(self, ctx: AdmissionContext) -> Extended:
-        """The extended resources of classes, and what the pod of a claim for these is charged for."""
+        """Returns the DeviceClasses' extended resources and, if the ResourceClaim was created for a pod, that
+        pod's usage.
+        """
         claim, resources = ctx.object, extended_resources(await self._classes.list())
         if resources and (name := maker_of(claim)):
             pod = await self._pods.get(ctx.namespace, name)
@@ -81,7 +83,7 @@ class ResourceQuotaAdmission:
         back = {name: -value for name, value in delta.items()}
         try:
             await self._charge(ctx, quota, back, restricted)
-        except Exception:  # noqa: BLE001  # the client gets the error that made the write fail
+        except Exception:  # noqa: BLE001  # the client should see the original write error
             _LOG.exception("quota usage could not be given back", quota=quota.metadata.name)
 
     async def _charge(
@@ -93,7 +95,7 @@ class ResourceQuotaAdmission:
                 ctx, meta.namespace, meta.name, lambda held: _charged(ctx, held, delta, restricted)
             )
         except ApiError as error:
-            if not is_not_found(error):  # a deleted quota limits nothing
+            if not is_not_found(error):  # the quota was deleted, so there is nothing to enforce
                 raise
 
 
@@ -113,7 +115,7 @@ def _is_charged(ctx: AdmissionContext) -> bool:
 
 
 def _growth(used: Amounts, before: Amounts) -> Amounts:
-    """The additional usage of an update. A smaller usage is not counted here."""
+    """Returns the increase in usage for each resource. Decreases are ignored."""
     return {name: more for name, value in used.items() if (more := value - before.get(name, 0)) > 0}
 
 
@@ -135,14 +137,14 @@ def _check_stated(ctx: AdmissionContext, quota: ResourceQuota, restricted: list[
 def _charged(
     ctx: AdmissionContext, quota: ResourceQuota, delta: Amounts, restricted: list[str]
 ) -> ResourceQuota:
-    """The quota with the added usage. Raises ApiError (403) if that exceeds a limit."""
+    """Returns the quota with the usage added. Raises ApiError (403) if that exceeds a hard limit."""
     hard, used = amounts(quota.status.hard), amounts(quota.status.used)
     asked = {name: delta[name] for name in restricted if name in delta and name in hard}
     after = dict(used)
     add_amounts(after, asked)
     exceeded = [name for name in asked if asked[name] > 0 and after[name] > hard[name]]
     more = printable(asked, stated(ctx.object))
-    if exceeded and ctx.subresource != "status":  # a status says what has happened already
+    if exceeded and ctx.subresource != "status":  # a status update only reports existing usage
         why = (
             f"exceeded quota: {quota.metadata.name}, requested: {_listed(more, exceeded)}, "
             f"used: {_listed(quota.status.used, exceeded)}, limited: {_listed(quota.status.hard, exceeded)}"

@@ -22,7 +22,9 @@ MOUNT_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 VOLUME_PREFIX: Final = "kube-api-access-"
 
 _DEFAULT_ATTEMPTS: Final = 10
-"""Attempts to find a namespace's default account, which its controller may not have created yet."""
+"""How often to look for a namespace's default ServiceAccount, which its controller may not have created
+yet.
+"""
 _ATTEMPT_SECONDS: Final = (0.1, 0.2)
 
 _TOKEN: Final = v1.ProjectedVolumeSource(
@@ -63,7 +65,9 @@ class ServiceAccountAdmission:
         self._clock = clock
         self._chance = chance
         self._completed = once_for_equals(self._complete)
-        """Pods of one template share the spec with the token, and so the random name of its volume."""
+        """Pods from the same template share the resulting spec, including the random name of the token
+        volume.
+        """
 
     async def admit(self, ctx: AdmissionContext) -> v1.Pod:
         pod: v1.Pod = ctx.object
@@ -87,7 +91,9 @@ class ServiceAccountAdmission:
         return replace(spec, **changes) if changes else spec
 
     async def _wait_for(self, ctx: AdmissionContext, name: str) -> v1.ServiceAccount:
-        """Raises ApiError (403) if the account does not appear."""
+        """Looks up the ServiceAccount in the store, retrying for the default one. Raises ApiError (403) if it
+        is not found.
+        """
         namespace = ctx.namespace
         attempts = _DEFAULT_ATTEMPTS if name == DEFAULT_NAME else 1
         for attempt in range(attempts):
@@ -114,14 +120,14 @@ def _mirror_fault(spec: v1.PodSpec) -> str:
 
 
 def _automounts(spec: v1.PodSpec, account: v1.ServiceAccount) -> bool:
-    """Whether to mount the token. The pod's setting counts before the account's."""
+    """Returns whether to mount the token. The pod's setting takes precedence over the ServiceAccount's."""
     if spec.automount_service_account_token is not None:
         return spec.automount_service_account_token
     return account.automount_service_account_token is not False
 
 
 def _mounted(spec: v1.PodSpec, chance: Chance) -> dict[str, Any]:
-    """The changed fields of a spec that mounts the token in all containers where its path is free."""
+    """Returns the spec changes that mount the token in every container that has no mount at that path."""
     existing = next((volume.name for volume in spec.volumes if volume.name.startswith(VOLUME_PREFIX)), "")
     mount = v1.VolumeMount(
         name=existing or VOLUME_PREFIX + chance.suffix(), read_only=True, mount_path=MOUNT_PATH

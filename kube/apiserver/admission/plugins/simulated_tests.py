@@ -1,4 +1,5 @@
-"""Warns the client that creates a Helm test whose containers would only be simulated, and so succeed without testing anything.
+"""Warns when a Helm test is created whose containers would only be simulated, and so would pass without
+testing anything.
 
 Kubernetes has no such plugin.
 """
@@ -52,7 +53,7 @@ class SimulatedTests:
 
 
 def _pod_of(job: Any) -> Pod:
-    """Like the pods that the Job will get, as far as rules can tell."""
+    """Returns an approximation of the Job's pods, close enough for matching the simulation rules."""
     meta, template = job.metadata, job.spec.template
     owners = (OwnerReference(kind="Job", name=meta.name),)
     own = replace(template.metadata, name=f"{meta.name}-", namespace=meta.namespace, owner_references=owners)

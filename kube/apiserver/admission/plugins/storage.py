@@ -1,4 +1,4 @@
-"""Volumes and claims: finalizers that keep them while they are in use, and the growth of claims.
+"""Storage plugins: protection finalizers for objects that are in use, and validation of PVC expansion.
 
 Source of the semantics: plugin/pkg/admission/storage; the pages "Persistent Volumes" and "Storage Classes".
 """
@@ -20,11 +20,11 @@ FINALIZERS: Final[Mapping[Name, str]] = {
     ("storage.k8s.io", "volumeattributesclasses"): "kubernetes.io/vac-protection",
     ("scheduling.k8s.io", "podgroups"): "scheduling.k8s.io/podgroup-protection",
 }
-"""Upstream has a plugin of its own, PodGroupProtection, for the last one."""
+"""Upstream adds the PodGroup finalizer in a separate plugin, PodGroupProtection."""
 
 
 class StorageObjectInUseProtection:
-    """The controllers of these finalizers remove them when the object is no longer in use."""
+    """Adds a protection finalizer, which a controller removes once the object is not in use."""
 
     name = "StorageObjectInUseProtection"
     operations = CREATE

@@ -1,4 +1,4 @@
-"""The parts that compiled mutating and validating policies share."""
+"""The base class of compiled mutating and validating admission policies."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -21,10 +21,10 @@ class CompiledPolicy:
 
     @property
     def asks(self) -> bool:
-        """Whether an expression asks authorizers."""
+        """Whether any expression uses the CEL `authorizer` variable."""
         return self.compiler.asks
 
     def matches(self, values: Mapping[str, Any]) -> bool:
-        """Whether the request meets the match conditions. Raises ExpressionError."""
+        """Returns whether the request meets the match conditions. Raises ExpressionError."""
         activation = Activation(values, CONDITIONS_BUDGET, self.variables)
         return meets(self._conditions, activation, ignore=self.ignores)

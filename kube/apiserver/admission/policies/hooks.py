@@ -1,4 +1,4 @@
-"""Policies with their bindings, in the order of their names."""
+"""Pairs admission policies with their bindings, ordered by name."""
 
 from collections.abc import Callable, Sequence
 from typing import Any, Final, Generic, TypeVar
@@ -20,7 +20,7 @@ _EVERYTHING: Final = (
 
 
 def constraints_of(match: admission.MatchResources | None) -> Criteria:
-    """Returns the constraints of a policy or binding. Without rules it matches all requests."""
+    """Returns the match criteria of a policy or binding. If it has no rules, they match all requests."""
     match = match or admission.MatchResources()
     return criteria_of(
         match.resource_rules or _EVERYTHING,
@@ -39,7 +39,7 @@ class Hook(Struct, Generic[Compiled], frozen=True):
 
 
 class Hooks(Generic[Compiled]):
-    """Compiles each policy once."""
+    """Pairs policies with their bindings, and caches the compiled policies."""
 
     def __init__(self, compiler: Callable[[Any], Compiled]) -> None:
         self._compile = compiler
@@ -48,7 +48,9 @@ class Hooks(Generic[Compiled]):
         self._hooks: tuple[Hook[Compiled], ...] = ()
 
     def of(self, policies: Sequence[Policy], bindings: Sequence[Binding]) -> tuple[Hook[Compiled], ...]:
-        """The policies that have a binding. The arguments are new lists whenever an object has changed."""
+        """Returns the policies that have a binding. The result is cached until either argument is a different
+        list object.
+        """
         if self._seen is None or self._seen[0] is not policies or self._seen[1] is not bindings:
             bound: dict[str, list[tuple[Binding, Criteria]]] = {}
             for binding in bindings:

@@ -1,4 +1,4 @@
-"""Which policies are applied to a request, and with which parameters."""
+"""Determines which policies apply to a request, and with which parameters."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
@@ -19,7 +19,9 @@ from kube.apiserver.admission.policies.params import ConfigurationError, Params
 from kube.apiserver.admission.versions import Versions
 
 _EXCLUDED: Final = frozenset(("authentication.k8s.io", "authorization.k8s.io"))
-"""Groups of reviews, which policies must not refuse: the cluster would break."""
+"""The API groups of token and access reviews. Policies skip them, because rejecting them would break the
+cluster.
+"""
 
 
 class Invocation(Struct, frozen=True):
@@ -28,12 +30,12 @@ class Invocation(Struct, frozen=True):
     hook: Hook[Any]
     binding: Any
     row: Resource
-    """The version of the resource that the policy wants to see."""
+    """The resource in the version that the policy matched."""
     params: Mapping[str, Any] | None
 
 
 class Misfit(Struct, frozen=True):
-    """A policy that matches the request and cannot be applied, because it or a binding is not configured well."""
+    """A policy that matches the request but cannot be applied, because it or its binding is misconfigured."""
 
     hook: Hook[Any]
     binding: Binding | None
@@ -81,7 +83,9 @@ class Invocations:
         ]
 
     async def namespace(self, subject: Attributes) -> Any:
-        """The value of `namespaceObject`, which is null for cluster-wide objects. Raises ApiError (404)."""
+        """Returns the value of `namespaceObject`, which is null for cluster-scoped objects. Raises ApiError
+        (404).
+        """
         if not subject.namespace or subject.kind == ("", "v1", "Namespace"):
             return None
         found = await self._matcher.namespace(subject.namespace)

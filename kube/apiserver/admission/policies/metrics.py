@@ -1,4 +1,4 @@
-"""Upstream's metrics of admission policies (k8s.io/apiserver/pkg/admission/plugin/policy)."""
+"""Admission policy metrics, with upstream's names (k8s.io/apiserver/pkg/admission/plugin/policy)."""
 
 from typing import Final
 
@@ -9,11 +9,11 @@ _ERRORS: Final = {
     "compilation": "compile_error",
     "validation failed due to running out of cost budget": "out_of_budget",
 }
-"""How the messages of these errors begin."""
+"""Maps error message prefixes to values of the error_type label."""
 
 
 class PolicyMetrics:
-    """Counts the checks of policies, and their seconds. ``kind``: ``validating`` or ``mutating``."""
+    """Records the number and duration of policy checks. ``kind`` is ``validating`` or ``mutating``."""
 
     def __init__(self, metrics: Metrics, kind: str, *labels: str) -> None:
         names = ("policy", "policy_binding", "error_type", *labels)
@@ -24,7 +24,7 @@ class PolicyMetrics:
         )
 
     def observe(self, policy: str, binding: str, seconds: float, fault: str, *labels: str) -> None:
-        """``fault`` is the message of a check that was not passed, else empty."""
+        """``fault`` is the error message of a failed check, or empty if the check passed."""
         error = "no_error"
         if fault:
             found = (kind for start, kind in _ERRORS.items() if fault.startswith(start))

@@ -1,4 +1,4 @@
-"""MutatingAdmissionPolicy: expressions that change objects before they are stored."""
+"""MutatingAdmissionPolicy: CEL expressions that mutate objects before they are stored."""
 
 from collections.abc import Sequence
 from functools import partial
@@ -68,7 +68,7 @@ class Dispatcher:
             changed = not semantic_equal(before, ctx.object)
             calls.made(name, changed=changed, again=each.hook.policy.spec.reinvocation_policy == "IfNeeded")
             is_patched |= ctx.object is not None and len(found) < len(each.hook.compiled.mutations)
-        if is_patched:  # The last policy sees its own change too, unlike the last webhook.
+        if is_patched:  # Unlike webhooks, a policy is also reinvoked for its own change.
             calls.require()
             calls.reinvocation.is_wanted = True
         calls.last = ctx.object
@@ -79,8 +79,8 @@ class Dispatcher:
     async def _apply(
         self, ctx: AdmissionContext, subject: Attributes, invocation: Invocation, namespace: Any
     ) -> tuple[AdmissionContext, list[str] | None]:
-        """Apply all mutations of a policy to the object. Returns the context with the changed object, and the
-        errors, which are None if its match conditions exclude the request.
+        """Applies all mutations of a policy. Returns the context with the mutated object, and a list of
+        errors, or None instead of the list if the match conditions exclude the request.
         """
         mutator: Mutator = invocation.hook.compiled
         row, faults, run = invocation.row, [], runner(asks=mutator.asks)
@@ -113,7 +113,7 @@ def _name_of(invocation: Invocation) -> str:
 
 
 def _error(ctx: AdmissionContext, faults: Sequence[tuple[Invocation | Misfit, str, str]]) -> ApiError:
-    """403 with the first fault as its message, and all of them as causes."""
+    """Returns a 403 error with the first failure as its message and all failures as causes."""
     messages = [_message(source, why) for source, why, _ in faults]
     error = refusal(ctx, "").with_causes(*(StatusCause(message=message) for message in messages))
     return ApiError(error.code, faults[0][2] or error.reason, messages[0], error.details)

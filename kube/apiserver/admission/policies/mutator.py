@@ -1,4 +1,4 @@
-"""Applies one MutatingAdmissionPolicy to an object. Pure."""
+"""Applies one MutatingAdmissionPolicy to an object, without side effects."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
@@ -24,7 +24,7 @@ class Mutator(CompiledPolicy):
         self.mutations = list(_compile(self.compiler, policy.spec.mutations))
 
     def change(self, index: int, values: Mapping[str, Any], schema: Node) -> JsonTree:
-        """The object after the mutation with this index. Raises ExpressionError."""
+        """Returns the object after applying the mutation at ``index``. Raises ExpressionError."""
         kind, expression = self.mutations[index]
         if expression.fault:
             raise ExpressionError(expression.fault)
@@ -47,7 +47,7 @@ def _compile(compiler: Compiler, mutations: Iterable[Mutation]) -> Iterator[tupl
 
 
 def _patched(patch: JsonTree, live: JsonTree) -> JsonTree:
-    """A patch whose operation `test` fails changes nothing. Raises ExpressionError."""
+    """Applies a JSON patch, or nothing if one of its `test` operations fails. Raises ExpressionError."""
     try:
         return json_patch.apply(live, patch)
     except PatchTestError:
@@ -57,8 +57,8 @@ def _patched(patch: JsonTree, live: JsonTree) -> JsonTree:
 
 
 def _applied(patch: JsonTree, live: JsonTree, schema: Node) -> JsonTree:
-    """Raises ExpressionError."""
-    assert isinstance(patch, dict) and isinstance(live, dict)  # noqa: PT018  # the expression's type, and an object
+    """Merges an ApplyConfiguration into the object. Raises ExpressionError."""
+    assert isinstance(patch, dict) and isinstance(live, dict)  # noqa: PT018  # narrows both types
     patch = {**patch, "apiVersion": live["apiVersion"], "kind": live["kind"]}
     if found := problems(schema, patch):
         why = f"failed to convert patch object to typed object: {complaint(found)}"
@@ -72,7 +72,7 @@ def _applied(patch: JsonTree, live: JsonTree, schema: Node) -> JsonTree:
 
 
 def _atomics(node: Node, value: JsonTree, path: str) -> Iterator[str]:
-    """The paths of values that a merge would replace as a whole, with everything that the patch does not name."""
+    """Yields the paths of atomic maps and lists in the patch, which a merge would replace entirely."""
     if isinstance(value, dict) and node.map is not None:
         if node.map.atomic:
             yield path

@@ -1,4 +1,4 @@
-"""The parameters of a policy: objects of the cluster that a binding names or selects."""
+"""Looks up a policy's parameters: the API objects that its binding names or selects."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -14,7 +14,7 @@ from kube.apiserver.registry.rest import Registry
 
 
 class ConfigurationError(Exception):
-    """A policy or binding cannot be applied to the request. The message has the reason."""
+    """Raised if a misconfigured policy or binding cannot be applied to the request."""
 
 
 class Params:
@@ -22,7 +22,7 @@ class Params:
         self._registry = registry
 
     def row(self, kind: ParamKind) -> Resource:
-        """Raises ConfigurationError."""
+        """Returns the resource for a paramKind. Raises ConfigurationError if there is none."""
         row = self._registry.table.by_api_version(kind.api_version, kind.kind)
         if row is None:
             group, _, version = kind.api_version.rpartition("/")
@@ -33,7 +33,8 @@ class Params:
     async def find(
         self, kind: ParamKind | None, ref: ParamRef | None, namespace: str
     ) -> Sequence[Mapping[str, Any] | None]:
-        """The values of `params`, for each of which the policy is applied. `namespace` is the request's.
+        """Returns the values of `params`; the policy runs once for each. `namespace` is the request's
+        namespace.
 
         Raises ConfigurationError.
         """

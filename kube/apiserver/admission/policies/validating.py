@@ -1,4 +1,4 @@
-"""ValidatingAdmissionPolicy: expressions that must be true of each write."""
+"""ValidatingAdmissionPolicy: CEL expressions that every matching write must satisfy."""
 
 import json
 from collections.abc import Sequence
@@ -27,7 +27,7 @@ _CODES: Final = {"Forbidden": 403, "Unauthorized": 401, "RequestEntityTooLarge":
 _FAILURE: Final = "validation.policy.admission.k8s.io/validation_failure"
 _LONGEST_ANNOTATION: Final = 10 * 1024
 _MOST_FAILURES: Final = 50
-"""The failures that the audit event of one request names."""
+"""The maximum number of failures listed in the audit event of one request."""
 
 
 class Dispatcher:
@@ -84,7 +84,7 @@ class Dispatcher:
             raise _error(ctx, *denials[0])
 
     def _measure(self, invocation: Invocation, outcome: Outcome, seconds: float) -> None:
-        """Upstream counts only checks that were not passed, once for each action of the binding."""
+        """As upstream, only failed checks are counted, once for each validation action of the binding."""
         names = (invocation.hook.policy.metadata.name, invocation.binding.metadata.name)
         for denial in outcome.denials:
             for action in invocation.binding.spec.validation_actions:

@@ -1,4 +1,4 @@
-"""Evaluates one ValidatingAdmissionPolicy for one request with one set of parameters. Pure."""
+"""Evaluates one ValidatingAdmissionPolicy for one request and one set of parameters, without side effects."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
@@ -14,20 +14,22 @@ _LONGEST_MESSAGE: Final = 5 * 1024
 
 
 class Denial(Struct, frozen=True):
-    """A failed validation, or an expression that has no value."""
+    """A failed validation, or an expression that could not be evaluated."""
 
     message: str
     reason: str = ""
     index: int = 0
-    """Of the validation."""
+    """The index of the validation in the policy."""
 
 
 class Outcome(Struct, frozen=True):
     denials: Sequence[Denial] = ()
     annotations: Sequence[tuple[str, str]] = ()
-    """Keys and values for the audit log."""
+    """The (key, value) audit annotations."""
     faults: Sequence[Denial] = ()
-    """Audit annotations without a value. They refuse the request whatever the binding's actions are."""
+    """Errors from evaluating audit annotations. They reject the request regardless of the binding's
+    actions.
+    """
 
 
 class Validator(CompiledPolicy):
@@ -49,7 +51,7 @@ class Validator(CompiledPolicy):
         ]
 
     def validate(self, values: Mapping[str, Any]) -> Outcome:
-        """`values` are those of the variables, without `variables`."""
+        """`values` has all CEL bindings except the policy's own `variables`."""
         try:
             if not self.matches(values):
                 return Outcome()
@@ -63,7 +65,7 @@ class Validator(CompiledPolicy):
         return [] if self.ignores else [Denial(message, index=index)]
 
     def _denials(self, activation: Activation) -> list[Denial]:
-        """Raises BudgetError."""
+        """Runs the policy's validations and returns the failures. Raises BudgetError."""
         denials = []
         for index, (validation, expression, message) in enumerate(self._validations):
             try:
@@ -75,7 +77,7 @@ class Validator(CompiledPolicy):
         return denials
 
     def _audit(self, activation: Activation) -> tuple[list[tuple[str, str]], list[Denial]]:
-        """Annotations, and the faults of those without a value. Raises BudgetError."""
+        """Evaluates the audit annotations, and returns their values and errors. Raises BudgetError."""
         annotations, faults = [], []
         for key, expression in self._annotations:
             try:
@@ -89,7 +91,7 @@ class Validator(CompiledPolicy):
 
 
 def _message(validation: Validation, expression: Expression | None, activation: Activation) -> str:
-    """The first usable of messageExpression, message and the expression itself."""
+    """Returns the failure message: messageExpression if usable, else message, else the failed expression."""
     if expression is not None:
         try:
             text = activation.run(expression)
