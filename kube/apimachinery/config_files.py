@@ -34,9 +34,9 @@ _LIMIT: Final = re.compile(r"Expected `(\w+)` (?:of length )?([<>])= (\d+)")
 _NO_CHOICE: Final = "Invalid enum value "
 _LINE: Final = re.compile(r"yaml: (?:unmarshal errors:\s+)?line (\d+): ")
 _WORDS: Final = {
-    "int": "a whole number",
+    "int": "an integer",
     "float": "a number",
-    "str": "a text",
+    "str": "a string",
     "bool": "true or false",
     "array": "a list",
     "object": "a mapping",

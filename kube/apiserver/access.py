@@ -224,6 +224,4 @@ class Access:
         try:
             await self._api.patch(Secret, meta.name, patch, type="merge", namespace=meta.namespace)
         except ApiError as error:
-            self._log.info(
-                "the last use of a token could not be noted", secret=meta.name, error=error.message
-            )
+            self._log.info("failed to record the last use of a token", secret=meta.name, error=error.message)

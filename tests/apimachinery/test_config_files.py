@@ -46,13 +46,13 @@ def test_a_field_without_a_value_counts_as_left_out():
         ("by_name:\n  x:\n    colour: red\n", "f:3: by_name.x.colour: there is no such field: the fields here are name, run-time, copies, room"),
         ("mode: Fast\n", "f:1: mode: there is no such value: did you mean fast?"),
         ("mode: 7x\n", "f:1: mode: there is no such value: the values are fast, slow"),
-        ("parts:\n- name: a\n  copies: 10\n", "f:3: parts[0].copies: a whole number of at most 9 is expected"),
+        ("parts:\n- name: a\n  copies: 10\n", "f:3: parts[0].copies: an integer of at most 9 is expected"),
         ("parts:\n- name: a\n  room:\n    b: 1\n    c.d/e:\n", "f:5: parts[0].room.c.d/e: how much?"),
         ("parts:\n- name:\n", "f:2: parts[0]: name is missing"),
         ("parts:\n- run-time: 1\n", "f:2: parts[0]: name is missing"),
-        ("parts:\n- name: 5\n", "f:2: parts[0].name: a text is expected, not a whole number: write it in quotes"),
+        ("parts:\n- name: 5\n", "f:2: parts[0].name: a string is expected, not an integer: write it in quotes"),
         ("parts:\n- name: a\n- name: b\n  run-time: -1\n", "f:4: parts[1].run-time: the past is over"),
-        ("parts: 7\n", "f:1: parts: a list is expected, not a whole number"),
+        ("parts: 7\n", "f:1: parts: a list is expected, not an integer"),
         ("parts: [\n", "f:2: did not find expected node content"),
         ("parts: []\nparts: []\n", 'f:2: key "parts" already set in map'),
     ],
@@ -95,7 +95,7 @@ def test_a_file_of_another_kind_is_refused(text, message):
 
 def test_python_values_need_no_kind_and_have_no_lines():
     assert ConfigFile({"sizes": (1,)}).decode_kind(Settings, "Settings", ("a/v1",)).sizes == (1,)
-    with pytest.raises(ConfigFileError, match=r"^sizes\[0\]: a whole number is expected"):
+    with pytest.raises(ConfigFileError, match=r"^sizes\[0\]: an integer is expected"):
         ConfigFile({"sizes": ("x",)}).decode(Settings)
 
 

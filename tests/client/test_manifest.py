@@ -168,7 +168,7 @@ def test_an_empty_text_has_no_objects(api):
         ("spec:\n\tcontainers: []", "line 2 is indented with a tab"),
         ("apiVersion:\u00a0v1\nkind: Pod", "line 1 has a no-break space (U+00A0)"),
         ("{apiVersion: v1, kind: Pod, \u00a0spec: {}}", "there is a no-break space (U+00A0) in it"),
-        ("```yaml\nkind: Pod\n```", "line 1 is Markdown's"),
+        ("```yaml\nkind: Pod\n```", "line 1 is a Markdown code fence"),
         (
             "kind: Pod\nmetadata:\n  name: a: b\n",
             "line 3: mapping values are not allowed in this context: write the value in quotes",

@@ -151,13 +151,13 @@ def _check_counts(data: bytes, stored: bytes, max_objects: int) -> None:
         if new.values > max(MAX_VALUES, old.values):
             raise too_many_values()
         if new.objects > max(objects, old.objects):
-            raise request_entity_too_large(f"limit is {objects} objects in braces")
+            raise request_entity_too_large(f"limit is {objects} JSON objects")
         if new.different_names > max(names, old.different_names):
             raise _too_many_names(names)
 
 
 def _too_many_names(limit: int) -> ApiError:
-    return request_entity_too_large(f"limit is {limit} different names of fields")
+    return request_entity_too_large(f"limit is {limit} distinct field names")
 
 
 def _parts(data: bytes) -> tuple[_Counts, _Counts, _Counts]:

@@ -36,9 +36,9 @@ def remedy(complaint: str, text: str) -> str:
     for number in (int(place[1]), int(place[1]) - 1):  # the parser reports some errors one line late
         line = lines[number - 1] if 0 < number <= len(lines) else ""
         if line.startswith("```"):
-            return f": line {number} is Markdown's, leave it out"
+            return f": line {number} is a Markdown code fence, remove it"
         if "\t" in line[: len(line) - len(line.lstrip())]:
-            return f": line {number} is indented with a tab, YAML takes spaces"
+            return f": line {number} is indented with a tab, but YAML requires spaces"
         if sign := deceptive(line):
             return f": line {number} has {sign} where YAML needs plain ASCII"
         if "mapping values" in complaint and _COLON_IN_VALUE.match(line):

@@ -15,7 +15,7 @@ from kube.apimachinery.json.body_limits import (
 )
 from kube.apimachinery.yaml import yaml_to_json
 
-VALUES, OBJECTS, NAMES = "fields and list items", "objects in braces", "different names of fields"
+VALUES, OBJECTS, NAMES = "fields and list items", "JSON objects", "distinct field names"
 
 
 def names(number: int, prefix: str = "") -> dict[str, str]:
@@ -93,7 +93,7 @@ def test_large_objects_may_shrink():
 def test_a_smaller_limit_for_some_kinds():
     data = encoded([{"a": "b" * 20}] * 10_000)
     check_content(data)
-    with pytest.raises(ApiError, match="limit is 9999 objects in braces"):
+    with pytest.raises(ApiError, match="limit is 9999 JSON objects"):
         check_content(data, 9_999)
 
 

@@ -235,9 +235,9 @@ async def test_more_content_than_users_bring_is_413(content_type):
 async def test_pods_and_their_templates_have_a_smaller_limit():
     variables = [{"name": "a"}] * (MAX_OBJECTS_OF_PODS + 1)
     spec = {"containers": [{"name": "a", "image": "a" * 10, "env": variables}], "x": "a" * 100_000}
-    with pytest.raises(ApiError, match="limit is 15000 objects in braces"):
+    with pytest.raises(ApiError, match="limit is 15000 JSON objects"):
         await read(json.dumps({"spec": spec}).encode())
-    with pytest.raises(ApiError, match="limit is 15000 objects in braces"):
+    with pytest.raises(ApiError, match="limit is 15000 JSON objects"):
         await read(json.dumps({"spec": {"template": {"spec": spec}}}).encode(), DEPLOYMENT)
     rules = [{"host": "a"}] * (MAX_OBJECTS_OF_PODS + 1)
     ingress = TABLE.get("networking.k8s.io", "v1", "ingresses")

@@ -32,7 +32,7 @@ current-context: a
 KINDS: dict[str, tuple[Callable[[Path], Any], str, tuple[str, str], str]] = {
     "programs": (lambda path: image_rules((), path), "- image: a\n  command: b\n", ("command", "comand"), ":2: [0].comand: there is no such field"),
     "simulation": (up._simulation, "nodes:\n- name: a\n  count: 2\n", ("  count", "\tcount"), "line 3 is indented with a tab"),
-    "scheduler": (lambda path: read_scheduler_config(path).written, f"{SCHEDULER}- schedulerName: a\n", ("Name: a", "Name: [a]"), ":4: profiles[0].schedulerName: a text is expected"),
+    "scheduler": (lambda path: read_scheduler_config(path).written, f"{SCHEDULER}- schedulerName: a\n", ("Name: a", "Name: [a]"), ":4: profiles[0].schedulerName: a string is expected"),
     "tracing": (lambda path: tracing(path, None), "apiVersion: apiserver.config.k8s.io/v1\nkind: TracingConfiguration\nendpoint: http://a\n", ("http://a", "a: b"), "write the value in quotes"),
     "kubeconfig": (access.target_of, KUBECONFIG, ("token: t", "token: [t]"), ": line 3: user 'a'"),
     "context": (access.target_of, KUBECONFIG, ("current-context: a", "current-context: b"), ":5: current-context: context was not found"),

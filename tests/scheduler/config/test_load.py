@@ -180,7 +180,7 @@ MISTAKES = {
         file(profiles=[{"plugins": {"score": {"enable": []}}}]),
         r"line 6: profiles\[0\].plugins.score.enable: there is no such field: did you mean enabled",
     ),
-    "another type": (file(parallelism="x"), "line 3: parallelism: a whole number is expected, not a text"),
+    "another type": (file(parallelism="x"), "line 3: parallelism: an integer is expected, not a string"),
     "a range": (
         file(percentageOfNodesToScore=101, podInitialBackoffSeconds=0),
         r"^\[line 3: percentageOfNodesToScore: .* in valid range \[0-100\], line 4: podInitialBackoffSeconds: .*]$",

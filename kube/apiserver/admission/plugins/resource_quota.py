@@ -84,7 +84,7 @@ class ResourceQuotaAdmission:
         try:
             await self._charge(ctx, quota, back, restricted)
         except Exception:  # noqa: BLE001  # the client should see the original write error
-            _LOG.exception("quota usage could not be given back", quota=quota.metadata.name)
+            _LOG.exception("failed to refund quota usage", quota=quota.metadata.name)
 
     async def _charge(
         self, ctx: AdmissionContext, quota: ResourceQuota, delta: Amounts, restricted: list[str]

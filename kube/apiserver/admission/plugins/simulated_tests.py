@@ -47,7 +47,7 @@ class SimulatedTests:
         if (simulated or not nodes) and (images := self._unscripted(pod)):
             ctx.warn(
                 f"the Helm test {ctx.object.metadata.name} {'gets' if 0 < simulated == len(fitting) else 'may get'} a simulated node, "
-                f"which does not run {', '.join(images)}, so its result says nothing. "
+                f"which does not run {', '.join(images)}, so its result is meaningless. "
                 "Give the pod a script, or start the cluster with --runtime auto"
             )
 

@@ -53,12 +53,12 @@ def test_a_file_can_be_saved_in_any_way(data: bytes) -> None:
         ("count: 60", "cuont: 60", ":4: nodes[0].cuont: there is no such field: did you mean count?"),
         ("count: 60", "x: 1", ":4: nodes[0].x: there is no such field: the fields here are name, count, "),
         ("count: 60", "count: 0", ":4: nodes[0].count: a group without max has at least 1 node"),
-        ("count: 60", "count: 6000000", ":4: nodes[0].count: a whole number of at most 100000 is expected"),
-        ("count: 60", "count: many", ":4: nodes[0].count: a whole number is expected, not a text"),
+        ("count: 60", "count: 6000000", ":4: nodes[0].count: an integer of at most 100000 is expected"),
+        ("count: 60", "count: many", ":4: nodes[0].count: an integer is expected, not a string"),
         (
             "[a, b, c]",
             "[1, 2]",
-            ":6: nodes[0].zones[0]: a text is expected, not a whole number: write it in quotes",
+            ":6: nodes[0].zones[0]: a string is expected, not an integer: write it in quotes",
         ),
         (
             "64Gi",
