@@ -1,4 +1,4 @@
-"""Puts the requests of this process's components into the audit log. Other requests come there by the filter chain."""
+"""Audits requests from in-process components. HTTP requests are audited by the filter chain."""
 
 import asyncio
 from collections.abc import Iterator
@@ -34,7 +34,7 @@ _ADDRESS: Final = "127.0.0.1"
 
 
 class AuditedBackend:
-    """Implements Backend."""
+    """A Backend wrapper that writes each request to the audit log."""
 
     def __init__(self, backend: DirectBackend, auditor: "Auditor", chance: Chance) -> None:
         self._backend = backend
@@ -91,7 +91,7 @@ class AuditedBackend:
 
     @contextmanager
     def _logged(self, record: "Record") -> Iterator[Observation]:
-        """Admission adds its annotations to the record in this block, and an error is logged as the answer."""
+        """Collects admission annotations in the audit record, and logs any exception as the response."""
         try:
             yield Observation(record.annotations)
         except ApiError as error:

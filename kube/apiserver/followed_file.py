@@ -1,4 +1,4 @@
-"""Configuration files whose changes take effect while the server runs."""
+"""Reloads configuration files that change while the server is running."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -13,14 +13,18 @@ from kube.base.metrics import Metrics
 T = TypeVar("T")
 
 Changes = Callable[[], T | None]
-"""Returns the new content of a file, or None if it has not changed. Raises ConfigurationError, OSError."""
+"""Returns a file's newly parsed content, or None if it has not changed. Raises ConfigurationError or
+OSError.
+"""
 
 _SECONDS: Final = 1.0
 """The interval at which a file is polled."""
 
 
 def changes_of(path: Path, data: bytes, read: Callable[[bytes], T]) -> Changes[T]:
-    """``data`` is the known content. ``read`` is called once for each new one, and raises ConfigurationError."""
+    """Returns a function that polls a file. ``data`` is its initial content. ``read`` parses each new version
+    and may raise ConfigurationError.
+    """
     known = data
 
     def changes() -> T | None:
@@ -37,9 +41,9 @@ def changes_of(path: Path, data: bytes, read: Callable[[bytes], T]) -> Changes[T
 async def follow(
     name: str, changes: Changes[T], use: Callable[[T], None], clock: Clock, metrics: Metrics
 ) -> None:
-    """Use each new content of a file. One with a mistake is logged and changes nothing.
+    """Polls a file and applies each new version. An invalid version is logged and ignored.
 
-    ``use`` raises ConfigurationError for what can change only with a restart.
+    ``use`` raises ConfigurationError for settings that can only change on restart.
     """
     log, known, reloads = get_logger(__name__), "", ReloadMetrics(metrics, name, clock)
     while True:

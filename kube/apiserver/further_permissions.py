@@ -1,4 +1,6 @@
-"""The permissions that a request needs besides its verb on its resource, for the role that the request log prints."""
+"""Determines the permissions a request needs beyond its verb and resource, so that the request log can print
+a complete role.
+"""
 
 from collections.abc import Iterator
 from typing import Any, Final
@@ -11,11 +13,13 @@ CERTIFICATES: Final = "certificates.k8s.io"
 CHECKED_GROUPS: Final = (GROUP, CERTIFICATES)
 """The API groups for which ``rules_for_write`` has rules."""
 _DISCOVERY: Final = RULES["system:discovery"][0].non_resource_urls
-"""Every authenticated user may get these paths."""
+"""The paths that every authenticated user may read."""
 
 
 def rules_for_path(verb: str, path: str) -> Iterator[PolicyRule]:
-    """The rule for a non-resource URL. No real server has the test bench, or a path that a rule can't name exactly."""
+    """Yields the RBAC rule needed for a non-resource URL. Skips public paths, test bench paths, and paths
+    that a rule cannot match exactly.
+    """
     is_public = any(path == each or (each[-1] == "*" and path.startswith(each[:-1])) for each in _DISCOVERY)
     is_real = path.isascii() and not path.endswith("*") and not path.startswith("/testbench/")
     if is_real and not (is_public and verb == "get"):
@@ -23,12 +27,13 @@ def rules_for_path(verb: str, path: str) -> Iterator[PolicyRule]:
 
 
 def rules_for_write(obj: Any, subresource: str) -> Iterator[PolicyRule]:
-    """The rules that the server checks before it stores ``obj``. They apply in the object's namespace."""
+    """Yields the additional RBAC rules needed to store ``obj``. They apply in the object's namespace."""
     match obj.kind, subresource:
         case "ClusterRole", _ if obj.aggregation_rule is not None:
             yield rule("escalate", GROUP, "clusterroles")
         case "Role" | "ClusterRole", _:
-            yield from obj.rules  # a user may grant only what it has; escalate would allow much more
+            # A user may only grant permissions it holds; `escalate` would be far broader.
+            yield from obj.rules
         case "RoleBinding" | "ClusterRoleBinding", _:
             yield _named("bind", GROUP, f"{obj.role_ref.kind.lower()}s", obj.role_ref.name)
         case "CertificateSigningRequest", "approval":

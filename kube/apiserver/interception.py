@@ -1,6 +1,7 @@
-"""The place where requests are logged, and where the test bench gets hold of requests and watches.
+"""Intercepts requests and watches, for the request log and for the test bench's fault injection.
 
-This is the only part that every cluster runs. The rest is in ``testbench``, which is imported when it is used.
+This is the only part of the test bench that every cluster runs. The rest is in ``testbench``, which is
+imported on first use.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
@@ -22,17 +23,19 @@ from kube.client.interface import Request, WatchHandle
 T = TypeVar("T")
 
 Route = Callable[[dict[str, str], bytes], Awaitable[object]]
-"""Takes the query and the body, and returns text or what JSON can encode. Raises ValueError for bad input."""
+"""A test bench route handler. Takes the query and body, and returns a string or a JSON-encodable value.
+Raises ValueError for bad input.
+"""
 Routes = dict[tuple[str, str], Route]
 """The routes below /testbench/, by method and name."""
 
 _LONGEST: Final = 253
-"""Clients choose the texts of the log, so they are cut to the length of the longest valid name."""
+"""Client-supplied strings in the request log are truncated to the length of the longest valid name."""
 _STORING: Final = ("create", "update", "patch")
 
 
 class Call:
-    """A request with its sender. ``agent`` is None for a component of this process."""
+    """An intercepted request and its sender. ``agent`` is None for an in-process component."""
 
     __slots__ = ("agent", "request", "result", "user")
 
@@ -41,11 +44,11 @@ class Call:
         self.user = user
         self.agent = agent
         self.result: Result | None = None
-        """Set when the request was carried out, even if its answer is lost afterwards."""
+        """Set once the request has been executed, even if its response is then dropped."""
 
     @property
     def name(self) -> str:
-        """That of the object, which a create has only in its body."""
+        """The object's name. For a create, it is taken from the request body."""
         metadata = getattr(self.request.body, "metadata", None)
         return self.request.name or str(
             getattr(metadata, "name", "") or getattr(metadata, "generate_name", "")
@@ -54,7 +57,8 @@ class Call:
     def logged(self, status: int) -> LoggedRequest:
         request, result, name, version = self.request, self.result, "", ""
         if isinstance(result, ObjectResult):
-            metadata = getattr(result.object, "metadata", None)  # extension servers send other documents too
+            # Extension servers may return non-API documents.
+            metadata = getattr(result.object, "metadata", None)
             name, version = getattr(metadata, "name", ""), getattr(metadata, "resource_version", "")
         row, part = request.resource, request.subresource
         return LoggedRequest(
@@ -83,7 +87,7 @@ def _has_changed(request: Request, result: Result) -> bool:
 
 
 class OpenWatch:
-    """The sink and the handle of a watch. A fault puts itself in the place of ``sink``."""
+    """An intercepted watch, acting as both its sink and its handle. An injected fault replaces ``sink``."""
 
     __slots__ = ("_open", "call", "handle", "sink")
 
@@ -110,26 +114,30 @@ class OpenWatch:
 
 
 class Disturber(Protocol):
-    """See ``testbench.faults.Faults``."""
+    """Injects faults into requests. Implemented by ``testbench.faults.Faults``."""
 
     async def disturb(self, call: Call, send: Callable[[], Awaitable[T]], watch: OpenWatch | None) -> T: ...
 
 
 class Interceptor:
-    """One for each cluster. It outlives a restart of the API server."""
+    """Holds a cluster's request log, open watches and injected faults. It survives API server restarts."""
 
     def __init__(self) -> None:
         self.requests = RequestLog()
         self.watches: dict[OpenWatch, None] = {}
         self.faults: Disturber | None = None
-        """None while there is no rule."""
+        """None while no fault rules are active."""
         self.listeners: list[Callable[[LoggedRequest], None]] = []
-        """They get every request before its client gets the answer, including those of components."""
+        """Called with every request, including those from components, before the client gets the response."""
         self.deadline: Deadline | None = None
-        """That of HTTP requests, once one has come. ``faults`` may suspend it to hold a request for longer."""
+        """The HTTP write deadline, known after the first request. ``faults`` may suspend it to delay a
+        request for longer.
+        """
 
     async def filter(self, inner: Inner, exchange: Exchange) -> Answer:
-        """An HTTP filter. It drops connections, and logs the requests that don't reach the backend."""
+        """An HTTP filter that drops connections on injected faults, and logs requests that never reach the
+        backend.
+        """
         observation, self.deadline = exchange.observation, exchange.deadline
         observation.agent = exchange.request.header("User-Agent").partition("/")[0][:_LONGEST]
         try:
@@ -173,8 +181,8 @@ async def _abort(connection: Upgradable, *_: object) -> None:
 
 
 class InterceptedBackend:
-    """Implements Backend, and DirectBackend if ``backend`` does. Outside requests without an observation are those of
-    ``Cluster.client``.
+    """A Backend (or DirectBackend) wrapper that logs requests and injects faults. An external request without
+    an observation comes from ``Cluster.client``.
     """
 
     def __init__(self, backend: Any, interceptor: Interceptor, *, is_outside: bool = True) -> None:
@@ -189,7 +197,7 @@ class InterceptedBackend:
         if interceptor.faults is not None:
             send = partial(self._send, call, request, user, warnings, manager, **more)
             return await self._run(call, send, None)
-        status = 0  # the same without rules, in fewer steps, because every request pays for them
+        status = 0  # inlined version of `_run` without faults, because every request takes this path
         try:
             result: Result = await self._backend.call(request, user, warnings, manager, **more)
             call.result, status = result, status_of(result)
@@ -228,7 +236,7 @@ class InterceptedBackend:
             except BaseException:
                 watches.pop(watch, None)
                 raise
-            if watch not in watches:  # it was ended while it started
+            if watch not in watches:  # the watch was closed while starting
                 watch.cancel()
             return watch
 

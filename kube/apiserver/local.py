@@ -1,6 +1,8 @@
-"""The API for callers in the same process. Objects are passed by reference, everything else is as over HTTP.
+"""The API transport for in-process callers. Objects are passed by reference; everything else behaves as over
+HTTP.
 
-Objects are immutable. Those of an embedding program are copied first (``kube.client.isolation``).
+This is safe because objects are immutable. Objects from an embedding program are copied first
+(``kube.client.isolation``).
 """
 
 from collections.abc import Sequence
@@ -29,11 +31,13 @@ _PROGRAMS: Final = {
     PROXY: "kube-proxy",
     SCHEDULER: "kube-scheduler",
 }
-"""The names of the programs that run as these users."""
+"""Maps each component's username to its upstream program name."""
 
 
 def field_manager(user: UserInfo) -> str:
-    """The field manager of a user's writes. Over HTTP it is the program's name in the User-Agent."""
+    """Returns the field manager for a user's in-process writes. Over HTTP it would be the program name in the
+    User-Agent.
+    """
     return "kubelet" if NODES in user.groups else _PROGRAMS.get(user.username, "kube-actors")
 
 
@@ -79,14 +83,14 @@ class LocalTransport:
         return watch
 
     async def aclose(self) -> None:
-        """End every watch that was started here, and call ``closed`` of their sinks."""
+        """Closes every watch started through this transport and calls ``closed`` on its sink."""
         self._closed = True
         for watch in tuple(self._watches):
             watch.end()
 
 
 class _LocalWatch:
-    """Passes the decoded form of stored events on, which all watchers share."""
+    """Relays stored events to a sink in their decoded form, which all watchers share."""
 
     __slots__ = ("_handle", "_over", "_sink", "_watches")
 
@@ -114,13 +118,13 @@ class _LocalWatch:
         self._sink.closed(error)
 
     def end(self) -> None:
-        """End the stream and call ``closed``, unless that has happened."""
+        """Cancels the watch and calls ``closed``, unless it is already closed."""
         if not self._over:
             self.cancel()
             self.closed(None)
 
     def cancel(self) -> None:
-        """End the stream; ``closed`` is not called. Idempotent."""
+        """Cancels the watch without calling ``closed``. Idempotent."""
         self._over = True
         self._watches.pop(self, None)
         if self._handle is not None:

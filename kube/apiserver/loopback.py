@@ -1,4 +1,4 @@
-"""The way of this process's components to its API server."""
+"""Connects in-process components to the process's API server."""
 
 from collections.abc import Callable, Coroutine
 from functools import partial
@@ -24,7 +24,7 @@ ADMIN: Final = UserInfo(username="kubernetes-admin", groups=(MASTERS, ALL_AUTHEN
 
 
 class _Outside:
-    """The backend of the instance that runs now, with the checks and defaults that a query gets over HTTP."""
+    """Delegates to the current instance's backend, validating and defaulting options as for an HTTP query."""
 
     def __init__(self, find: Callable[[], Instance]) -> None:
         self._find = find
@@ -47,18 +47,20 @@ class _Outside:
 
 
 class Loopback:
-    """The API for components of the process. It stays the same when a restart replaces the instance.
+    """The API for in-process components. It stays valid when a restart replaces the API server instance.
 
-    Implements Backend. While no instance runs, calls are refused with 503, after which clients try again.
+    Implements Backend. While no instance is running, calls fail with 503, which clients retry.
     """
 
     def __init__(self, *, intercepts_http: bool = False) -> None:
-        """``intercepts_http``: requests over HTTP pass the interceptor too, which costs each about 12 µs."""
+        """If ``intercepts_http`` is true, HTTP requests also pass through the interceptor, at about 12 µs
+        each.
+        """
         self.intercepts_http = intercepts_http
         self.instance: Instance | None = None
         self.interceptor = Interceptor()
         self.port = 0
-        """The port of the first instance, which later instances use too."""
+        """The first instance's port, which is reused after restarts."""
         self.entrance: Entrance | None = None
 
     def opened(self, instance: Instance) -> None:
@@ -66,7 +68,7 @@ class Loopback:
         self.port = instance.port
 
     async def enter(self, entrance: Entrance) -> None:
-        """Serve clients of another network too, also after a restart. Raises StoreError."""
+        """Also serves clients in another network, including after restarts. Raises StoreError."""
         self.entrance = entrance
         if self.instance is not None:
             await self.instance.enter(entrance)
@@ -76,19 +78,21 @@ class Loopback:
             self.instance = None
 
     def resources(self) -> ResourceTable:
-        """The kinds that are served, custom resources included."""
+        """Returns the table of served resources, including custom resources."""
         return builtin_table() if self.instance is None else self.instance.table
 
     def transport(self, user: UserInfo, manager: str = "") -> LocalTransport:
-        """For a component of this process that acts as `user`. It works across restarts."""
+        """Returns an in-process transport that acts as `user` and works across restarts."""
         return LocalTransport(self, user, manager)
 
     def admin(self, manager: str = "") -> LocalTransport:
-        """For a part of this process with the administrator's rights, as upstream's loopback client has them."""
+        """Returns an in-process transport with cluster-admin rights, like upstream's loopback client."""
         return self.transport(ADMIN, manager)
 
     def outside(self) -> Backend:
-        """The API for ``Cluster.client``, whose requests are logged and get faults like those over HTTP."""
+        """Returns the backend for ``Cluster.client``. Its requests are logged and subject to fault injection,
+        like HTTP requests.
+        """
         return InterceptedBackend(_Outside(self._instance), self.interceptor)
 
     def call(

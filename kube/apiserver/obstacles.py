@@ -1,4 +1,4 @@
-"""Finds out why a start is blocked: which requests of the cluster's own components are refused or unanswered."""
+"""Diagnoses a blocked startup by tracking which component requests have failed or are still pending."""
 
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, TypeVar
@@ -19,7 +19,9 @@ _PASSING: Final = (Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED)
 
 
 def is_outage(error: Exception) -> bool:
-    """Whether a request has failed because the store does not answer, and not because of what is in the store."""
+    """Returns whether a request failed because the store is unavailable, rather than because of its
+    contents.
+    """
     cause = error.__cause__ if isinstance(error, ApiError) else error
     return isinstance(cause, TooManyRequestsError) or (
         isinstance(cause, StoreError) and cause.code in _PASSING
@@ -27,9 +29,9 @@ def is_outage(error: Exception) -> bool:
 
 
 class Obstacles:
-    """Implements Backend, and remembers the last failure of each request until it succeeds.
+    """A Backend wrapper that remembers each request's latest failure until the request succeeds.
 
-    ``unanswered`` returns the requests that the API server has sent to webhooks and whose answer is overdue.
+    ``unanswered`` returns the API server's webhook calls whose response is overdue.
     """
 
     def __init__(self, backend: Backend, unanswered: Callable[[], Sequence[str]]) -> None:
@@ -37,7 +39,7 @@ class Obstacles:
         self._unanswered = unanswered
         self._open: dict[object, Request] = {}
         self._failed: dict[str, tuple[Request, str, bool]] = {}
-        """By the description of a request: the request, its error, and whether that was an outage."""
+        """Maps a request's description to (request, error message, whether it was a store outage)."""
 
     async def call(self, request: Request, user: UserInfo, warnings: list[str], manager: str = "") -> Result:
         return await self._observe(request, self.backend.call(request, user, warnings, manager))
@@ -63,7 +65,7 @@ class Obstacles:
         return result
 
     def among(self, concerns: Concerns, *, outages: bool = False) -> dict[str, str]:
-        """The reasons why such requests do not succeed, by the description of each request."""
+        """Maps the description of each failed or stuck request that matches `concerns` to the reason."""
         found = {}
         if webhooks := self._unanswered():
             why = f"no answer to {', '.join(dict.fromkeys(webhooks))}"

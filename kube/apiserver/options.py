@@ -1,4 +1,4 @@
-"""What a user can choose for an API server."""
+"""The configuration options of an API server."""
 
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
@@ -27,44 +27,48 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     port: int = 0
     """0 picks a free port."""
     entrance: Entrance | None = None
-    """The Service `kubernetes` leads there. None: it leads to ``host`` and ``port``."""
+    """The address that the `kubernetes` Service points to. If None, it points to ``host`` and ``port``."""
     tokens: Mapping[str, UserInfo] = field(default_factory=dict)
     """Static bearer tokens and their users."""
     authentication: AuthenticationOptions = AuthenticationOptions()
     authorization: AuthorizationOptions = AuthorizationOptions()
     audit: "AuditOptions | None" = None
-    """None: there is no audit log."""
+    """Audit settings, or None to disable the audit log."""
     controllers: frozenset[str] | None = None
-    """The controllers that run for this cluster (`kube.controllers.initializers`); None: unknown."""
+    """The controllers that run for this cluster (see `kube.controllers.initializers`), or None if unknown."""
     components: frozenset[str] = frozenset()
     """Which of `scheduler` and `controller-manager` run in this process, for `kubectl get componentstatuses`."""
     features: Features = LATEST
     """The Kubernetes version and the feature gates."""
     runtime_config: Mapping[str, bool] = field(default_factory=dict)
-    """The API versions and resources to switch on or off, as in ``{"batch/v1": False}``."""
+    """The API versions and resources to enable or disable, as in ``{"batch/v1": False}``."""
     serving_certificate: tuple[bytes, bytes] | None = None
-    """A certificate and its key, PEM. None: the cluster's authority issues and renews one."""
+    """The serving certificate and key in PEM format. If None, the cluster CA issues and renews them."""
     service_range: str = DEFAULT_CIDR
-    """One network, or one of each IP family with a comma between them."""
+    """The Service CIDR, or two comma-separated CIDRs for dual-stack."""
     tuning: Tuning = Tuning()
     aggregates_roles: bool = True
-    """Whether the controller clusterrole-aggregation runs, so that the default roles may start with its result."""
+    """Whether the clusterrole-aggregation controller runs. If so, the default roles are created already
+    aggregated.
+    """
     enabled_plugins: frozenset[str] = frozenset()
     disabled_plugins: frozenset[str] = frozenset()
     unscripted: "Unscripted | None" = None
-    """If it is given, Helm tests that would only be simulated get a warning."""
+    """If set, Helm tests that would only be simulated get a warning."""
     watches_first: bool = False
-    """Whether an answer waits until the watches have sent the events before it."""
+    """Whether each response waits until all pending watch events have been sent."""
     max_events: int = MAX_EXPIRING
-    """When there are more Events, the oldest are deleted before their hour has passed."""
+    """The maximum number of stored Events. Beyond it, the oldest are deleted before their one-hour TTL
+    expires.
+    """
     documents: Mapping[str, bytes] = field(default_factory=dict)
-    """JSON texts that users may read who have a right to the path."""
+    """Static JSON documents by path, served to users who are authorized for that path."""
     encryption: bytes = b""
     """An EncryptionConfiguration, YAML or JSON."""
 
 
 def as_flags(options: ServerOptions) -> dict[str, str]:
-    """The options as kube-apiserver's flags, for `/flagz`.
+    """Returns the options as kube-apiserver flags, for `/flagz`.
 
     Tokens, keys and the content of configuration files are left out, because monitoring may read the page.
     """

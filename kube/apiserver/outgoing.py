@@ -1,5 +1,5 @@
-"""The connections that an API server opens: to webhooks, extension servers and identity providers, to the ports of
-pods, and to the kubelets of other processes.
+"""The API server's outbound connections: to webhooks, extension servers, identity providers, pod ports and
+remote kubelets.
 """
 
 from collections.abc import Mapping, Sequence
@@ -25,13 +25,13 @@ if TYPE_CHECKING:
     from kube.apiserver.endpoints.pods import remote_kubelets
     from kube.apiserver.webhook import client, tls
 else:
-    # Most servers in tests connect to nothing.
+    # Imported lazily, because most servers in tests make no outbound connections.
     client = OnDemand("kube.apiserver.webhook.client")
     remote_kubelets = OnDemand("kube.apiserver.endpoints.pods.remote_kubelets")
     tls = OnDemand("kube.apiserver.webhook.tls")
 
 _KUBELET_CLIENT: Final = "kube-apiserver-kubelet-client"
-"""The user that kubelets see, as in clusters of kubeadm."""
+"""The username that the API server presents to kubelets, as in kubeadm clusters."""
 
 
 class Outgoing:
@@ -46,7 +46,7 @@ class Outgoing:
         metrics: Metrics,
     ) -> None:
         self.entrance: Entrance | None = None
-        """How the network of the pods is reached, if it is not this process' own."""
+        """Provides access to the pod network if it differs from this process's network."""
         self._stores = stores
         self._authority = authority
         self._find_kubelet = find_kubelet
@@ -56,7 +56,7 @@ class Outgoing:
 
     @cached_property
     def servers(self) -> "client.WebhookClient":
-        """Sends requests to webhooks, extension servers and identity providers."""
+        """The HTTP client for webhooks, extension servers and identity providers."""
         resolver = ServiceResolver(
             Lookup(self._stores["", "services"]),
             Lookup(self._stores["discovery.k8s.io", "endpointslices"]),
@@ -71,7 +71,7 @@ class Outgoing:
 
     @cached_property
     def kubelets(self) -> "remote_kubelets.RemoteKubelets":
-        """The kubelets of other processes."""
+        """The client for kubelets in other processes."""
         identity = RenewedPair(partial(self._authority.client, _KUBELET_CLIENT, (MASTERS,)), self._clock.now)
 
         def trust() -> "tls.Trust":
@@ -85,17 +85,17 @@ class Outgoing:
         return remote_kubelets.RemoteKubelets(Lookup(self._stores["", "nodes"]), trust, dial)
 
     def unanswered(self) -> Sequence[str]:
-        """See ``WebhookClient.unanswered``."""
+        """Returns the outbound requests whose response is overdue. See ``WebhookClient.unanswered``."""
         return self.servers.unanswered if "servers" in self.__dict__ else ()
 
     @property
     def is_waiting(self) -> bool:
-        """Whether a request to a webhook or another server has no answer yet."""
+        """Whether a request to a webhook or another server is in flight."""
         return "servers" in self.__dict__ and self.servers.is_waiting
 
     async def aclose(self) -> None:
         async with AsyncExitStack() as parts:
-            if "kubelets" in self.__dict__:  # it was needed
+            if "kubelets" in self.__dict__:  # only if it was created
                 parts.push_async_callback(self.kubelets.ports.aclose)
             if "servers" in self.__dict__:
                 parts.push_async_callback(self.servers.aclose)

@@ -1,9 +1,8 @@
-"""The cluster's public-key infrastructure: a certificate authority, the server's certificate, clients'
-certificates.
+"""The cluster's public-key infrastructure: the CA, and server and client certificates.
 
-Keys are ECDSA P-256 and come from the context's random source. All certificates of a cluster take a few
-milliseconds. Names and organizations are kubeadm's (its page "PKI certificates and requirements"): a client's
-common name is its user, its organizations are its groups.
+Keys are ECDSA P-256, generated from the context's random source. Issuing all of a cluster's certificates
+takes a few milliseconds. Names follow kubeadm (see "PKI certificates and requirements"): a client's common
+name is its username, and its organizations are its groups.
 """
 
 from collections.abc import Callable, Iterable
@@ -36,31 +35,37 @@ SERVER_ADDRESSES: Final = ("127.0.0.1", "::1")
 
 CLUSTER: Final = "kubernetes"
 FRONT_PROXY: Final = "front-proxy-ca"
-"""The common names of a cluster's two authorities: for users and servers, and for proxies that name users."""
+"""The common names of the cluster's two CAs: the main CA for users and servers, and the front-proxy CA."""
 
 MASTERS: Final = "system:masters"
 NODES: Final = "system:nodes"
 
-_backend = default_backend()  # loaded now, since the first signature would load it while an event loop waits
+_backend = default_backend()  # load now, so that the first signature does not block the event loop
 IS_REPRODUCIBLE: Final = _backend.ecdsa_deterministic_supported()
-"""Whether the library can sign as RFC 6979 says, which makes certificates and tokens reproducible from a seed."""
+"""Whether deterministic ECDSA (RFC 6979) is available, which makes certificates and tokens reproducible from
+a seed.
+"""
 
 _PrivateKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 
 _CURVE: Final = ec.SECP256R1()
 _ORDER: Final = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
 _ALWAYS: Final = (datetime(1970, 1, 1, tzinfo=UTC), datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC))
-"""An authority is valid whatever the clock says (RFC 5280, 4.1.2.5), because its copies in kubeconfigs, pods and
-nodes can't be replaced when it expires.
+"""The CA's validity period is unlimited (RFC 5280, 4.1.2.5), because its copies in kubeconfigs, pods and
+nodes could not be replaced on expiry.
 """
 _RENEWAL: Final = 0.8
-"""The part of its lifetime after which a certificate is renewed."""
+"""The fraction of a certificate's lifetime after which it is renewed."""
 _LIFETIME: Final = timedelta(days=365)
 _BACKDATE: Final = timedelta(days=1)
-"""The allowed delay of other clocks: those of clients, and of control planes with the same authority."""
+"""Certificates are backdated to tolerate clock skew on clients and on other control planes that share the
+CA.
+"""
 _REQUEST_BACKDATE: Final = timedelta(minutes=5)
 _SHORT: Final = timedelta(hours=8)
-"""Upstream's values for certificates that others ask for. Only longer ones end earlier by the backdate."""
+"""Upstream's values for signing CSRs. Certificates that last at least ``_SHORT`` also expire earlier by the
+backdate.
+"""
 
 _FLAGS: Final = (
     *("digital_signature", "content_commitment", "key_encipherment", "data_encipherment", "key_agreement"),
@@ -69,7 +74,7 @@ _FLAGS: Final = (
 _USAGES: Final = {"signing": "digital_signature", "cert sign": "key_cert_sign"} | {
     flag.replace("_", " "): flag for flag in _FLAGS if flag != "key_cert_sign"
 }
-"""The flags of a key's usages, by their names in the certificates API."""
+"""Maps key usage names in the certificates API to X.509 KeyUsage flags."""
 _PURPOSES: Final = {
     "any": ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE,
     "server auth": ExtendedKeyUsageOID.SERVER_AUTH,
@@ -88,7 +93,7 @@ _PURPOSES: Final = {
 
 
 class KeyPair(Struct, frozen=True):
-    """A certificate and its private key, both PEM."""
+    """A certificate and its private key, both in PEM format."""
 
     certificate: bytes
     key: bytes
@@ -97,7 +102,7 @@ class KeyPair(Struct, frozen=True):
         return f"KeyPair({len(self.certificate)} bytes of certificate)"
 
     def write(self, directory: Path, name: str) -> None:
-        """Write ``NAME.crt`` and ``NAME.key``. Only the owner can ever read the key.
+        """Writes ``NAME.crt`` and ``NAME.key``. The key file is only ever readable by its owner.
 
         Existing files are replaced atomically. Raises OSError.
         """
@@ -106,13 +111,13 @@ class KeyPair(Struct, frozen=True):
 
 
 def is_due(certificate: bytes, now: float) -> bool:
-    """Whether a certificate (PEM) is near its end, has expired, or is not valid yet."""
+    """Returns whether a PEM certificate is close to expiry, expired, or not yet valid."""
     found = certificates.read(pem.encoded_certificates(certificate)[0])
     return not 0 <= now - found.not_before < _RENEWAL * (found.not_after - found.not_before)
 
 
 class RenewedPair:
-    """A certificate that ``issue`` makes for a given time: at the first call, and again whenever it is due."""
+    """A self-renewing certificate. ``issue`` is called on first use, and again whenever renewal is due."""
 
     def __init__(self, issue: Callable[[float], KeyPair], now: Callable[[], float]) -> None:
         self._issue = issue
@@ -127,43 +132,49 @@ class RenewedPair:
 
 
 class CertificateAuthority:
-    """Signs the certificates of a cluster. ``now``: seconds since the epoch. ``chance``: for serial numbers."""
+    """Signs the cluster's certificates. ``now`` is a Unix timestamp, and ``chance`` is the random source for
+    keys and serial numbers.
+    """
 
     def __init__(self, pair: KeyPair, chance: Chance) -> None:
-        """Use an existing authority. Raises ValueError if the PEM has neither an ECDSA nor an RSA key."""
+        """Loads an existing CA. Raises ValueError if its key is neither ECDSA nor RSA."""
         self._certificate = x509.load_pem_x509_certificate(pair.certificate)
         key = serialization.load_pem_private_key(pair.key, password=None)
         if not isinstance(key, _PrivateKey):
-            raise ValueError("the certificate authority's key is neither ECDSA nor RSA")  # noqa: TRY004  # the file's fault
+            raise ValueError("the certificate authority's key is neither ECDSA nor RSA")  # noqa: TRY004  # bad file content, not a caller's type error
         self._key = key
         self._chance = chance
         self.pair = pair
 
     @classmethod
     def create(cls, now: float, chance: Chance, common_name: str = CLUSTER) -> "CertificateAuthority":  # noqa: ARG003  # callers pass it
-        """A new authority. It does not expire."""
+        """Creates a new CA that never expires."""
         name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
         return cls(_self_signed(name, _private_key(chance), chance), chance)
 
     def renewed(self) -> "CertificateAuthority":
-        """The authority with a certificate that does not expire. Name and key stay, so what it has signed stays valid."""
+        """Returns this CA with a non-expiring certificate. The name and key are unchanged, so issued
+        certificates stay valid.
+        """
         return CertificateAuthority(
             _self_signed(self._certificate.subject, self._key, self._chance), self._chance
         )
 
     @property
     def certificate(self) -> bytes:
-        """The authority's own certificate in PEM, which clients trust."""
+        """The CA certificate in PEM format, for clients to trust."""
         return self.pair.certificate
 
     def server(self, now: float, names: Iterable[str] = (), service_ip: str = "10.96.0.1") -> KeyPair:
-        """The API server's certificate. ``names`` are additional host names or addresses."""
+        """Issues the API server's serving certificate. ``names`` are additional host names or IP
+        addresses.
+        """
         wanted = dict.fromkeys((*SERVER_NAMES, *SERVER_ADDRESSES, service_ip, *names))
         alternatives = x509.SubjectAlternativeName([_general_name(name) for name in wanted if name])
         return self._issue("kube-apiserver", (), ExtendedKeyUsageOID.SERVER_AUTH, now, alternatives)
 
     def client(self, user: str, groups: Iterable[str], now: float) -> KeyPair:
-        """A client's certificate. Raises ValueError for a name that X.509 cannot hold (over 64 characters)."""
+        """Issues a client certificate. Raises ValueError if a name exceeds X.509's limit of 64 characters."""
         return self._issue(user, groups, ExtendedKeyUsageOID.CLIENT_AUTH, now)
 
     def admin(self, now: float) -> KeyPair:
@@ -176,7 +187,9 @@ class CertificateAuthority:
         return self.client(f"system:node:{name}", (NODES,), now)
 
     def sign(self, request: CertificateRequest, usages: Iterable[str], seconds: int, now: float) -> bytes:
-        """The certificate, PEM, that a signing request asks for. Raises ValueError for an unknown usage."""
+        """Signs a certificate request and returns the certificate in PEM format. Raises ValueError for an
+        unknown usage.
+        """
         made, lifetime = datetime.fromtimestamp(int(now), UTC), timedelta(seconds=seconds)
         backdate = _REQUEST_BACKDATE
         end = made + (lifetime if lifetime < _SHORT else lifetime - backdate)
@@ -229,14 +242,16 @@ class CertificateAuthority:
 
 
 def token_key(chance: Chance) -> bytes:
-    """A new private key for the tokens of service accounts, in PEM."""
+    """Generates a private key for signing service account tokens, in PEM format."""
     return _private_key(chance).private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
 
 
 def _private_key(chance: Chance) -> ec.EllipticCurvePrivateKey:
-    """FIPS 186-5, A.2.1: 64 bits more than the order has make the bias negligible."""
+    """Generates a P-256 key per FIPS 186-5, A.2.1. Drawing 64 extra random bits makes the modulo bias
+    negligible.
+    """
     return ec.derive_private_key(int.from_bytes(chance.token(40), "big") % (_ORDER - 1) + 1, _CURVE)
 
 
@@ -252,7 +267,7 @@ def _self_signed(name: x509.Name, key: _PrivateKey, chance: Chance) -> KeyPair:
 
 
 def _builder(subject: x509.Name, key: _PrivateKey, chance: Chance) -> x509.CertificateBuilder:
-    """A certificate that still lacks its issuer and its period of validity."""
+    """Returns a certificate builder with no issuer or validity period set yet."""
     builder = x509.CertificateBuilder().subject_name(subject).public_key(key.public_key())
     return builder.serial_number(_serial(chance))
 
@@ -260,8 +275,8 @@ def _builder(subject: x509.Name, key: _PrivateKey, chance: Chance) -> x509.Certi
 def _signed(
     builder: x509.CertificateBuilder, begin: datetime, end: datetime, key: _PrivateKey
 ) -> x509.Certificate:
-    """The library accepts only the class that had the name ``datetime`` at its first signature. If a test had frozen
-    the date then, that is a subclass, also after the test.
+    """Sets the validity period and signs. `cryptography` only accepts the ``datetime`` class it saw first,
+    which is a subclass if a test had frozen time then, so subclasses are tried too.
     """
     deterministic = True if IS_REPRODUCIBLE and isinstance(key, ec.EllipticCurvePrivateKey) else None
     kinds: tuple[Any, ...] = (datetime, *datetime.__subclasses__())
@@ -286,14 +301,16 @@ def _key_usage(*, sign_certificates: bool) -> x509.KeyUsage:
 
 
 def _flags(*names: str) -> x509.KeyUsage:
-    """The last two flags mean nothing without ``key_agreement``, and the library refuses them."""
+    """Builds a KeyUsage. `encipher_only` and `decipher_only` are dropped without ``key_agreement``, because
+    `cryptography` rejects that combination.
+    """
     known = _FLAGS if "key_agreement" in names else _FLAGS[:-2]
     return x509.KeyUsage(**{name: name in names and name in known for name in _FLAGS})
 
 
 def _usages(usages: Iterable[str]) -> tuple[x509.KeyUsage | None, list[x509.ObjectIdentifier]]:
-    """The two extensions for usages of the certificates API. A certificate without flags has no extension for them,
-    because an empty one is not valid. Raises ValueError.
+    """Converts certificates API usages to a KeyUsage and a list of extended key usages. The KeyUsage is None
+    if no flag is set, because an empty extension is invalid. Raises ValueError.
     """
     known = tuple(usages)
     if unknown := [usage for usage in known if usage not in _USAGES and usage not in _PURPOSES]:
@@ -316,7 +333,8 @@ def _address(name: str) -> IPv4Address | IPv6Address | None:
 
 
 def _pair(certificate: x509.Certificate, key: _PrivateKey) -> KeyPair:
-    # fabric8 takes a key for RSA unless its label is EC PRIVATE KEY, which client-go writes too.
+    # fabric8 assumes RSA unless the PEM label is EC PRIVATE KEY, which is also the label that client-go
+    # writes.
     is_ec = isinstance(key, ec.EllipticCurvePrivateKey)
     form = serialization.PrivateFormat.TraditionalOpenSSL if is_ec else serialization.PrivateFormat.PKCS8
     return KeyPair(

@@ -1,4 +1,4 @@
-"""Counts how often a configuration file was loaded again, under upstream's names."""
+"""Metrics for configuration file reloads, with upstream's names."""
 
 from typing import Final
 

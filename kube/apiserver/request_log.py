@@ -1,4 +1,6 @@
-"""The latest requests of outside clients, and the permissions that they needed. No bodies are kept."""
+"""A log of recent requests from external clients, and the RBAC permissions they needed. Bodies are not
+kept.
+"""
 
 from collections import deque
 from collections.abc import Iterator, Sequence
@@ -11,17 +13,17 @@ from kube.api.types.rbac_v1 import PolicyRule
 LIMIT: Final = 10_000
 WRITES: Final = ("create", "update", "patch", "delete", "deletecollection")
 IN_PROCESS: Final = "cluster.client"
-"""The agent of the requests of ``Cluster.client``."""
+"""The agent name recorded for requests from ``Cluster.client``."""
 _SEVERAL: Final = ""
 _STREAMS: Final = ("pods/exec", "pods/attach", "pods/portforward")
-"""A WebSocket begins with GET and SPDY with POST, and clients fall back from one to the other. Since Kubernetes 1.35, a
-WebSocket needs both verbs.
+"""Streaming subresources, which need both `get` and `create`: WebSocket uses GET, SPDY uses POST, and clients
+fall back between them. Since Kubernetes 1.35, WebSocket alone also needs both verbs.
 """
 
 
 class LoggedRequest(Struct, frozen=True, kw_only=True, gc=False, rename="camel"):
-    """One request. ``agent`` is the program in its User-Agent, and ``resource`` includes the subresource, as in
-    ``pods/status``. ``status`` is 0 if the client got no answer.
+    """A logged request. ``agent`` is the program name from its User-Agent, and ``resource`` includes the
+    subresource, as in ``pods/status``. ``status`` is 0 if the client got no response.
     """
 
     user: str
@@ -33,19 +35,21 @@ class LoggedRequest(Struct, frozen=True, kw_only=True, gc=False, rename="camel")
     name: str
     status: int
     changed: bool = False
-    """Whether the request has changed what is stored."""
+    """Whether the request changed any stored object."""
     resource_version: str = ""
-    """That of the object in the answer."""
+    """The resourceVersion of the object in the response."""
 
     @property
     def is_write(self) -> bool:
-        """Reviews and token requests use the verb create, but only ask something."""
+        """Whether the request is a write. Reviews and token requests use the `create` verb but do not count
+        as writes.
+        """
         asks = self.group in ("authentication.k8s.io", "authorization.k8s.io")
         return self.verb in WRITES and not asks and self.resource != "serviceaccounts/token"
 
     @property
     def action(self) -> str:
-        """As in ``update deployments default/web``."""
+        """A short description of the request, such as ``update deployments default/web``."""
         return f"{self.verb} {self.resource} {'/'.join(filter(None, (self.namespace, self.name)))}".rstrip()
 
     def __repr__(self) -> str:
@@ -53,16 +57,18 @@ class LoggedRequest(Struct, frozen=True, kw_only=True, gc=False, rename="camel")
 
 
 class RequestLog:
-    """The last 10,000 requests, in the order of their answers. Other threads may read it."""
+    """The last 10,000 requests, in response order. It is safe to read from other threads."""
 
     def __init__(self) -> None:
         self.dropped = 0
-        """The number of older requests that are no longer here."""
+        """The number of older requests that have been dropped from the log."""
         self._requests: deque[LoggedRequest] = deque(maxlen=LIMIT)
         self._needs: dict[tuple[str, str, str, str, str], str] = {}
-        """By user, agent, group, resource and verb: the only namespace in which that was used, or _SEVERAL."""
+        """Maps (user, agent, group, resource, verb) to the only namespace it was used in, or to _SEVERAL."""
         self._rules: dict[tuple[str, str, str, PolicyRule], None] = {}
-        """User, agent, namespace and rule of the permissions that don't follow from a verb and a resource."""
+        """An ordered set of (user, agent, namespace, rule) for permissions that cannot be derived from a verb
+        and resource.
+        """
 
     def __iter__(self) -> Iterator[LoggedRequest]:
         return iter(tuple(self._requests))
@@ -83,11 +89,11 @@ class RequestLog:
         return "\n".join(map(repr, self)) or "<no requests>"
 
     def add(self, request: LoggedRequest) -> None:
-        """Record a request, and the RBAC permissions that it needs."""
+        """Records a request and the RBAC permissions that it needs."""
         self.dropped += len(self._requests) == LIMIT
         self._requests.append(request)
         self._need(request, request.verb)
-        if request.status == 201 and request.verb != "create":  # an apply has created the object
+        if request.status == 201 and request.verb != "create":  # an apply or update created the object
             self._need(request, "create")
         elif request.verb == "watch":  # clients list first if the server has no streaming lists
             self._need(request, "list")
@@ -96,7 +102,7 @@ class RequestLog:
             self._need(request, "create")
 
     def add_rule(self, user: str, agent: str, namespace: str, rule: PolicyRule) -> None:
-        """Include the rule in ``role``. An empty namespace stands for the ClusterRole."""
+        """Adds a rule to the output of ``role``. An empty namespace puts it in the ClusterRole."""
         if len(self._rules) < LIMIT:
             self._rules[user, agent, namespace, rule] = None
 
@@ -109,25 +115,29 @@ class RequestLog:
             self._needs[key] = _SEVERAL
 
     def clear(self) -> None:
-        """Forget all requests so far, also for ``role``."""
+        """Discards all requests so far, including the permissions collected for ``role``."""
         self._requests.clear()
         self._needs.clear()
         self._rules.clear()
         self.dropped = 0
 
     def select(self, *, user: str = "", agent: str = "") -> list[LoggedRequest]:
-        """The requests of this user and agent. An empty argument selects all."""
+        """Returns the requests from this user and agent. An empty argument matches all."""
         return [each for each in self if user in ("", each.user) and agent in ("", each.agent)]
 
     def writes(self, *, user: str = "", agent: str = "") -> list[LoggedRequest]:
-        """The same for writes, including those that failed or changed nothing."""
+        """Returns the write requests from this user and agent, including those that failed or changed
+        nothing.
+        """
         return [each for each in self.select(user=user, agent=agent) if each.is_write]
 
     def role(self, name: str = "operator", *, user: str = "", agent: str = "") -> str:
-        """The smallest roles that allow the requests of this user and agent, as YAML: a Role for what was used in only one
-        namespace, and a ClusterRole for the rest. Dropped requests count too.
+        """Returns YAML for the minimal roles that allow this user and agent's requests: a Role for
+        permissions used in only one namespace, and a ClusterRole for the rest. Requests dropped from the log
+        are included.
 
-        The requests of ``Cluster.client`` count only if no others are selected. Raises ValueError if there are none.
+        Requests from ``Cluster.client`` are only included if no other client matches. Raises ValueError if no
+        request matches.
         """
         from kube.apimachinery.yaml import writer  # noqa: PLC0415  # PyYAML takes 20 ms to import
 
@@ -161,7 +171,7 @@ class RequestLog:
 def _role(
     name: str, namespace: str, permissions: Sequence[tuple[str, ...]], others: Sequence[PolicyRule]
 ) -> dict[str, Any]:
-    """Resources of one group that need the same verbs share a rule."""
+    """Builds a Role or ClusterRole. Resources in the same group that need the same verbs share a rule."""
     verbs: dict[tuple[str, str], tuple[str, ...]] = {}
     for group, resource, verb in permissions:
         verbs[group, resource] = (*verbs.get((group, resource), ()), verb)

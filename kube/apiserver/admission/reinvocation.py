@@ -1,4 +1,4 @@
-"""Which mutating webhooks or policies have to see an object again, because others have changed it after them.
+"""Tracks which mutating webhooks and policies must be reinvoked because a later one changed the object.
 
 Source of the semantics: reinvocation.go in k8s.io/apiserver/pkg/admission and in its plugin/webhook/mutating;
 KEP-1144.
@@ -13,27 +13,33 @@ from kube.apiserver.admission.context import AdmissionContext, Reinvocation
 
 
 class Calls(Struct):
-    """The calls that one plugin has made for a request. Webhooks and policies are known by a name of their own."""
+    """The webhook or policy calls that one admission plugin has made for a request, tracked by unique
+    name.
+    """
 
     reinvocation: Reinvocation
     last: Any = None
     """The object as the plugin left it in the first round."""
     seen_by: set[str] = field(default_factory=set)
-    """The names with reinvocationPolicy IfNeeded that have seen the last change."""
+    """The webhooks or policies with reinvocationPolicy IfNeeded that have seen the latest change."""
     due: set[str] = field(default_factory=set)
-    """The names that must be called again."""
+    """The webhooks or policies that must be reinvoked."""
 
     def begin(self, obj: Any) -> None:
-        """In the second round, changes by built-in plugins count like those of webhooks."""
+        """Starts a round. In the second round, a change made by a built-in plugin also triggers
+        reinvocation.
+        """
         if self.reinvocation.is_second and not semantic_equal(self.last, obj):
             self.require()
 
     def is_due(self, name: str) -> bool:
-        """Whether to call it now. The second round only repeats calls of the first one."""
+        """Returns whether to call this webhook or policy. The second round only repeats calls from the
+        first.
+        """
         return not self.reinvocation.is_second or name in self.due
 
     def made(self, name: str, *, changed: bool, again: bool) -> None:
-        """Record a call. `again` is set if its reinvocationPolicy is IfNeeded."""
+        """Records a call. `again` is true if the webhook or policy has reinvocationPolicy IfNeeded."""
         if changed:
             self.require()
             self.reinvocation.is_wanted = True
@@ -46,7 +52,7 @@ class Calls(Struct):
 
 
 def calls_of(ctx: AdmissionContext, plugin: str) -> Calls:
-    """Returns the record of what a plugin has done for this request. The first call creates it."""
+    """Returns the plugin's call record for this request, creating it on first use."""
     found: Calls | None = ctx.reinvocation.states.get(plugin)
     if found is None:
         found = ctx.reinvocation.states[plugin] = Calls(ctx.reinvocation)

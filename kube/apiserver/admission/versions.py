@@ -1,6 +1,7 @@
-"""The objects of a request in the versions that webhooks and policies ask for.
+"""Converts a request's objects to the API versions that webhooks and policies expect.
 
-Admission works on stored versions. A webhook sees the version that its rules name, and its changes are converted back.
+Admission operates on the storage version. A webhook sees the version named in its rules, and its changes are
+converted back.
 """
 
 from collections.abc import Sequence
@@ -22,7 +23,7 @@ from kube.base.on_demand import cached_property
 
 
 class Versions:
-    """Knows which rows of the resource table are versions of the same objects."""
+    """Finds equivalent resources (other versions of the same objects) and converts between them."""
 
     def __init__(self, registry: Registry, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
@@ -31,7 +32,7 @@ class Versions:
         self._revision = -1
 
     def equivalents(self, resource: Resource) -> Sequence[Resource]:
-        """The other rows with the same storage."""
+        """Returns the other resources that share this resource's storage."""
         if self._revision != self._registry.revision:
             self._equivalents.clear()
             self._revision = self._registry.revision
@@ -46,7 +47,7 @@ class Versions:
         return found
 
     async def of(self, ctx: AdmissionContext, attributes: Attributes, row: Resource) -> "Versioned":
-        """Raises ApiError if a conversion webhook fails."""
+        """Converts the request to the version of `row`. Raises ApiError if a conversion webhook fails."""
         new, old = ctx.object, ctx.old_object
         if body_of(row, attributes.subresource) is row:
             new, old = await self._convert(new, row), await self._convert(old, row)
@@ -60,9 +61,10 @@ class Versions:
         return row.objects.convert(obj)
 
     async def changed(self, versioned: "Versioned", data: bytes, *, strict: bool = False) -> Any:
-        """The object that a webhook or policy has made, with its defaults, in the stored version.
+        """Decodes an object mutated by a webhook or policy, applies defaults and converts it to the storage
+        version.
 
-        Raises DecodeError, with `strict` also for unknown fields.
+        Raises DecodeError if the data is invalid. With `strict`, unknown fields are also an error.
         """
         row = versioned.row
         body = body_of(row, versioned.attributes.subresource)
@@ -73,7 +75,7 @@ class Versions:
 
 
 def _decoded(objects: Objects, data: bytes, mode: str) -> Any:
-    """The object with its defaults. Raises DecodeError."""
+    """Decodes an object and applies its defaults. Raises DecodeError."""
     spend(2 * len(data))
     decoded = objects.decode_strict(data, mode)
     if decoded.problems:
@@ -86,7 +88,7 @@ def _decoded(objects: Objects, data: bytes, mode: str) -> Any:
 
 
 class Versioned:
-    """A request in the version of `row`. Its other forms are made when they are first needed."""
+    """An admission request converted to one API version. Its encoded forms are computed lazily."""
 
     def __init__(
         self,
@@ -96,7 +98,7 @@ class Versioned:
         objects: tuple[Any, Any],
         authorizer: Authorizer,
     ) -> None:
-        """`objects` are the new and the old one."""
+        """`objects` is the pair (new object, old object)."""
         self.attributes = attributes
         self.row = row
         self.object, self.old_object = objects
@@ -105,7 +107,7 @@ class Versioned:
 
     @cached_property
     def request(self) -> AdmissionRequest:
-        """Everything but the objects."""
+        """The AdmissionRequest without its `object` and `oldObject` fields."""
         return admission_request(self._ctx, self.attributes, self.row)
 
     @cached_property
@@ -118,8 +120,8 @@ class Versioned:
 
     @cached_property
     def values(self) -> dict[str, Any]:
-        """The variables of expressions that depend on nothing but the request."""
-        # Imported here because most webhooks have no expressions.
+        """The CEL variables that depend only on the request."""
+        # Imported lazily because most webhooks have no CEL expressions.
         from kube.apiserver.admission.authorization import authorizer_values  # noqa: PLC0415
 
         return authorizer_values(self._authorizer, self._ctx.user, self.attributes) | {

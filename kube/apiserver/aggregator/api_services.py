@@ -1,4 +1,4 @@
-"""The APIServices of this server's own groups."""
+"""Builds the APIService objects for the API groups that this server serves locally."""
 
 from collections.abc import Collection, Iterator
 from typing import Final
@@ -10,12 +10,14 @@ from kube.api.types.apiregistration_v1 import APIService, APIServiceSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
 
 AUTOMANAGED: Final = "kube-aggregator.kubernetes.io/automanaged"
-"""The label of objects that this server writes: `onstart` for built-in groups, `true` for custom ones."""
+"""Labels the APIServices that this server manages: `onstart` for built-in groups, `true` for CRD groups."""
 OWN_GROUP: Final = "apiregistration.k8s.io"
 
 
 def local_services(table: ResourceTable, remote: Collection[tuple[str, str]]) -> Iterator[APIService]:
-    """One for each group version that this server has; `remote` are those of extension servers."""
+    """Yields an APIService for each local group version. `remote` lists the group versions of extension
+    servers.
+    """
     for group, version in table.group_versions():
         if group == OWN_GROUP or (group, version) in remote:
             continue

@@ -1,4 +1,6 @@
-"""Checks whether the extension server of an APIService can be used: its Service, endpoints and discovery."""
+"""Checks the availability of an APIService's extension server: its Service, endpoints and discovery
+document.
+"""
 
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -19,13 +21,13 @@ from kube.base.offload import offload
 PASSED: Final = ("True", "Passed", "all checks passed")
 
 Discover = Callable[[APIService], Awaitable[Answer]]
-"""Asks the server for its resources. Raises OutgoingError."""
+"""Fetches the extension server's discovery document. Raises OutgoingError."""
 
 
 async def check(
     service: APIService, services: Objects, slices: Objects, discover: Discover
 ) -> tuple[Outcome, APIResourceList | None]:
-    """The condition Available, and the server's resources if it is."""
+    """Returns the Available condition and, if the server is available, its resource list."""
     fault = await _fault_of_service(service, services, slices)
     if fault is not None:
         return ("False", *fault), None
@@ -56,7 +58,7 @@ def discovery_path(service: APIService) -> str:
 async def _fault_of_service(
     service: APIService, services: Objects, slices: Objects
 ) -> tuple[str, str] | None:
-    """The reason and message if the Service has no endpoint for the port."""
+    """Returns a (reason, message) pair if the Service has no endpoint for the port, otherwise None."""
     reference = service.spec.service
     assert reference is not None
     shown = f'service/{reference.name} in "{reference.namespace}"'

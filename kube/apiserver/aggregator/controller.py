@@ -1,4 +1,6 @@
-"""Follows the APIServices: writes those of this server's groups, and finds out what extension servers have."""
+"""Watches APIServices, creates those for local API groups, and discovers the resources of extension
+servers.
+"""
 
 from __future__ import annotations
 
@@ -37,14 +39,16 @@ else:
     extension_server = OnDemand("kube.apiserver.aggregator.extension_server")
 
 CHECK_SECONDS: Final = 10.0
-"""The time between two checks of a server that is available."""
+"""The interval between checks of an extension server that is available."""
 SUBSTITUTE_PRIORITY: Final = 100
-"""The priority of a substitute's group, which is that of metrics-server."""
+"""The group priority of built-in substitutes for extension servers. It matches that of metrics-server."""
 _BACKOFF: Final = Backoff(initial=0.05, cap=2.0)
 
 
 class Aggregator:
-    """`services` are the stored APIServices, and `definitions` those of custom resources, whose groups change."""
+    """The API aggregator. `services` stores APIServices, and `definitions` stores CRDs, which add and remove
+    groups.
+    """
 
     def __init__(
         self,
@@ -60,9 +64,9 @@ class Aggregator:
         clock: Clock,
         substitutes: Iterable[Resources] = (),
     ) -> None:
-        """`add` stores a valid APIService, and `lookups` find Services and EndpointSlices. `outgoing` and `identity`,
-        the current certificate for extension servers, are called when there is one. `substitutes` are served as long as no
-        extension server has their group.
+        """`add` stores a valid APIService, and `lookups` finds Services and EndpointSlices. `outgoing`
+        returns the HTTP client and `identity` the current client certificate; both are only called once an
+        extension server exists. `substitutes` are served unless an extension server provides their group.
         """
         self._services = services
         self._unfollowed = [services, definitions]
@@ -86,7 +90,7 @@ class Aggregator:
         self._install_substitutes(())
 
     async def start(self) -> None:
-        """Returns when the APIServices of this server's groups are written. Raises ApiError, and can then be repeated."""
+        """Returns once the APIServices for local groups are stored. May be retried if it raises ApiError."""
         while self._unfollowed:
             await self._follow(self._unfollowed[0])
             del self._unfollowed[0]
@@ -101,7 +105,7 @@ class Aggregator:
         return documents.ExtensionDocuments(self._servers)
 
     def server(self, group: str, version: str) -> ExtensionServer | None:
-        """The extension server of a group version; None if this server has it."""
+        """Returns the extension server for a group version, or None if it is served locally."""
         return self._servers.get((group, version))
 
     async def _follow(self, storage: Storage) -> None:
@@ -124,7 +128,7 @@ class Aggregator:
                 self._changed.set()
 
     async def _sync(self, *, is_start: bool = False) -> None:
-        """Follow the stored APIServices as they are now. Those of built-in groups are only written at the start.
+        """Reconciles the stored APIServices. APIServices for built-in groups are only created at startup.
 
         Raises ApiError.
         """
@@ -137,7 +141,7 @@ class Aggregator:
             if service.spec.service is not None
         }
         self._follow_servers(remote)
-        # An APIService for a substitute would be in the way when its extension server is installed.
+        # Substitutes get no APIService, because it would conflict with installing the real extension server.
         others = remote.keys() | self._substitutes.keys()
         wanted = {service.metadata.name: service for service in local_services(self._table, others)}
         new = (
@@ -152,7 +156,7 @@ class Aggregator:
 
     @staticmethod
     async def _write(call: Callable[[], Awaitable[object]]) -> None:
-        """Make a write, which another API server may have made already. Raises ApiError."""
+        """Performs a write, tolerating that another API server has already done it. Raises ApiError."""
         try:
             await call()
         except ApiError as error:
@@ -199,7 +203,9 @@ class Aggregator:
                     self._table.add(each.resource, group_priority=SUBSTITUTE_PRIORITY)
 
     def _withdraw_substitutes(self, remote_groups: Collection[str]) -> None:
-        """All versions of a group go, or clients would prefer a newer one to that of the extension server."""
+        """Removes every version of the group. Otherwise clients could prefer a newer one to the extension
+        server's.
+        """
         for group_version, substitutes in self._substitutes.items():
             if group_version[0] in remote_groups and group_version in self._substituted:
                 self._substituted.remove(group_version)
@@ -208,7 +214,7 @@ class Aggregator:
                     self._registry.install(Resources(resource=each.resource, rest=ExtensionRest(self.server)))
 
     async def _check(self, server: ExtensionServer) -> None:
-        """Write the condition Available as long as the APIService exists."""
+        """Keeps the Available condition up to date for as long as the APIService exists."""
         attempt = 0
         while True:
             server.identify(self._identity())
@@ -229,8 +235,8 @@ class Aggregator:
             await self._clock.sleep(_BACKOFF.delay(attempt) if attempt else CHECK_SECONDS)
 
     def _serve(self, group_version: GroupVersion, found: APIResourceList | None) -> None:
-        """Add the resources of a group version to discovery, and remove those that are no longer in `found`. None
-        removes them all.
+        """Makes discovery list exactly the resources in `found` for this group version. None removes them
+        all.
         """
         table = self._table
         rows = (
@@ -248,7 +254,7 @@ class Aggregator:
 
 
 class _Signal:
-    """The sink of a watch that only signals a change, whatever it is."""
+    """A watch sink that calls back on every change and ignores the events' contents."""
 
     def __init__(self, changed: Callable[[], None], ended: Callable[[], None]) -> None:
         self._changed = changed

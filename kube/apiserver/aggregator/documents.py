@@ -1,4 +1,4 @@
-"""The OpenAPI documents of extension servers, which this server shows beside its own.
+"""Fetches the OpenAPI documents of extension servers so they can be served along with the built-in ones.
 
 Source of the semantics: kube-aggregator's pkg/controllers/openapi and openapiv3.
 """
@@ -30,13 +30,13 @@ class _Entry(msgspec.Struct):
 
 
 class _Index(msgspec.Struct):
-    """The answer to ``/openapi/v3``."""
+    """The response body of ``/openapi/v3``."""
 
     paths: dict[str, _Entry]
 
 
 class _Documents:
-    """The documents of the extension server for one group version."""
+    """The OpenAPI documents that an extension server provides for one group version."""
 
     def __init__(self, server: "ExtensionServer") -> None:
         self.server = server
@@ -47,7 +47,7 @@ class _Documents:
         self._has_v3 = True
 
     async def refresh(self) -> None:
-        """Find out which v3 document the server has now."""
+        """Refreshes the URL of the server's OpenAPI v3 document."""
         try:
             answer = await self.server.ask("GET", "/openapi/v3", _READER)
             self._has_v3 = answer.status != 404
@@ -61,7 +61,7 @@ class _Documents:
         self.url = "" if document is None else f"/openapi/v3/{self.path}?hash={document.hash}"
 
     async def v2(self) -> ForeignDocument | None:
-        """The present document, or the last one if the server does not give it now."""
+        """Returns the current OpenAPI v2 document, or the cached one if it cannot be fetched."""
         known = self._v2
         if not is_available(self.server.service):
             return known
@@ -76,7 +76,7 @@ class _Documents:
         return self._v2
 
     async def v3(self, target: str) -> HttpResponse:
-        """The document at the URL of a request. That of an old server is made from its v2 document."""
+        """Fetches the OpenAPI v3 document at `target`. For servers without v3, converts their v2 document."""
         if not self._has_v3 and self._v2 is not None:
             return HttpResponse(200, await asyncio.to_thread(self._v2.as_v3))
         try:
@@ -105,7 +105,7 @@ class ExtensionDocuments:
         return self._known
 
     async def refresh(self, server: "ExtensionServer") -> None:
-        """Find out which documents a server has now."""
+        """Refreshes the OpenAPI document URL of an extension server."""
         found = self._documents().get(server.group_version)
         if found is not None:
             await found.refresh()

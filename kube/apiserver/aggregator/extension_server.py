@@ -1,4 +1,4 @@
-"""Sends requests to an extension server in the names of their users."""
+"""Sends requests to an extension server on behalf of users."""
 
 import re
 from collections.abc import Iterator
@@ -26,12 +26,12 @@ _READ_SECONDS: Final = 5.0
 _JSON: Final = "application/json"
 _AGGREGATOR: Final = UserInfo(username="system:kube-aggregator", groups=(MASTERS,))
 _UNSAFE: Final = re.compile(r"[^!#$&'*+.^_`|~0-9A-Za-z-]")
-"""Characters that a header's name can't have."""
+"""Matches characters that are not allowed in a header name."""
 
 
 class ExtensionServer:
     def __init__(self, service: APIService, client: WebhookClient, identity: KeyPair) -> None:
-        """`identity` is the certificate that proves to the server that it may trust the names of users."""
+        """`identity` is the front-proxy client certificate, which makes the server trust the user headers."""
         self.service = service
         spec, reference = service.spec, service.spec.service
         assert reference is not None
@@ -44,12 +44,12 @@ class ExtensionServer:
         self.identify(identity)
 
     def identify(self, identity: KeyPair) -> None:
-        """Show this certificate from now on."""
+        """Uses this client certificate for future connections."""
         trust = replace(self._target.trust, certificate=identity.certificate, key=identity.key)
         self._target = replace(self._target, trust=trust)
 
     async def discover(self, service: APIService) -> WholeAnswer:
-        """The document with the resources. Raises OutgoingError."""
+        """Fetches the discovery document. Raises OutgoingError."""
         return await self.ask("GET", discovery_path(service), _AGGREGATOR)
 
     async def ask(
@@ -83,7 +83,7 @@ class ExtensionServer:
 
 
 def user_headers(user: UserInfo) -> Iterator[tuple[str, str]]:
-    """The headers in which a front proxy names the user."""
+    """Yields the front-proxy headers that identify the user."""
     yield "X-Remote-User", user.username
     if user.uid:
         yield "X-Remote-Uid", user.uid

@@ -1,5 +1,5 @@
-"""Reads and deletes the objects of extension servers for the components of this process. Requests over HTTP are
-forwarded.
+"""Lets in-process components list and delete objects on extension servers. HTTP requests are proxied
+instead.
 """
 
 from collections.abc import Callable
@@ -22,12 +22,12 @@ if TYPE_CHECKING:
     from kube.apiserver.aggregator.extension_server import ExtensionServer
 
 Find = Callable[[str, str], "ExtensionServer | None"]
-"""Finds the server of a group and version."""
+"""Returns the extension server for a group and version."""
 _OK: Final = (200, 202)
 
 
 class ExtensionRest:
-    """The REST object of a resource that an extension server has."""
+    """The REST handler for a resource served by an extension server."""
 
     def __init__(self, find: Find) -> None:
         self._find = find
@@ -42,7 +42,7 @@ class ExtensionRest:
         return _list_result(await self._ask(ctx, "deletecollection"))
 
     async def _ask(self, ctx: Context, verb: Verb) -> Any:
-        """The decoded answer. Raises ApiError."""
+        """Sends the request to the extension server and returns the decoded response. Raises ApiError."""
         server = self._find(*ctx.resource.group_version)
         if server is None:
             raise generic(404, "")
@@ -63,7 +63,7 @@ class ExtensionRest:
 
 
 class DiscoveryRest:
-    """Gives components the lists of resources that clients get from ``/apis/GROUP/VERSION``."""
+    """Serves the ``/apis/GROUP/VERSION`` discovery documents to in-process components."""
 
     def __init__(self, table: ResourceTable) -> None:
         self._discovery = Discovery(table)

@@ -1,4 +1,4 @@
-"""Custom resources in the API server: ``controller`` follows the definitions and writes their status, ``serving``
-serves the defined kinds, ``strategy`` has the rules for writing their objects, and ``conversion`` brings these into the
-version that a client uses.
+"""Custom resources in the API server: ``controller`` watches CRDs and writes their status, ``serving`` serves
+the kinds they define, ``strategy`` prepares and validates custom objects, and ``conversion`` converts them to
+the requested version.
 """

@@ -1,7 +1,7 @@
-"""Follows the definitions of custom resources: serves their objects, writes their status, and deletes their objects.
+"""The CRD controller: serves custom resources, updates CRD status, and deletes the objects of deleted CRDs.
 
-Definitions arrive by a watch of the store, so all API servers over one store serve the same. Source of the
-semantics: the controllers of apiextensions-apiserver (status, establish, finalizer).
+CRDs arrive through a storage watch, so all API servers that share a store serve the same resources. Source of
+the semantics: the controllers of apiextensions-apiserver (status, establish, finalizer).
 """
 
 from collections.abc import Callable, Sequence
@@ -34,12 +34,12 @@ if TYPE_CHECKING:
 
 _BACKOFF: Final = Backoff(initial=0.02, cap=5.0)
 _CLEANUP_SECONDS: Final = 60.0
-"""After this time, the status of a deleted definition says that objects remain."""
+"""After this timeout, the status of a terminating CRD reports that objects remain."""
 
 
 class DefinitionController:
-    """Serves definitions, and writes their status. ``storage`` has the definitions, and ``client`` acts for
-    the server. ``serving`` is called with the first definition.
+    """Serves CRDs and updates their status. ``storage`` holds the CRDs, and ``client`` is the loopback
+    client. ``serving`` is not called until the first CRD appears.
     """
 
     def __init__(
@@ -61,25 +61,25 @@ class DefinitionController:
         self._definitions: dict[str, CustomResourceDefinition] = {}
         self._is_started = False
         self._unchecked: set[str] = set()
-        """Definitions that another server has stored, and whose schemas may not be structural."""
+        """CRDs stored by another server, whose schemas might not be structural."""
         self._due: dict[str, None] = {}
-        """Definitions whose status may have to change, in order."""
+        """An ordered set of the CRDs whose status may need an update."""
         self._is_working = False
         self._cleaning: set[str] = set()
 
     async def start(self) -> None:
-        """Returns when all stored definitions are served. Raises ApiError."""
+        """Returns once all stored CRDs are being served. Raises ApiError."""
         await self._storage.watch(WatchOptions(), self)
         self._is_started = True
         stored = {entry.object.metadata.name for entry in self._storage.peek_all()}
-        for name in tuple(self._definitions):  # those that were deleted while there was no watch
+        for name in tuple(self._definitions):  # drop CRDs deleted while the watch was down
             if name not in stored:
                 self._forget(name)
 
     async def aclose(self) -> None:
         await self._tasks.aclose()
 
-    # -- the sink of the watch
+    # -- watch sink
 
     def deliver(self, events: Sequence[StoredEvent]) -> bool:
         for event in events:
@@ -100,7 +100,7 @@ class DefinitionController:
             self._unchecked.add(name)
         try:
             self._serving().put(definition)
-        except Exception as error:  # noqa: BLE001  # one definition must not keep the others from being served
+        except Exception as error:  # noqa: BLE001  # one broken CRD must not stop the rest from being served
             self._log.error("custom resource cannot be served", definition=name, exc_info=error)
         self._check_group(definition.spec.group)
 
@@ -110,7 +110,7 @@ class DefinitionController:
         self._serving().remove(name)
         self._check_group(definition.spec.group)
 
-    # -- the status
+    # -- status
 
     def _group(self, group: str) -> list[CustomResourceDefinition]:
         return [each for each in self._definitions.values() if each.spec.group == group]
@@ -126,7 +126,9 @@ class DefinitionController:
         return status
 
     def _check_group(self, group: str) -> None:
-        """A change of one definition can free names that another one waits for."""
+        """Rechecks every CRD in the group, because changing one CRD can free a name that another is waiting
+        for.
+        """
         for definition in self._group(group):
             name = definition.metadata.name
             if self._status(definition) is not definition.status:
@@ -139,7 +141,7 @@ class DefinitionController:
             self._tasks.start(self._write_statuses(), name="status of definitions")
 
     async def _write_statuses(self) -> None:
-        """Write one status after the other, so that two definitions can't get the same name."""
+        """Writes statuses sequentially, so that two CRDs cannot both be granted the same name."""
         attempt = 0
         while self._due:
             name = next(iter(self._due))
@@ -162,7 +164,7 @@ class DefinitionController:
     # -- deletion
 
     async def _clean_up(self, name: str) -> None:
-        """Delete all objects of a definition, and then remove the finalizer that waits for this."""
+        """Deletes all objects of a CRD, then removes its cleanup finalizer."""
         attempt, deadline = 0, self._clock.monotonic() + _CLEANUP_SECONDS
         while (definition := self._definitions.get(name)) is not None and conditions.is_being_cleaned_up(
             definition
@@ -205,7 +207,9 @@ class DefinitionController:
     async def _delete_objects(
         self, definition: CustomResourceDefinition
     ) -> CustomResourceDefinitionCondition:
-        """Returns the condition Terminating, which is true while objects wait for their finalizers. Raises ApiError."""
+        """Returns the Terminating condition, which is true while objects still wait for finalizers. Raises
+        ApiError.
+        """
         store = self._serving().store(definition.metadata.name)
         if store is None:
             return (

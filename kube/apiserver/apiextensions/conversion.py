@@ -1,7 +1,7 @@
 """Serves custom resources in each of their versions.
 
-Each version has a storage of its own, which converts objects on their way to the storage of all versions and back. So
-admission, validation and defaults work in the version that the client uses, as upstream.
+Each version has its own storage wrapper, which converts objects to and from the shared underlying storage. As
+upstream, admission, validation and defaulting therefore operate on the version that the client requested.
 """
 
 import asyncio
@@ -36,25 +36,27 @@ from kube.base.offload import offload
 from kube.base.tasks import TaskOwner, ended
 
 MAX_WAITING: Final = 10_000
-"""The most events of one watch that wait for their conversion."""
+"""The maximum number of events per watch that may be queued for conversion."""
 
 
 class Converter(Protocol):
     async def __call__(self, objects: Sequence[CustomObject], wanted: CustomObjects) -> list[CustomObject]:
-        """The objects in the wanted version, in their order. Raises ApiError."""
+        """Returns the objects converted to the wanted version, in the same order. Raises ApiError."""
         ...
 
 
 async def convert_nothing(objects: Sequence[CustomObject], wanted: CustomObjects) -> list[CustomObject]:
-    """The strategy None: the apiVersion changes, and fields that the other schema lacks are removed."""
+    """Implements the `None` conversion strategy: sets apiVersion and prunes fields missing from the target
+    schema.
+    """
     return [wanted.convert(obj) for obj in objects]
 
 
 class VersionStorage:
-    """Implements ``storage.interface.Storage`` for one version. ``stored`` are the objects of the storage version.
+    """Implements ``storage.interface.Storage`` for one CRD version. ``stored`` describes the storage version.
 
-    Selectors apply to the stored objects, unless a webhook converts them. Without one, fields have the same paths in
-    all versions.
+    Selectors are applied before conversion unless a webhook is used, because only a webhook can move fields
+    between versions.
     """
 
     def __init__(
@@ -86,14 +88,16 @@ class VersionStorage:
         return self._inner.holds_state
 
     def peek(self, key: bytes) -> Entry | None:
-        """The stored version, because a conversion may take time."""
+        """Returns the entry in the storage version, because conversion may need to wait for a webhook."""
         return self._inner.peek(key)
 
     def peek_all(self, namespace: str = "") -> Sequence[Entry]:
         return self._inner.peek_all(namespace)
 
     async def _to_own(self, entries: Sequence[Entry]) -> list[Entry]:
-        """The entries in this version. Each is converted once, for all readers, and all missing ones together."""
+        """Converts entries to this version. Results are cached for all readers, and cache misses are
+        converted in one batch.
+        """
         own = self._own.api_version
         cells = [
             [entry] if entry.object.api_version == own else entry.view(own, _new_cell) for entry in entries
@@ -106,7 +110,7 @@ class VersionStorage:
         return [cell[0] for cell in cells]
 
     async def converted(self, obj: Any) -> Any:
-        """An object of any version in this one. Raises ApiError."""
+        """Converts an object of any version to this version. Raises ApiError."""
         return (await self._convert((obj,), self._own))[0]
 
     async def _entry(self, entry: Entry) -> Entry:
@@ -115,9 +119,10 @@ class VersionStorage:
         return (await self._to_own((entry,)))[0]
 
     async def _to_stored(self, obj: Any) -> Any:
-        """The object as it would be read from the store, which is how the watch cache needs it.
+        """Returns the object as it would be read back from the store, which is what the watch cache needs.
 
-        Reading sets defaults, also for what was removed after the request got its own: the status of a new object.
+        Reading applies defaults, including to fields cleared after the request was defaulted, such as a new
+        object's status.
         """
         if obj.api_version != self._stored.api_version:
             obj = (await self._convert((obj,), self._stored))[0]
@@ -144,7 +149,9 @@ class VersionStorage:
         return replace(found, entries=await self._to_own(found.entries))
 
     def _late_filter(self, selection: Selection) -> Filter | None:
-        """Returns a filter for converted objects if a webhook converts them. Otherwise None: the storage filters."""
+        """Returns a filter to apply after webhook conversion, or None if the storage can apply the selector
+        itself.
+        """
         return selection.matches if self._own.is_converted_by_webhook else None
 
     def begin_update(self, key: bytes, **options: Any) -> Update:
@@ -184,14 +191,14 @@ class VersionStorage:
         ]
         own = dict(zip(map(id, entries), await self._to_own(entries), strict=True))
         for event in events:
-            if event.type == "BOOKMARK":  # has no object that a webhook could convert
+            if event.type == "BOOKMARK":  # a bookmark has no real object for a webhook to convert
                 bookmark = event.entry
                 own[id(bookmark)] = Entry(b"", bookmark.revision, self._own.convert(bookmark.object))
         return [_with_entries(event, own, self._own.api_version) for event in events]
 
 
 class _ConvertingUpdate(Struct, frozen=True):
-    """Implements ``Update`` for a version that is not the stored one."""
+    """Implements ``Update`` for a version other than the storage version."""
 
     _inner: Update
     _to_own: Callable[[Entry], Awaitable[Entry]]
@@ -213,7 +220,7 @@ class _ConvertingUpdate(Struct, frozen=True):
 
 
 def _by_key(selection: Selection) -> Selection:
-    """The part of a selection that no conversion changes."""
+    """Returns only the namespace and name of a selection, which conversion cannot change."""
     return Selection(namespace=selection.namespace, name=selection.name)
 
 
@@ -222,7 +229,9 @@ def _new_cell(_: Entry) -> list[Entry]:
 
 
 def _with_entries(event: StoredEvent, entries: dict[int, Entry], version: str) -> StoredEvent:
-    """The event itself if it needs no conversion, so that its encoded forms are shared."""
+    """Returns the event with converted entries. An unchanged event is reused so that its cached encodings are
+    shared.
+    """
     entry, prev = (
         entries[id(event.entry)],
         None if event.prev_entry is None else entries[id(event.prev_entry)],
@@ -233,7 +242,7 @@ def _with_entries(event: StoredEvent, entries: dict[int, Entry], version: str) -
 
 
 class _ConvertingSink:
-    """Delivers events in their order, when they are converted."""
+    """A watch sink that converts events asynchronously and delivers them in order."""
 
     def __init__(
         self,
@@ -263,7 +272,7 @@ class _ConvertingSink:
         self._work()
 
     async def caught_up(self) -> None:
-        """Wait until everything is delivered."""
+        """Waits until all queued events have been delivered."""
         while self._task is not None:
             await ended(self._task)
 

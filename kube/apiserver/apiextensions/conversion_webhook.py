@@ -1,4 +1,4 @@
-"""Conversion by a webhook of the definition's author (ConversionReview).
+"""Converts custom resources by calling the CRD's conversion webhook (ConversionReview).
 
 Source of the semantics: apiextensions-apiserver's pkg/apiserver/conversion/webhook_converter.go.
 """
@@ -31,9 +31,11 @@ from kube.base.offload import offload
 SECONDS: Final = 30.0
 _QUERY: Final = "?timeout=30s"
 _WORK: Final = 200
-"""The units of `kube.base.cost` that encoding an object takes."""
+"""The cost of encoding one object, in `kube.base.cost` units."""
 _PAGE_BYTES: Final = 256 * 1024
-"""The size of a portion, unless a single object is larger. So an answer stays within the limits for one body."""
+"""The maximum batch size, unless a single object is larger. This keeps responses within the body size
+limit.
+"""
 _GROUP: Final = "apiextensions.k8s.io"
 _HEADERS: Final = (("Content-Type", "application/json"), ("Accept", "application/json"))
 
@@ -47,7 +49,7 @@ class WebhookConverter:
         assert conversion.webhook is not None
         assert conversion.webhook.client_config is not None
         config = conversion.webhook.client_config
-        # Manifests leave a blank bundle as the place for one that is filled in later.
+        # Manifests often use a whitespace-only CA bundle as a placeholder that is filled in later.
         self._target = target_of(replace(config, ca_bundle=config.ca_bundle.strip()))
         accepted = conversion.webhook.conversion_review_versions
         self._version = next((version for version in accepted if version in VERSIONS), "v1")
@@ -97,7 +99,7 @@ class WebhookConverter:
 
 
 class _BadAnswerError(Exception):
-    """The webhook has returned other objects than the server has asked for."""
+    """The conversion webhook returned an invalid response."""
 
 
 def _failed(message: str) -> ApiError:
@@ -105,7 +107,7 @@ def _failed(message: str) -> ApiError:
 
 
 def _pages(objects: Sequence[CustomObject]) -> list[list[msgspec.Raw]]:
-    """The encoded objects in portions, each for one request."""
+    """Encodes the objects and splits them into batches, one per webhook request."""
     spend(_WORK * len(objects))
     pages: list[list[msgspec.Raw]] = []
     room = 0
@@ -131,7 +133,9 @@ class _Response(msgspec.Struct, rename="camel"):
 
 
 class _Review(msgspec.Struct, rename="camel"):
-    """The converted objects stay encoded, because decoding all of them in one call would hold up the event loop."""
+    """A ConversionReview. Its objects stay encoded, because decoding them all in one call would block the
+    event loop.
+    """
 
     api_version: str | None = None
     kind: str | None = None
@@ -164,7 +168,8 @@ def _converted_objects(body: bytes, uid: str, version: str) -> list[msgspec.Raw]
 
 
 def _checked(given: CustomObject, got: msgspec.Raw, wanted: CustomObjects, index: int) -> CustomObject:
-    """Returns the converted object. Of its metadata, only labels and annotations may change.
+    """Decodes and validates a converted object. The only metadata a webhook may change are labels and
+    annotations.
 
     Raises _BadAnswerError.
     """

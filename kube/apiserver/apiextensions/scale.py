@@ -1,4 +1,4 @@
-"""``scale`` of custom resources, whose definitions say where the numbers are.
+"""The ``scale`` subresource of custom resources. The CRD specifies the paths of the replica fields.
 
 Source of the semantics: apiextensions-apiserver's pkg/registry/customresource/etcd.go.
 """
@@ -18,11 +18,11 @@ from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.registry.subresources import ScaleRest, identity_of
 
 _UNSET: Final = -(2**31)
-"""The number of replicas of an object that has none, as upstream passes it to a patch and to admission."""
+"""The sentinel that upstream passes to patches and admission when an object has no replicas field."""
 
 
 def _paths(ctx: Context) -> CustomResourceSubresourceScale:
-    """Those of the requested version."""
+    """Returns the scale field paths of the requested CRD version."""
     row = ctx.resource
     assert isinstance(row, CustomResource)
     assert row.scale is not None
@@ -52,7 +52,7 @@ class CustomScaleRest(ScaleRest):
         return with_body(obj, _with_value(body_of(obj), _steps(ctx), replicas))
 
     def validate(self, ctx: Context, scale: Scale) -> None:
-        """The object with the new number is validated by its own schema."""
+        """Only checks that replicas is set. The updated object is validated against its own schema."""
         if scale.spec.replicas == _UNSET:
             path = quote(_paths(ctx).spec_replicas_path)
             raise bad_request(f"the spec replicas field {path} cannot be empty")
@@ -62,7 +62,7 @@ class CustomScaleRest(ScaleRest):
 
 
 def _steps(ctx: Context) -> list[str]:
-    """The fields that lead to the number of replicas."""
+    """Returns the components of the CRD's specReplicasPath."""
     return _paths(ctx).spec_replicas_path.removeprefix(".").split(".")
 
 

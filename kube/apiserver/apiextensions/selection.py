@@ -1,6 +1,7 @@
-"""Selects objects after their conversion, because a webhook may move the fields that a selector compares.
+"""Applies selectors after conversion, because a webhook may move the fields that a selector matches on.
 
-Source of the semantics: upstream decodes every object into the version of the request before it compares selectors.
+Source of the semantics: upstream decodes every object into the requested version before it evaluates
+selectors.
 """
 
 from collections.abc import Awaitable, Callable
@@ -22,7 +23,7 @@ Filter = Callable[[Any], bool]
 async def selected_list(
     options: ListOptions, matches: Filter, read: Callable[[ListOptions], Awaitable[ListResult]]
 ) -> ListResult:
-    """A list of the objects that match. ``read`` returns converted objects, and does not look at ``matches``."""
+    """Lists the objects that satisfy ``matches``. ``read`` returns converted but unfiltered objects."""
     limit = 0 if options.resource_version == "0" and not options.continue_ else options.limit
     found: list[Entry] = []
     while True:
@@ -30,7 +31,8 @@ async def selected_list(
         at = [index for index, entry in enumerate(result.entries) if matches(entry.object)]
         missing = limit - len(found)
         if limit and len(at) > missing:
-            # Only the storage makes continue tokens, so it reads again up to the last wanted object.
+            # Only the storage can create continue tokens, so repeat the read with a limit that stops at the
+            # last wanted object.
             if not options.continue_:
                 options = replace(options, resource_version=result.resource_version, match="Exact")
             result = await read(replace(options, limit=at[missing - 1] + 1))
@@ -42,8 +44,8 @@ async def selected_list(
 
 
 def selected_event(event: StoredEvent, matches: Filter) -> StoredEvent | None:
-    """The event as a watch with a selector gets it: an object that begins to match is added, and one that no longer
-    matches is deleted. Returns None if the watch gets no event.
+    """Translates an event for a watch with a selector: an object that starts matching is ADDED, and one that
+    stops matching is DELETED. Returns None if the watch should not see the event.
     """
     if event.type == "BOOKMARK":
         return event

@@ -1,6 +1,7 @@
-"""Serves the custom resources of definitions, by adding rows to the resource table.
+"""Serves custom resources by adding them to the resource table.
 
-A definition whose spec or names change is served anew: watches of its objects end, and clients start them again.
+When a CRD's spec or names change, its resources are reinstalled. Their watches are closed, and clients
+reconnect.
 """
 
 from collections.abc import Callable, Mapping
@@ -26,7 +27,7 @@ from kube.base.tasks import TaskOwner
 
 
 class Storages(Protocol):
-    """Makes the storages of resources, and ends them."""
+    """Creates and removes the storage for a resource."""
 
     def storage(self, resource: Resource, fields: Mapping[str, FieldGetter]) -> Storage: ...
 
@@ -37,12 +38,12 @@ class _Served(Struct, frozen=True):
     definition: CustomResourceDefinition
     rows: tuple[CustomResource, ...]
     strategies: tuple[CustomStrategy, ...]
-    """One for each row, or none if no objects can be written."""
+    """One strategy per served version. Empty if objects cannot be written."""
     store: Store
-    """All objects, as they are stored."""
+    """The store of all objects, in the storage version."""
 
     def is_current(self, definition: CustomResourceDefinition) -> bool:
-        """Whether nothing has changed that the rows depend on."""
+        """Returns whether the served resources still match the CRD."""
         mine = self.definition
         return (mine.metadata.uid, mine.spec, mine.status.accepted_names) == (
             definition.metadata.uid,
@@ -52,7 +53,7 @@ class _Served(Struct, frozen=True):
 
 
 class _Unresolvable:
-    """The REST object of resources whose conversion webhook can't be called, because its CA bundle is invalid."""
+    """A REST handler that fails every request. Used when the conversion webhook's CA bundle is invalid."""
 
     def _refuse(self, *_: object, **__: object) -> NoReturn:
         raise internal_error("error resolving resource")
@@ -61,7 +62,9 @@ class _Unresolvable:
 
 
 class Serving:
-    """``converters`` makes the converter of a definition that has a webhook, and ``tasks`` owns conversions."""
+    """Installs and removes custom resources. ``converters`` builds a CRD's webhook converter, and ``tasks``
+    owns the conversion tasks.
+    """
 
     def __init__(
         self,
@@ -77,12 +80,12 @@ class Serving:
         self._served: dict[str, _Served] = {}
 
     def store(self, name: str) -> Store | None:
-        """Returns the registry store of a definition's objects, or None if they are not served."""
+        """Returns the registry store of a CRD's objects, or None if they are not served."""
         served = self._served.get(name)
         return None if served is None else served.store
 
     def put(self, definition: CustomResourceDefinition) -> None:
-        """Serve the objects of a new or changed definition, if its names are accepted."""
+        """Starts serving a new or changed CRD if its names have been accepted."""
         name = definition.metadata.name
         served = self._served.get(name)
         if served is None or not served.is_current(definition):
@@ -94,7 +97,7 @@ class Serving:
             self._end_creation(served)
 
     def _end_creation(self, served: _Served) -> None:
-        """While a definition is being deleted, no objects can be created."""
+        """Rejects the creation of new objects while the CRD is terminating."""
         for strategy, row in zip(served.strategies, served.rows, strict=False):
             if not strategy.is_terminating:
                 strategy.is_terminating = True
@@ -115,7 +118,8 @@ class Serving:
         by_webhook = stored.own_objects.is_converted_by_webhook
         convert = self._converters(definition) if by_webhook else convert_nothing
         table = self._registry.table
-        rows = tuple(row for row in served_rows(definition) if table.get(*row.gvr) is None)  # else built in
+        # Skip built-in resources.
+        rows = tuple(row for row in served_rows(definition) if table.get(*row.gvr) is None)
         strategies = []
         if not is_true(definition, ESTABLISHED) and ca_bundle_complaint(conversion_ca_bundle(definition)):
             rows = tuple(replace(row, is_announced=False) for row in rows)
@@ -133,7 +137,7 @@ class Serving:
 
 
 def _resources(strategy: CustomStrategy, storage: Storage) -> Resources:
-    """The REST objects of one version."""
+    """Builds the REST handlers for one CRD version."""
     store = Store(strategy, storage)
     subresources: dict[str, Any] = {}
     if strategy.resource.subresource("status") is not None:

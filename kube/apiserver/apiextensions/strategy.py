@@ -52,7 +52,7 @@ _STANDARD_FINALIZERS: Final = ("kubernetes", "orphan", "foregroundDeletion")
 
 
 def _with_status_of(obj: CustomObject, other: CustomObject | None) -> CustomObject:
-    """``obj`` with the status of another object, or without one."""
+    """Returns ``obj`` with the status of ``other``, or without a status if ``other`` has no status."""
     body, source = body_of(obj), {} if other is None else body_of(other)
     if "status" in source:
         body["status"] = source["status"]
@@ -64,14 +64,14 @@ def _with_status_of(obj: CustomObject, other: CustomObject | None) -> CustomObje
 
 
 def _newly_repeated(new: JsonTree, old: JsonTree, schema: Schema) -> list[FieldError]:
-    """Repeated elements are no errors if the old object has some too."""
+    """Returns errors for duplicate list elements, unless the old object already had duplicates."""
     found = list(repeated_elements(new, schema))
     return [] if found and any(repeated_elements(old, schema)) else found
 
 
 class CustomStrategy(Strategy):
     is_terminating = False
-    """Whether the definition is being deleted. Then no new objects may be created."""
+    """Whether the CRD is being deleted, in which case new objects are rejected."""
 
     async def allocate(self, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
         if old is None and self.is_terminating:
@@ -98,8 +98,8 @@ class CustomStrategy(Strategy):
 
     @cached_property
     def rules(self) -> "RuleValidator | None":
-        """Returns the rules in CEL, or None if the definition has none."""
-        from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # the compiler, which loads in 20 ms
+        """The validator for the CRD's CEL rules, or None if there are no rules."""
+        from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # the CEL compiler takes 20 ms to load
 
         source = self.objects.source
         return None if source is None else RuleValidator.of(source)
@@ -146,14 +146,14 @@ class CustomStrategy(Strategy):
     def rule_errors(
         self, ctx: Context, new: JsonTree, old: JsonTree | None, errors: Iterable[FieldError]
     ) -> list[FieldError]:
-        """The errors of the rules, which are not checked if the object has other ``errors`` of some types."""
+        """Evaluates the CEL rules. They are skipped if ``errors`` already contains a blocking error."""
         if self.rules is None:
             return []
         if any(error.type in _BLOCKING for error in errors):
             return [_UNCHECKED]
         field = Field(features=ctx.features)
         self.rules.validate(new, old, field)
-        ctx.warn(*field.warnings)  # about parts that have not changed
+        ctx.warn(*field.warnings)  # ratcheted errors in unchanged fields
         return field.errors
 
     def warnings_on_create(self, ctx: Context, obj: Any) -> Sequence[str]:
@@ -165,7 +165,7 @@ class CustomStrategy(Strategy):
 
 class CustomStatusStrategy(StatusStrategy):
     def prepare_for_update(self, ctx: Context, new: Any, old: Any) -> Any:
-        """Only the status changes, and the record of the fields' managers."""
+        """Keeps everything from the old object except status and managedFields."""
         metadata = replace(old.metadata, managed_fields=new.metadata.managed_fields)
         return replace(_with_status_of(old, new), metadata=metadata)
 

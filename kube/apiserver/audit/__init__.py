@@ -1,1 +1,3 @@
-"""The audit log: which user made which request, and what came of it. A policy chooses the requests and the details."""
+"""The audit log records who made each request and its outcome. A policy selects the requests and the level of
+detail.
+"""

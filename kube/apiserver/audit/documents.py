@@ -1,4 +1,6 @@
-"""The objects of requests and responses in audit events. They stay JSON, so that numbers keep their digits."""
+"""Prepares request and response bodies for audit events. They are kept as JSON so that numbers keep their
+precision.
+"""
 
 from contextlib import suppress
 from typing import Any, Final
@@ -18,7 +20,7 @@ def metadata_of(document: bytes) -> dict[str, Any]:
 
 
 def patch_as_json(data: bytes, *, may_be_yaml: bool) -> bytes:
-    """A patch as one line of JSON, or nothing if it can't be read."""
+    """Returns a patch as single-line JSON, or b"" if it cannot be parsed."""
     text = data.decode(errors="replace").encode()
     for convert in (bytes, yaml_to_json) if may_be_yaml else (bytes,):
         with suppress(ValueError, msgspec.DecodeError, RecursionError):
@@ -27,11 +29,11 @@ def patch_as_json(data: bytes, *, may_be_yaml: bool) -> bytes:
 
 
 def without_managed_fields(document: bytes) -> bytes:
-    """An object, a list or a table without the managed fields of its objects. Each object is decoded alone, so that
-    a thread which does this lets the event loop run in between.
+    """Strips managedFields from an object, a list or a table. Objects are decoded one at a time, so that a
+    thread running this does not starve the event loop.
     """
     spend(len(document))
-    if "name" in metadata_of(document):  # a custom object may have items too
+    if "name" in metadata_of(document):  # a single object, even if it has an `items` field
         return without_own_managed_fields(document)
     members = _MEMBERS.decode(document)
     for key in ("items", "rows"):

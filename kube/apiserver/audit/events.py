@@ -1,4 +1,4 @@
-"""The events of the audit log. A request has one for each stage that the policy does not omit.
+"""Builds audit events. A request produces one event for each stage that the policy does not omit.
 
 Source of the semantics: audit.k8s.io/v1 (Event), and k8s.io/apiserver/pkg/audit.
 """
@@ -46,13 +46,15 @@ from kube.client.interface import Patch
 _DECISION: Final = "authorization.k8s.io/decision"
 _USER_AGENT_LENGTH: Final = 1024
 _MOST_PROXIES: Final = 100
-"""Further addresses of X-Forwarded-For are left out, because a header can have hundreds of thousands."""
+"""The maximum number of X-Forwarded-For addresses to log. The header can contain hundreds of thousands."""
 _CLOSED_EARLY: Final = {"metadata": {}, "status": "Success", "message": "Connection closed early"}
 _CONNECTIONS: Final = frozenset({"attach", "exec", "log", "portforward", "proxy"})
 
 
 class Record(Struct):
-    """One request. ``annotations`` are those of admission, with the lowest level that shows them."""
+    """The audit state of one request. ``annotations`` maps each admission annotation to its value and minimum
+    audit level.
+    """
 
     rule: PolicyRule
     event: dict[str, Any]
@@ -63,14 +65,14 @@ class Record(Struct):
     is_patch: bool = False
     is_deprecated: bool = False
     is_decided: bool = False
-    """Whether the request has come as far as its authorization."""
+    """Whether the request has reached authorization."""
 
     @property
     def shows_answer(self) -> bool:
         return self.rule.level == RESPONSE
 
     def sends(self, objects: Objects, obj: Any) -> None:
-        """Note the object of a create or update, which the log shows with its kind and defaults."""
+        """Records the object of a create or update request. It is logged with its kind and defaults."""
         self.sent = lambda: encode(objects.tree(objects.default(obj)))
 
     def sends_patch(self, patch: Patch) -> None:
@@ -78,17 +80,19 @@ class Record(Struct):
         self.is_patch = True
 
     def sends_options(self, options: DeleteOptions) -> None:
-        # The internal version is what upstream's log shows.
+        # Upstream's audit log shows DeleteOptions in the internal version.
         type_meta = {"kind": "DeleteOptions", "apiVersion": "meta.k8s.io/__internal"}
         self.sent = lambda: encode({**parse(encode(options)), **type_meta})
 
     async def shown(self, response: bytes) -> Raw:
-        """The JSON of a response as the event has it."""
+        """Returns the response JSON to include in the audit event."""
         line = response.rstrip()
         return Raw(await offload(without_managed_fields, line) if self.rule.omit_managed_fields else line)
 
     def impersonate(self, user: UserInfo, constraint: str) -> None:
-        """``constraint`` is the verb that allowed it, unless that is the old verb."""
+        """Records impersonation. ``constraint`` is the verb that authorized it, or "" for the legacy
+        `impersonate` verb.
+        """
         self.event["impersonatedUser"] = _user(user)
         if constraint:
             self.event["authenticationMetadata"] = {"impersonationConstraint": constraint}
@@ -96,12 +100,12 @@ class Record(Struct):
 
 
 class Backend(Protocol):
-    """Where the events go. ``name`` is the label of its metrics."""
+    """A destination for audit events. ``name`` is used as its metric label."""
 
     name: str
 
     def write(self, line: bytes) -> None:
-        """Take an event, a JSON document. Raises OSError."""
+        """Writes one JSON-encoded event. Raises OSError."""
 
     async def aclose(self) -> None: ...
 
@@ -143,7 +147,7 @@ class Auditor:
     def unauthenticated(
         self, request: HttpRequest, attributes: Attributes, audit_id: str, answer: HttpResponse
     ) -> None:
-        """Log a request whose user is unknown. It has only this event."""
+        """Logs the single audit event for a request that failed authentication."""
         record = self._record(request, attributes, audit_id)
         if record is not None:
             record.event["responseStatus"] = {"metadata": {}, "code": answer.status}
@@ -185,30 +189,30 @@ class Auditor:
         return Record(rule, event, attributes, {})
 
     def answered(self, record: Record, status: int, document: Struct | Raw | None = None) -> None:
-        """Log a response that is complete. ``document`` is the API object in its body."""
+        """Logs a complete response. ``document`` is the API object in its body."""
         self.started(record, status, document)
         self.ended(record)
 
     def started(self, record: Record, status: int, document: Struct | Raw | None = None) -> None:
-        """Note that the response has begun. Only long-running requests have an event for that."""
+        """Records that the response has started. Only long-running requests log an event at this stage."""
         if annotations := self._annotations(record):
             record.event["annotations"] = annotations
         record.event.setdefault("responseStatus", {"metadata": {}})["code"] = status
-        with suppress(UnicodeEncodeError):  # a caller in this process has sent surrogates, which were refused
+        with suppress(UnicodeEncodeError):  # an in-process caller sent surrogates, which were rejected
             _add_response(record, document)
             _add_request(record)
         if _is_long_running(record.attributes):
             self._write(record, STARTED)
 
     def ended(self, record: Record) -> None:
-        """Log the end of a response."""
+        """Logs the ResponseComplete event."""
         annotations = record.event.get("annotations", {})
         if record.is_deprecated and annotations.get(_DECISION) != "forbid":
             record.event["annotations"] = {**annotations, "k8s.io/deprecated": "true"}
         self._write(record, COMPLETE)
 
     def interrupted(self, record: Record) -> None:
-        """Log a request that was cancelled before it had a response. It may have been carried out."""
+        """Logs a request that was cancelled before its response. The request may still have taken effect."""
         record.event["responseStatus"] = dict(_CLOSED_EARLY)
         self.answered(record, 200)
 
@@ -221,7 +225,7 @@ class Auditor:
             return found
         try:
             verdict = self._authorizer.authorize(record.attributes)
-        except UndecidedError:  # the answer of a webhook is no longer known
+        except UndecidedError:  # the authorization webhook's decision is no longer cached
             return found
         decision = "allow" if verdict.decision is Decision.ALLOW else "forbid"
         return {
@@ -245,27 +249,33 @@ class Auditor:
 
 
 def _is_long_running(attributes: Attributes) -> bool:
-    """Whether the request may last as long as its client wants. Its start is logged even if it is refused."""
+    """Returns whether this is a watch or streaming request. Its ResponseStarted event is logged even if it is
+    rejected.
+    """
     return attributes.resource_request and (
         attributes.verb == "watch" or attributes.subresource in _CONNECTIONS
     )
 
 
 def _source_ips(request: HttpRequest) -> list[str]:
-    """The addresses that proxies have named, which anyone can forge, and last the address of the connection."""
+    """Returns the addresses from proxy headers, which clients can forge, followed by the connection's
+    address.
+    """
     found = _addresses(request.header("X-Forwarded-For").split(",", _MOST_PROXIES)[:_MOST_PROXIES])
     found += [each for each in _addresses([request.header("X-Real-Ip")]) if each not in found]
     return found + [each for each in _addresses([request.remote.partition("%")[0]]) if [each] != found[-1:]]
 
 
 def _addresses(texts: list[str]) -> list[str]:
-    """The valid addresses in Go's notation."""
+    """Returns the valid IP addresses, formatted as Go does."""
     parsed = (parse_ip(text.strip()) for text in texts if text)
     return [str(getattr(each, "ipv4_mapped", None) or each) for each in parsed if each is not None]
 
 
 def _add_request(record: Record) -> None:
-    """Add what the client has sent. The metadata of an object may have the name and namespace that the URL lacks."""
+    """Adds the request body to the event, and fills objectRef from its metadata if the URL has no name or
+    namespace.
+    """
     event, is_shown = record.event, record.rule.level in (REQUEST, RESPONSE)
     if record.sent is None or (record.is_patch and not is_shown):
         return

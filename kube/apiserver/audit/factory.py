@@ -1,4 +1,4 @@
-"""Opens the audit log that the options describe."""
+"""Builds the Auditor and its backends from the audit options."""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING
@@ -22,7 +22,9 @@ def open_log(
     clock: Clock,
     metrics: Metrics,
 ) -> Auditor:
-    """``client`` makes the client for a server that gets the events. Raises OSError if the file can't be opened."""
+    """``client`` returns the HTTP client for the audit webhook. Raises OSError if the log file cannot be
+    opened.
+    """
     backends: list[Backend] = []
     if options.log is not None:
         backends.append(LogFile(options.log, clock))

@@ -1,4 +1,4 @@
-"""The file of the audit log, which is replaced by a new one when it is full. Upstream uses lumberjack."""
+"""The audit log file, with size-based rotation. Upstream uses lumberjack."""
 
 import sys
 from datetime import UTC, datetime
@@ -15,7 +15,9 @@ _DAY: Final = 86400.0
 
 
 class LogOptions(Struct, frozen=True, kw_only=True):
-    """``path`` is a file, or ``-`` for standard output. Sizes are in MB, ages in days; 0 is no limit."""
+    """``path`` is a file, or ``-`` for standard output. Sizes are in MB and ages in days; 0 means no
+    limit.
+    """
 
     path: str
     max_size: int = 100
@@ -24,7 +26,7 @@ class LogOptions(Struct, frozen=True, kw_only=True):
 
 
 class LogFile:
-    """Only the owner can read the file, because it may contain Secrets."""
+    """An audit log file. It is readable only by its owner, because it may contain Secrets."""
 
     name = "log"
 

@@ -11,14 +11,16 @@ if TYPE_CHECKING:
 
 
 class WebhookOptions(Struct, frozen=True, kw_only=True):
-    """``max_wait``: the most seconds for which an event waits for others, so that they are sent together."""
+    """Audit webhook settings. ``max_wait`` is the maximum time in seconds that an event waits for its batch
+    to fill.
+    """
 
     target: "Target"
     max_wait: float = 30.0
 
 
 class AuditOptions(Struct, frozen=True, kw_only=True):
-    """Events go to a file, to a server, or to both."""
+    """Audit settings. Events are sent to a file, a webhook, or both."""
 
     policy: "Policy"
     log: "LogOptions | None" = None

@@ -37,7 +37,7 @@ class GroupResources(Struct, frozen=True, rename="camel"):
 
 
 class PolicyRule(Struct, frozen=True, rename="camel"):
-    """An empty list matches everything."""
+    """An audit policy rule. An empty list field matches everything."""
 
     level: str = ""
     users: tuple[str, ...] = ()
@@ -58,7 +58,7 @@ class Policy(Struct, frozen=True, rename="camel"):
     omit_managed_fields: bool = False
 
     def rule_for(self, attributes: Attributes) -> PolicyRule | None:
-        """Returns the first rule that matches, completed by the settings of the policy, or None if the request is not
+        """Returns the first matching rule merged with the policy-wide settings, or None if the request is not
         logged.
         """
         for rule in self.rules:
@@ -75,7 +75,7 @@ class Policy(Struct, frozen=True, rename="camel"):
 
 
 def read(data: bytes, source: str = "") -> Policy:
-    """The policy in a YAML or JSON file. Raises ConfigurationError."""
+    """Parses an audit policy from YAML or JSON. Raises ConfigurationError."""
     file = ConfigFile(data, source, lenient=True)
     policy = file.decode_kind(Policy, KIND, (API_VERSION,))
     if not policy.rules:

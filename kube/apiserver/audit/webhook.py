@@ -1,4 +1,4 @@
-"""Sends the events of the audit log to a server, in batches that no request waits for.
+"""Sends audit events to a webhook in background batches, without blocking requests.
 
 Source of the semantics: k8s.io/apiserver/plugin/pkg/audit (buffered, webhook); the page "Auditing".
 """
@@ -16,17 +16,17 @@ from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner, ended
 
 MAX_WAITING: Final = 10_000
-"""The most events that wait. Later ones are lost, and the server's log says so."""
+"""The maximum number of queued events. Further events are dropped and an error is logged."""
 MAX_WAITING_BYTES: Final = 64 << 20
-"""The same in bytes, because events can contain whole objects."""
+"""The maximum total size of queued events, which can contain whole objects."""
 MAX_BATCH: Final = 400
 _FLUSH_BYTES: Final = 4 << 20
-"""So many bytes are sent without waiting for a full batch, which might not fit into the queue."""
+"""A partial batch is sent once it reaches this size, because a full batch might not fit in the queue."""
 _SECONDS: Final = 30.0
 _ATTEMPTS: Final = 5
 _BACKOFF: Final = Backoff(initial=10.0, cap=60.0, factor=1.5)
 _LAST_SECONDS: Final = 1.0
-"""The time for the last events when the API server stops."""
+"""The time allowed for flushing the remaining events at shutdown."""
 _HEADERS: Final = (("Content-Type", "application/json"), ("Accept", "application/json"))
 
 
@@ -41,13 +41,13 @@ class EventWebhook:
         self._waiting: list[bytes] = []
         self._bytes = 0
         self._flush = asyncio.Event()
-        """Set if the next batch is full, or if the API server stops."""
+        """Set when the next batch is full or the API server is stopping."""
         self._is_stopping = False
         self._task: asyncio.Task[None] | None = None
         self._log = get_logger(__name__)
 
     def write(self, line: bytes) -> None:
-        """Send an event with the next batch."""
+        """Queues an event for the next batch."""
         if len(self._waiting) == MAX_WAITING or self._bytes + len(line) > MAX_WAITING_BYTES:
             self._log.error("audit event lost", error="audit buffer queue blocked")
             return
@@ -59,7 +59,7 @@ class EventWebhook:
             self._task = self._tasks.start(self._run(), name="send")
 
     async def aclose(self) -> None:
-        """Send the last events, unless that takes too long."""
+        """Flushes the remaining events, giving up after a short timeout."""
         self._is_stopping = True
         self._flush.set()
         if self._task is not None:

@@ -1,4 +1,4 @@
-"""Authentication: finds the user of a request from its certificate or token.
+"""Authentication: identifies the user of a request from its certificate or token.
 
-The user's rights are decided in `kube.apiserver.authorization`.
+Permissions are checked in `kube.apiserver.authorization`.
 """

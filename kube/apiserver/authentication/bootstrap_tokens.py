@@ -1,4 +1,5 @@
-"""Bootstrap tokens, with which new nodes ask for their certificate. They are Secrets in ``kube-system``.
+"""Authenticates bootstrap tokens, which new nodes use to request a certificate. They are stored as Secrets in
+``kube-system``.
 
 Source of the semantics: the page "Authenticating with Bootstrap Tokens", and upstream's authenticator.
 """
@@ -21,7 +22,9 @@ _GROUP: Final = re.compile(r"system:bootstrappers:[a-z0-9:-]{0,255}[a-z0-9]")
 
 
 class BootstrapTokens:
-    """``find`` reads a cache, so that guesses of tokens cost the store nothing."""
+    """Authenticates bootstrap tokens. ``find`` reads from a cache, so guessed tokens put no load on the
+    store.
+    """
 
     def __init__(self, find: Find, clock: Clock) -> None:
         self._find = find
@@ -48,7 +51,7 @@ class BootstrapTokens:
     def _fault(
         self, secret: Secret, data: dict[str, str], token_id: str, token_secret: str, groups: list[str]
     ) -> str:
-        """The reason why the Secret does not accept the token; empty if it does."""
+        """Returns the reason the token is invalid for this Secret, or "" if it is valid."""
         if secret.metadata.deletion_timestamp is not None:
             return "is deleted and awaiting removal"
         if secret.type != TYPE:

@@ -1,4 +1,4 @@
-"""The user that the claims of a token stand for, by the mappings and rules of its issuer's configuration.
+"""Maps the claims of a JWT to a user, using the issuer's configured mappings and validation rules.
 
 Source of the semantics: plugin/pkg/authenticator/token/oidc (getUsername, getGroups, getUID, getExtra).
 """
@@ -17,7 +17,7 @@ from kube.cel.types import DYN, STRING, map_of
 
 CLAIMS: Final = "claims"
 USER: Final = "user"
-"""The variables of expressions."""
+"""The names of the variables available to CEL expressions."""
 
 Claims = Mapping[str, Any]
 
@@ -31,7 +31,7 @@ def compile_expression(source: str, variable: str) -> Program:
 
 
 class ClaimMapper:
-    """Raises InvalidCredentialsError for claims that break a rule or lack a value."""
+    """Maps JWT claims to a user. Raises InvalidCredentialsError if a claim is missing or violates a rule."""
 
     def __init__(self, config: JWTAuthenticator) -> None:
         self._mappings = config.claim_mappings
@@ -101,7 +101,7 @@ def _evaluated(source: str, variable: str, value: Any, what: str) -> Any:
 
 
 def _texts(value: Any, what: str) -> tuple[str, ...]:
-    """A text or a list of texts, without the empty ones."""
+    """Converts a string or a list of strings to a tuple, dropping empty strings."""
     values = value if isinstance(value, list | tuple) else () if value is None else (value,)
     if not all(isinstance(each, str) for each in values):
         why = "expression must return a string or a list of strings"

@@ -1,4 +1,4 @@
-"""AuthenticationConfiguration: the issuers whose tokens are accepted, and the users that their claims stand for.
+"""The AuthenticationConfiguration types: trusted JWT issuers and how their claims map to users.
 
 Source of the semantics: apiserver.config.k8s.io/v1; KEP-3331.
 """
@@ -12,7 +12,7 @@ VERSIONS: Final = tuple(f"apiserver.config.k8s.io/{version}" for version in ("v1
 
 
 class _Settings(Struct, frozen=True, kw_only=True, rename="camel", forbid_unknown_fields=True):
-    """The base of all parts of the file."""
+    """The base class of all sections of the configuration file."""
 
 
 class Issuer(_Settings, frozen=True):
@@ -25,7 +25,9 @@ class Issuer(_Settings, frozen=True):
 
 
 class Mapped(_Settings, frozen=True):
-    """The source of a name or a list of groups in a token: a claim, whose value gets a prefix, or a CEL expression."""
+    """Where a username, UID or group list comes from: a JWT claim with an optional prefix, or a CEL
+    expression.
+    """
 
     claim: str = ""
     prefix: str | None = None
@@ -45,7 +47,7 @@ class ClaimMappings(_Settings, frozen=True):
 
 
 class Rule(_Settings, frozen=True):
-    """A claim must have a value, or an expression must be true."""
+    """A validation rule: either a claim must have a required value, or a CEL expression must be true."""
 
     claim: str = ""
     required_value: str = ""
@@ -65,7 +67,9 @@ class AnonymousCondition(_Settings, frozen=True):
 
 
 class Anonymous(_Settings, frozen=True):
-    """Without conditions, requests without credentials are accepted for every path."""
+    """Anonymous access settings. If enabled without conditions, anonymous requests are accepted for every
+    path.
+    """
 
     enabled: bool = False
     conditions: tuple[AnonymousCondition, ...] = ()
@@ -79,4 +83,4 @@ class AuthenticationConfiguration(_Settings, frozen=True):
     kind: str = KIND
     jwt: tuple[JWTAuthenticator, ...] = ()
     anonymous: Anonymous | None = None
-    """None leaves the decision to the flag ``--anonymous-auth``, which is true by default."""
+    """If None, the ``--anonymous-auth`` flag applies, which defaults to true."""

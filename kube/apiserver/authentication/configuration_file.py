@@ -1,4 +1,6 @@
-"""Reads and validates an AuthenticationConfiguration, in upstream's words (pkg/apis/apiserver/validation)."""
+"""Reads and validates an AuthenticationConfiguration. Error messages match upstream's
+pkg/apis/apiserver/validation.
+"""
 
 from functools import partial
 from typing import Any, Final
@@ -23,8 +25,8 @@ _RESERVED: Final = (".kubernetes.io", ".k8s.io")
 
 
 def read(data: bytes, issuer: str = "", source: str = "") -> authentication.AuthenticationConfiguration:
-    """Read the configuration from the text of a YAML or JSON file. ``issuer`` names the issuer of service account
-    tokens, which the file may not use. Raises ConfigurationError if the file is not valid.
+    """Parses the configuration from YAML or JSON. ``issuer`` is the service account token issuer, which the
+    file must not reuse. Raises ConfigurationError if the file is invalid.
     """
     file = ConfigFile(data, source)
     found = file.decode_kind(
@@ -35,7 +37,7 @@ def read(data: bytes, issuer: str = "", source: str = "") -> authentication.Auth
 
 
 def confirm(configuration: authentication.AuthenticationConfiguration, issuer: str = "") -> None:
-    """Validate a configuration that comes from flags. Raises ConfigurationError with all faults."""
+    """Validates a configuration built from flags. Raises ConfigurationError listing all errors."""
     if errors := errors_of(partial(_validate, issuer), configuration):
         raise ConfigurationError(f"invalid authentication configuration: {aggregate(errors)}")
 
@@ -129,7 +131,7 @@ def _validate_rule(rule: authentication.Rule, field: Field) -> Program | None:
 def _validate_mappings(
     mappings: authentication.ClaimMappings, field: Field, programs: list[Program | None]
 ) -> None:
-    """``programs`` are the rules'."""
+    """Validates claimMappings. ``programs`` holds the compiled claim validation rules."""
     name = _validate_mapped(mappings.username, field.child("username"))
     if not (mappings.username.claim or mappings.username.expression):
         field.child("username").required(_NO_EITHER)

@@ -17,14 +17,14 @@ ALL_AUTHENTICATED: Final = "system:authenticated"
 ALL_UNAUTHENTICATED: Final = "system:unauthenticated"
 ALL_SERVICE_ACCOUNTS: Final = "system:serviceaccounts"
 MASTERS: Final = "system:masters"
-"""Upstream's privileged group, whose members are always allowed."""
+"""Upstream's superuser group, whose members bypass authorization."""
 NODES: Final = "system:nodes"
 MONITORING: Final = "system:monitoring"
 
 ANONYMOUS: Final = "system:anonymous"
 ANONYMOUS_USER: Final = UserInfo(username=ANONYMOUS, groups=(ALL_UNAUTHENTICATED,))
 NODE_REGISTRAR: Final = UserInfo(username="kube-actors:node-registrar", groups=(MASTERS, ALL_AUTHENTICATED))
-"""Creates the Nodes of this process."""
+"""The user that creates the Node objects for this process's nodes."""
 APISERVER: Final = "system:apiserver"
 SCHEDULER: Final = "system:kube-scheduler"
 CONTROLLER_MANAGER: Final = "system:kube-controller-manager"
@@ -33,27 +33,29 @@ PROXY: Final = "system:kube-proxy"
 SERVICE_ACCOUNT_PREFIX: Final = "system:serviceaccount:"
 
 CREDENTIAL_ID: Final = "authentication.kubernetes.io/credential-id"
-"""The key of `extra` for the credential that authenticated the user."""
+"""The `extra` key that identifies the credential used to authenticate."""
 NODE_NAME: Final = "authentication.kubernetes.io/node-name"
-"""The key of `extra` for the node of the pod that has a service account's token."""
+"""The `extra` key that holds the node name of the pod a service account token is bound to."""
 
 
 class Credentials(Struct, frozen=True):
-    """The credentials of one request. `certificate` is the peer's, DER, already verified."""
+    """The credentials of one request. `certificate` is the already verified client certificate, in DER
+    format.
+    """
 
     certificate: bytes | None = None
     authorization: str = ""
     """The Authorization header, or empty."""
     path: str = ""
-    """The request's, which decides whether it may be anonymous."""
+    """The request path, which determines whether anonymous access is allowed."""
     warnings: list[str] = field(default_factory=list)
-    """Gets warnings for the client."""
+    """Authenticators append warnings for the client to this list."""
     headers: "CIMultiDict[str] | None" = None
-    """Those of the request, in which a proxy may name the user."""
+    """The request headers, in which an authenticating proxy may identify the user."""
 
     @property
     def bearer_token(self) -> str:
-        """The token of a `Bearer` header, or empty. It ends at the next blank."""
+        """The token from a `Bearer` header, up to the first space. Empty if there is no such header."""
         scheme, _, rest = self.authorization.strip().partition(" ")
         return rest.partition(" ")[0] if scheme.lower() == "bearer" else ""
 
@@ -65,16 +67,16 @@ class Credentials(Struct, frozen=True):
 
 
 class InvalidCredentialsError(Exception):
-    """The credentials are of the authenticator's kind, but not valid. The text is only for the log, and for token
-    reviews.
+    """The authenticator recognized the credentials but they are invalid. The message only appears in logs and
+    TokenReviews.
     """
 
 
 class Authenticator(Protocol):
     async def authenticate(self, credentials: Credentials) -> UserInfo | None:
-        """The user, or None if the request has no credentials for this authenticator.
+        """Returns the user, or None if the request has no credentials for this authenticator.
 
-        Raises InvalidCredentialsError. The group `system:authenticated` may be missing.
+        Raises InvalidCredentialsError. The result need not include the `system:authenticated` group.
         """
         ...
 
@@ -89,19 +91,19 @@ class TokenUser(Struct, frozen=True):
     user: UserInfo
     audiences: tuple[str, ...] | None = None
     warning: str = ""
-    """Why the client should use another token."""
+    """A warning for the client, explaining why it should switch to another kind of token."""
 
 
 class TokenAuthenticator(Protocol):
     async def authenticate_token(self, token: str, audiences: tuple[str, ...]) -> TokenUser | None:
-        """Returns None for a token of another authenticator. Raises InvalidCredentialsError if the token is not
-        valid, or valid for none of the audiences.
+        """Returns None if the token is not meant for this authenticator. Raises InvalidCredentialsError if
+        the token is invalid or matches none of the audiences.
         """
         ...
 
 
 def loopback() -> UserInfo:
-    """The user as which the API server calls its own API."""
+    """Returns the user that the API server uses to call its own API."""
     return UserInfo(username=APISERVER, groups=(MASTERS, ALL_AUTHENTICATED))
 
 
@@ -112,7 +114,7 @@ def with_authenticated_group(user: UserInfo) -> UserInfo:
 
 
 def component_user(name: str) -> UserInfo:
-    """The user of the scheduler, for example, which has the rights of its role."""
+    """Returns the user for a component such as the scheduler. Its permissions come from RBAC."""
     return UserInfo(username=name, groups=(ALL_AUTHENTICATED,))
 
 

@@ -1,7 +1,7 @@
-"""JSON Web Tokens: signs them, verifies their signatures, and describes keys for others that verify them.
+"""Signs and verifies JSON Web Tokens, and converts public keys to and from JSON Web Keys.
 
-Source of the semantics: RFC 7515 (the compact form), RFC 7517 and 7518 (keys and algorithms); the ids of keys
-are upstream's (pkg/serviceaccount/jwt.go).
+Source of the semantics: RFC 7515 (compact serialization), RFC 7517 and 7518 (keys and algorithms). Key IDs
+follow upstream's pkg/serviceaccount/jwt.go.
 """
 
 from base64 import b64decode, urlsafe_b64encode
@@ -31,7 +31,7 @@ _CURVES: Final = {
     "secp384r1": ("P-384", "ES384"),
     "secp521r1": ("P-521", "ES512"),
 }
-"""The names of the curve and of its only algorithm."""
+"""Maps each curve to its JWK name and its signing algorithm."""
 _CURVES_BY_NAME: Final = {"P-256": ec.SECP256R1(), "P-384": ec.SECP384R1(), "P-521": ec.SECP521R1()}
 ALGORITHMS: Final = ("RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "PS256", "PS384", "PS512")
 
@@ -46,7 +46,7 @@ class Header(Struct, frozen=True):
 
 
 class Token(Struct, frozen=True):
-    """A token whose signature nothing has verified yet. ``payload`` are its claims in JSON."""
+    """A parsed JWT whose signature has not been verified yet. ``payload`` holds its claims as JSON."""
 
     header: Header
     payload: bytes
@@ -58,7 +58,7 @@ _header: Final = msgspec.json.Decoder(Header)
 
 
 def parse(text: str) -> Token | None:
-    """Returns None if the text is not a JSON Web Token."""
+    """Parses a JWT without verifying it. Returns None if the string is not a JWT."""
     parts = text.split(".", 3)
     if len(parts) != 3:
         return None
@@ -70,7 +70,7 @@ def parse(text: str) -> Token | None:
 
 
 class VerifyingKey:
-    """A public key. ``key_id`` is by default the digest of the key, as upstream has it."""
+    """A public key. As upstream, ``key_id`` defaults to the SHA-256 digest of the key."""
 
     def __init__(self, key: AnyPublicKey, key_id: str = "") -> None:
         self.key = key
@@ -96,7 +96,7 @@ class VerifyingKey:
             raise SignatureError("go-jose/go-jose: error in cryptographic primitive") from None
 
     def document(self) -> dict[str, str]:
-        """The key as a JSON Web Key."""
+        """Returns the key as a JSON Web Key."""
         about = {"use": "sig", "kty": "RSA", "kid": self.key_id, "alg": self.algorithm}
         if isinstance(self.key, rsa.RSAPublicKey):
             numbers = self.key.public_numbers()
@@ -107,7 +107,9 @@ class VerifyingKey:
 
 
 def keys_of(documents: Iterable[Mapping[str, Any]]) -> Iterator[VerifyingKey]:
-    """The keys for signatures in a JSON Web Key Set. Other kinds are left out. Raises ValueError."""
+    """Yields the RSA and EC signing keys of a JSON Web Key Set and skips all other keys. Raises
+    ValueError.
+    """
     for document in documents:
         if document.get("use") == "enc":
             continue
@@ -131,16 +133,16 @@ class SigningKey:
     """A private key, RSA or ECDSA."""
 
     def __init__(self, pem: bytes) -> None:
-        """Raises ValueError for another kind of key."""
+        """Raises ValueError if the key is neither RSA nor ECDSA."""
         key = load_pem_private_key(pem, password=None)
         if not isinstance(key, rsa.RSAPrivateKey | ec.EllipticCurvePrivateKey):
-            raise ValueError("the key is neither an RSA nor an ECDSA key")  # noqa: TRY004  # the file's fault
+            raise ValueError("the key is neither an RSA nor an ECDSA key")  # noqa: TRY004  # bad file content, not a caller's type error
         self._key = key
         self.public = VerifyingKey(key.public_key())
         self._header = _encode(_json({"alg": self.public.algorithm, "kid": self.public.key_id}))
 
     def sign(self, claims: Any) -> str:
-        """The token with these claims, a mapping or a Struct."""
+        """Returns a signed JWT. ``claims`` is a mapping or a Struct."""
         signed = f"{self._header}.{_encode(_json(claims))}"
         return f"{signed}.{_encode(self._signature(signed.encode()))}"
 
@@ -156,7 +158,7 @@ class SigningKey:
 
 
 def verify(token: Token, keys: Iterable[VerifyingKey]) -> None:
-    """Check the signature with all keys that the token may be signed with. Raises SignatureError."""
+    """Verifies the signature against every key that matches the token's key ID. Raises SignatureError."""
     key_id = token.header.kid
     problem = SignatureError("invalid signature, no keys found")
     for key in keys:

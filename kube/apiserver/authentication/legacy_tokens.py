@@ -1,7 +1,7 @@
-"""The tokens in Secrets of type ``kubernetes.io/service-account-token``. They don't expire, and end with their
-Secret.
+"""Legacy tokens stored in ``kubernetes.io/service-account-token`` Secrets. They stay valid until the Secret
+is deleted.
 
-Source of the semantics: pkg/serviceaccount/legacy.go; KEP-2799 (the label with the last use).
+Source of the semantics: pkg/serviceaccount/legacy.go; KEP-2799 (the last-used label).
 """
 
 import hmac
@@ -52,7 +52,9 @@ def legacy_token(key: SigningKey, account: ServiceAccount, secret: str) -> str:
 
 
 class LegacyTokens:
-    """``note_use`` labels a Secret with the day of its last use."""
+    """Authenticates Secret-based service account tokens. ``note_use`` labels a Secret with the date of its
+    last use.
+    """
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""Tokens of OpenID Connect providers. The keys of a provider are read when its first token arrives.
+"""Authenticates OpenID Connect tokens. A provider's keys are fetched when its first token arrives.
 
 Source of the semantics: plugin/pkg/authenticator/token/oidc, and OpenID Connect Discovery 1.0.
 """
@@ -25,12 +25,14 @@ from kube.base.clock import Clock
 
 WELL_KNOWN: Final = "/.well-known/openid-configuration"
 _SECONDS: Final = 30.0
-"""The longest time that a provider may take for an answer."""
+"""The timeout for requests to a provider."""
 _PAUSE: Final = 10.0
 _READS: Final = 5
-"""Within a pause the keys are read once for each key id, and this often in all, so that forged tokens cause few reads."""
+"""The maximum number of key fetches (one per key ID) in each ``_PAUSE`` interval, so that forged tokens
+cannot flood the provider.
+"""
 _GOOGLE: Final = "accounts.google.com"
-"""The one issuer whose tokens may name it without a scheme."""
+"""The only issuer whose `iss` claim may omit the URL scheme."""
 _LEEWAY: Final = 60.0
 _CACHE_SIZE: Final = 1024
 
@@ -55,7 +57,7 @@ class _Source(Struct):
 
 
 class _Distributed(Struct):
-    """Claims that other servers have (OpenID Connect Core 1.0, 5.6.2)."""
+    """Distributed claims, which must be fetched from other servers (OpenID Connect Core 1.0, 5.6.2)."""
 
     names: dict[str, str] = msgspec.field(name="_claim_names")
     sources: dict[str, _Source] = msgspec.field(name="_claim_sources")
@@ -66,7 +68,7 @@ Get = Callable[[str], Awaitable[bytes]]
 
 
 class ProviderKeys:
-    """The keys of one issuer, which are read again when none of them has signed a token."""
+    """The cached signing keys of one issuer. They are refetched when a token matches no cached key."""
 
     def __init__(self, issuer: str, discovery_url: str, get: Get, clock: Clock) -> None:
         self._issuer = issuer
@@ -168,7 +170,7 @@ class OpenIDTokens:
                 f"verify token: oidc: expected audience in {expected} got {quote_all(map(str, audiences))}"
             )
         try:
-            times = msgspec.convert(claims, _Times, strict=False)  # some providers put numbers in quotes
+            times = msgspec.convert(claims, _Times, strict=False)  # some providers send numbers as strings
         except msgspec.ValidationError as error:
             raise _refused(f"verify token: oidc: failed to unmarshal claims: {error}") from None
         if not now <= (times.exp or 0):
@@ -177,7 +179,9 @@ class OpenIDTokens:
             raise _refused("verify token: oidc: current time before the nbf (not before) time")
 
     async def _distributed_groups(self, claims: Claims) -> Claims:
-        """The claim with the groups, if a verified token names a server that has it in a token of its own."""
+        """Resolves a distributed groups claim by fetching and verifying a token from the endpoint that
+        ``claims`` names.
+        """
         try:
             listed = msgspec.convert(claims, _Distributed)
             if self._groups not in listed.names:
@@ -215,7 +219,7 @@ class OpenIDTokens:
 
 
 def _parse(text: str) -> tuple[jwt.Token | None, Claims]:
-    """Return a JWT and its claims, unverified. For any other text, return None in place of the token."""
+    """Returns a JWT and its unverified claims. The token is None if the string is not a JWT."""
     token = jwt.parse(text)
     try:
         return token, {} if token is None else msgspec.json.decode(token.payload, type=dict[str, Any])

@@ -1,4 +1,4 @@
-"""The settings of authentication, which are flags of kube-apiserver."""
+"""Authentication settings, which correspond to kube-apiserver flags."""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING
@@ -16,34 +16,40 @@ if TYPE_CHECKING:
 
 
 class AuthenticationOptions(Struct, frozen=True, kw_only=True):
-    """Which credentials the API server accepts, as kube-apiserver's flags set it."""
+    """Configures which credentials the API server accepts, like the corresponding kube-apiserver flags."""
 
     client_ca: bytes = b""
-    """Additional CAs, as PEM. The API server accepts client certificates that they have signed."""
+    """Additional CAs, in PEM format, whose client certificates the API server accepts."""
     service_account_issuer: str = DEFAULT_ISSUER
     signing_key: SigningKey | None = None
-    """Signs the tokens of service accounts. By default the cluster makes a key and keeps it in its store."""
+    """The key that signs service account tokens. By default the cluster generates one and keeps it in its
+    store.
+    """
     other_keys: tuple[VerifyingKey, ...] = ()
-    """Verify tokens that were signed with other keys, for example before the signing key was replaced."""
+    """Additional keys for verifying service account tokens, such as the previous key after a rotation."""
     max_token_seconds: int = 0
-    """The longest time for which a service account's token is valid; 0 for any."""
+    """The maximum lifetime of a service account token, or 0 for no limit."""
     api_audiences: tuple[str, ...] = ()
-    """A token must be for one of these audiences. By default they are the issuers."""
+    """A token must be valid for one of these audiences. Defaults to the service account issuers."""
     configuration: AuthenticationConfiguration = AuthenticationConfiguration()
-    """The other issuers whose tokens are accepted, and whether anonymous requests are."""
+    """Configures external JWT issuers and anonymous access."""
     changes: "Callable[[], AuthenticationConfiguration | None] | None" = None
-    """Returns the configuration again when its file has changed. Raises ConfigurationError, OSError."""
+    """Returns the reloaded configuration if its file has changed. Raises ConfigurationError or OSError."""
     webhook: "ReviewWebhook | None" = None
-    """Is asked about tokens that this server can't verify itself."""
+    """The TokenReview webhook for tokens that this server cannot verify itself."""
     webhook_seconds: float = 120.0
-    """How long the webhook's answers are kept."""
+    """How long the webhook's responses are cached."""
     oidc_signing_algorithms: tuple[str, ...] = ALGORITHMS
     other_issuers: tuple[str, ...] = ()
-    """Service account tokens of these issuers are accepted too."""
+    """Additional issuers whose service account tokens are accepted."""
     request_header: RequestHeader | None = None
-    """The proxies that may name users in headers. Extension servers are told to trust the same ones."""
+    """The authenticating proxies that may identify users in headers. Extension servers are configured to
+    trust the same proxies.
+    """
     proxy_client: tuple[bytes, bytes] | None = None
-    """The certificate and key that extension servers see, PEM. By default the cluster issues them."""
+    """The client certificate and key, in PEM format, presented to extension servers. By default the cluster
+    issues them.
+    """
 
     def __post_init__(self) -> None:
         require_sync("changes", self.changes)

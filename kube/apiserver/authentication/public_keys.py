@@ -11,7 +11,9 @@ from kube.base.wire.pem import BLOCK, blocks
 
 
 def public_keys(pem: bytes) -> tuple[VerifyingKey, ...]:
-    """All RSA and ECDSA keys of a file. Raises ValueError if it has none, or a damaged one."""
+    """Returns all RSA and ECDSA public keys in a PEM file. Raises ValueError if there are no keys or a key is
+    malformed.
+    """
     keys = (_public_key(block[1], block[0]) for block in BLOCK.finditer(blocks(pem)))
     found = tuple(
         VerifyingKey(key) for key in keys if isinstance(key, rsa.RSAPublicKey | ec.EllipticCurvePublicKey)
@@ -22,7 +24,7 @@ def public_keys(pem: bytes) -> tuple[VerifyingKey, ...]:
 
 
 def _public_key(kind: bytes, pem: bytes) -> Any:
-    """Returns None for other kinds of blocks."""
+    """Returns the public key of a PEM block, or None if the block is not a certificate or key."""
     if kind == b"CERTIFICATE":
         return load_pem_x509_certificate(pem).public_key()
     if kind.endswith(b"PRIVATE KEY"):

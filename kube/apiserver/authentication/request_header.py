@@ -1,4 +1,4 @@
-"""Authenticating proxies: a client with a certificate of their CA names the user in headers.
+"""Authenticating proxies: a client with a front-proxy certificate identifies the user in request headers.
 
 Source of the semantics: k8s.io/apiserver/pkg/authentication/request/headerrequest.
 """
@@ -21,7 +21,9 @@ _CACHE_SIZE: Final = 1024
 
 
 class RequestHeader(Struct, frozen=True, kw_only=True):
-    """The flags ``--requestheader-*``. The defaults are kubeadm's. Without ``allowed_names`` any common name is allowed."""
+    """The ``--requestheader-*`` flags, with kubeadm's defaults. If ``allowed_names`` is empty, any common
+    name is allowed.
+    """
 
     client_ca: bytes
     allowed_names: tuple[str, ...] = ("front-proxy-client",)
@@ -32,10 +34,10 @@ class RequestHeader(Struct, frozen=True, kw_only=True):
 
 
 class ProxyAuthenticator:
-    """Takes the place of ``certificates`` on a server that also trusts proxies.
+    """Wraps the client certificate authenticator on a server that also trusts authenticating proxies.
 
-    The handshake accepts the CAs of users and of proxies alike, and does not tell which one has signed. So a certificate
-    counts for a role only if one of that role's CAs has signed it directly.
+    The TLS handshake accepts both the client CAs and the proxy CAs, and does not report which CA signed. A
+    certificate therefore counts as a user or a proxy only if a CA of that kind signed it directly.
     """
 
     def __init__(self, options: RequestHeader, certificates: Authenticator, client_ca: bytes) -> None:
@@ -46,7 +48,7 @@ class ProxyAuthenticator:
 
     async def authenticate(self, credentials: Credentials) -> UserInfo | None:
         named = None if credentials.headers is None else self._take_user(credentials.headers)
-        owner = await self._certificates.authenticate(credentials)  # it checks the period of validity
+        owner = await self._certificates.authenticate(credentials)  # also checks the validity period
         if (der := credentials.certificate) is None:
             return None
         if (roles := self._roles.get(der)) is None:
@@ -63,9 +65,10 @@ class ProxyAuthenticator:
         return owner
 
     def _take_user(self, headers: "CIMultiDict[str]") -> UserInfo | None:
-        """Return the user that the headers name, and remove them from the request.
+        """Returns the user identified by the proxy headers, and removes those headers from the request.
 
-        They are removed even if the client is not a trusted proxy, because extension servers would trust them.
+        The headers are removed even if the client is not a trusted proxy, because extension servers would
+        trust them.
         """
         options = self._options
         name, uid = _first(headers, options.username_headers), _first(headers, options.uid_headers)

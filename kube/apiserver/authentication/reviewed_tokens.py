@@ -1,4 +1,6 @@
-"""Authenticates the requests to a component's own server by bearer tokens, which only the API server can check."""
+"""Authenticates requests to a component's own HTTP server by delegating bearer token checks to the API
+server.
+"""
 
 from collections.abc import Awaitable, Callable
 
@@ -8,11 +10,13 @@ from kube.apiserver.authentication.interface import Credentials, InvalidCredenti
 
 class ReviewedTokens:
     def __init__(self, review: Callable[[str], Awaitable[UserInfo | None]]) -> None:
-        """``review`` asks the API server for the user of a token, and returns None if the token is not valid."""
+        """``review`` sends a TokenReview to the API server and returns the user, or None if the token is
+        invalid.
+        """
         self._review = review
 
     async def authenticate(self, credentials: Credentials) -> UserInfo | None:
-        """Raises ApiError if the API server does not answer."""
+        """Raises ApiError if the API server does not respond."""
         if not (token := credentials.bearer_token):
             return None
         user = await self._review(token)

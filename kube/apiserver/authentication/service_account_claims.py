@@ -1,4 +1,4 @@
-"""The claims of service accounts' tokens, and the issuer that signs them.
+"""The claims of service account tokens, and the issuer that signs them.
 
 Source of the semantics: pkg/serviceaccount/claims.go; KEP-1205 (bound tokens), KEP-4193 (node and credential id).
 """
@@ -12,9 +12,11 @@ from kube.apiserver.authentication.interface import service_account_username
 from kube.apiserver.authentication.jwt import SigningKey, VerifyingKey
 
 DEFAULT_ISSUER: Final = "https://kubernetes.default.svc.cluster.local"
-"""kubeadm's."""
+"""The default issuer that kubeadm configures."""
 POD_SECONDS: Final = 3607
-"""The lifetime of the tokens in the volumes that admission adds to pods. It identifies these tokens."""
+"""The lifetime of the projected tokens that admission mounts into pods. This exact value identifies those
+tokens.
+"""
 
 
 class Reference(Struct, frozen=True, omit_defaults=True):
@@ -27,14 +29,16 @@ class Reference(Struct, frozen=True, omit_defaults=True):
 
 
 class Binding(Struct, frozen=True, omit_defaults=True, kw_only=True):
-    """The private claims, under ``kubernetes.io``: the account, and the objects without which the token ends."""
+    """The private ``kubernetes.io`` claims: the service account and the objects that the token is bound
+    to.
+    """
 
     namespace: str = ""
     serviceaccount: Reference = Reference()
     pod: Reference | None = None
     secret: Reference | None = None
     node: Reference | None = None
-    """For a pod's token the pod's node, which is only information."""
+    """The bound node. In a pod-bound token this is the pod's node and is only informational."""
     warnafter: float | None = None
 
 
@@ -50,8 +54,9 @@ class Claims(Struct, frozen=True, kw_only=True):
 
 
 class TokenIssuer:
-    """Signs tokens. ``audiences`` are the API server's, for tokens that ask for none. Tokens that were signed with
-    ``other_keys`` are valid too. ``max_seconds``: the longest time for which a token is valid; 0 for any.
+    """Signs service account tokens. ``audiences`` is the default for token requests that specify no audience.
+    ``other_keys`` are also accepted for verification. ``max_seconds`` is the maximum token lifetime, or 0 for
+    no limit.
     """
 
     def __init__(
@@ -73,7 +78,7 @@ class TokenIssuer:
     def issue(
         self, binding: Binding, audiences: tuple[str, ...], now: float, seconds: int, token_id: str
     ) -> str:
-        """A token for the binding's account that is valid for so many seconds."""
+        """Returns a signed token for the binding's service account that expires after ``seconds``."""
         return self.key.sign(
             {
                 "iss": self.issuer,

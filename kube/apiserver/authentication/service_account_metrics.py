@@ -1,10 +1,10 @@
-"""Upstream's metrics of service accounts' tokens (pkg/serviceaccount/metrics.go)."""
+"""The service account token metrics defined upstream in pkg/serviceaccount/metrics.go."""
 
 from kube.base.metrics import Counter, Metrics
 
 
 class TokenMetrics:
-    """Counters of the tokens that clients have used."""
+    """Counts the uses of each kind of service account token."""
 
     def __init__(self, metrics: Metrics) -> None:
         def counter(name: str, help_: str) -> Counter:

@@ -1,4 +1,4 @@
-"""Finds the users of service accounts' tokens, while the account and the objects that a token is bound to exist.
+"""Authenticates service account tokens. A token is only valid while its account and bound objects exist.
 
 Source of the semantics: pkg/serviceaccount (claims.go, jwt.go).
 """
@@ -30,12 +30,12 @@ POD_UID: Final = "authentication.kubernetes.io/pod-uid"
 NODE_UID: Final = "authentication.kubernetes.io/node-uid"
 
 _LEEWAY: Final = 60.0
-"""The allowed difference of clocks, in seconds."""
+"""The allowed clock skew, in seconds."""
 _CACHE_SIZE: Final = 4096
-"""Tokens whose verified claims are kept, since a verification takes 100 µs and clients repeat their tokens."""
+"""The number of verified tokens to cache. Verification takes 100 µs, and clients reuse their tokens."""
 
 Find = Callable[[str, str, str], Awaitable[Any]]
-"""Returns the object of a plural of the core group, a namespace and a name, or None."""
+"""Looks up a core API object by resource, namespace and name. Returns None if it does not exist."""
 
 
 class _Issued(Protocol):
@@ -47,7 +47,7 @@ C = TypeVar("C", bound=_Issued)
 
 
 class VerifiedClaims(Generic[C]):
-    """The claims of one issuer's tokens, decoded to a type after their signature is verified."""
+    """Verifies the tokens of one issuer, and decodes and caches their claims."""
 
     def __init__(self, issuer: str, keys: Sequence[jwt.VerifyingKey], claims: type[C]) -> None:
         self._issuer = issuer
@@ -56,8 +56,8 @@ class VerifiedClaims(Generic[C]):
         self._known: LruCache[str, C] = LruCache(_CACHE_SIZE, 8 << 20)
 
     def of(self, token: str) -> C | None:
-        """Returns the claims of the token, or None if it names another issuer. Raises InvalidCredentialsError if it was
-        signed with another key.
+        """Returns the token's claims, or None if it is from another issuer. Raises InvalidCredentialsError if
+        the signature is invalid.
         """
         known = self._known.get(token)
         if known is not None:
@@ -80,12 +80,12 @@ class VerifiedClaims(Generic[C]):
 
 
 class ServiceAccountTokens:
-    """Authenticates the tokens of an issuer. Objects are looked up for every request."""
+    """Authenticates one issuer's service account tokens. Bound objects are looked up on every request."""
 
     def __init__(
         self, issuer: TokenIssuer, find: Find, clock: Clock, metrics: TokenMetrics, name: str = ""
     ) -> None:
-        """``name`` is another name under which the issuer has signed tokens."""
+        """``name`` overrides the expected `iss` claim, for tokens signed under another issuer name."""
         self._claims = VerifiedClaims(name or issuer.issuer, issuer.keys, Claims)
         self._find = find
         self._metrics = metrics
@@ -131,14 +131,14 @@ class ServiceAccountTokens:
 
 
 def _bound_objects(binding: Binding) -> Mapping[str, Reference]:
-    """The objects that must exist, by kind."""
+    """Returns the objects that must exist for the token to be valid, keyed by kind."""
     node = binding.node if binding.pod is None else None
     bound = {"secret": binding.secret, "pod": binding.pod, "node": node}
     return {kind: reference for kind, reference in bound.items() if reference is not None}
 
 
 def _is_gone(obj: Any, now: float) -> bool:
-    """Whether the object's grace period has passed."""
+    """Returns whether the object's deletion grace period has passed."""
     deleted = obj.metadata.deletion_timestamp
     return deleted is not None and to_seconds(deleted) < now - _LEEWAY
 

@@ -1,6 +1,7 @@
-"""Reads the file of ``--token-auth-file``: lines of ``token,user,uid,"group1,group2"``. Pure.
+"""Parses the ``--token-auth-file`` format: lines of ``token,user,uid,"group1,group2"``. Does no I/O.
 
-Semantics: k8s.io/apiserver/pkg/authentication/token/tokenfile, and files as spreadsheets save them. No message has a token.
+Follows k8s.io/apiserver/pkg/authentication/token/tokenfile, and also accepts CSV as exported by spreadsheets.
+Error messages never contain a token.
 """
 
 import csv
@@ -15,7 +16,7 @@ _COLUMNS: Final = ("token", "user", "uid")
 
 class TokenFile(NamedTuple):
     users: dict[str, UserInfo]
-    """By token."""
+    """Maps each token to its user."""
     warnings: tuple[str, ...]
 
 
@@ -42,7 +43,7 @@ def read(data: bytes, source: str) -> TokenFile:
 
 
 def _doubts(row: list[str], *, is_repeated: bool) -> list[tuple[str, str]]:
-    """The columns of a valid line that are probably meant otherwise."""
+    """Returns (column, warning) pairs for likely mistakes in a valid line."""
     checks = (
         (is_repeated, "token", "an earlier line has it too, and this one counts"),
         (row[0].startswith("#"), "token", "the # is part of it: delete the line to withdraw the token"),
@@ -52,7 +53,9 @@ def _doubts(row: list[str], *, is_repeated: bool) -> list[tuple[str, str]]:
 
 
 def _rows(text: str, source: str) -> list[tuple[int, list[str]]]:
-    """The lines that are neither blank nor a comment. Another separator than the comma has to fit all of them."""
+    """Returns the CSV rows, skipping blank lines and comments. A semicolon or tab is used as the separator
+    only if it works for every row.
+    """
     for separator in ";\t,":
         reader = csv.reader(io.StringIO(text), delimiter=separator, skipinitialspace=True)
         try:
@@ -70,5 +73,5 @@ def _rows(text: str, source: str) -> list[tuple[int, list[str]]]:
 
 
 def _is_remark(row: list[str]) -> bool:
-    """Whether the row is a comment, or the line with which Excel names the separator."""
+    """Returns whether the row is a comment or Excel's `sep=` line."""
     return row[0].startswith(("#", "sep=")) and len(row) < len(_COLUMNS)

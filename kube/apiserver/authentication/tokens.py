@@ -1,4 +1,4 @@
-"""Bearer tokens: the Authorization header, and the static tokens of a server's configuration."""
+"""Authenticates bearer tokens from the Authorization header, including statically configured tokens."""
 
 from collections.abc import Mapping
 from hashlib import blake2s
@@ -15,9 +15,9 @@ from kube.apiserver.authentication.interface import (
 
 
 class BearerAuthenticator:
-    """Tries all token authenticators with the token of the Authorization header.
+    """Passes the token from the Authorization header to each token authenticator in turn.
 
-    `audiences` are the API server's own: a token must be valid for one of them.
+    `audiences` are the API server's audiences. A token must be valid for at least one of them.
     """
 
     def __init__(self, *tokens: TokenAuthenticator, audiences: tuple[str, ...] = ()) -> None:
@@ -52,13 +52,13 @@ class BearerAuthenticator:
 
 
 class StaticTokens:
-    """The tokens of the server's configuration.
+    """Authenticates the tokens listed in the server's configuration.
 
-    Only their digests are kept and compared. So the time of an answer reveals nothing about a token.
+    Only token digests are stored and compared, so response timing reveals nothing about a token.
     """
 
     def __init__(self, users: Mapping[str, UserInfo]) -> None:
-        """`users` by token. Raises ValueError for an empty token."""
+        """`users` maps each token to its user. Raises ValueError for an empty token."""
         if "" in users:
             raise ValueError("a bearer token cannot be empty")
         self._users = {

@@ -1,4 +1,4 @@
-"""All authenticators of a server as one. The first that accepts a request determines its user."""
+"""Chains the server's authenticators. The first to accept a request determines its user."""
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError, unauthorized
@@ -14,10 +14,10 @@ from kube.base.logging import get_logger
 
 
 class RequestAuthenticator:
-    """Tries the authenticators in upstream's order, also after one has refused the credentials.
+    """Tries the authenticators in upstream's order, continuing even if one rejects the credentials.
 
-    A request with credentials that none accepts is refused. A request without credentials is anonymous, if the
-    configuration allows that.
+    A request is rejected if no authenticator accepts its credentials. A request without credentials is
+    anonymous, if the configuration allows it.
     """
 
     def __init__(self, *authenticators: Authenticator, anonymous: Anonymous = ANYONE) -> None:
@@ -27,7 +27,7 @@ class RequestAuthenticator:
         self._log = get_logger(__name__)
 
     async def authenticate(self, credentials: Credentials) -> UserInfo:
-        """Raises ApiError 401. The reason is only in the log."""
+        """Raises ApiError 401 on failure. The reason is logged but not sent to the client."""
         complaints: list[str] = []
         for authenticator in self._authenticators:
             try:

@@ -1,4 +1,4 @@
-"""Tokens that another server verifies. Its answers are kept for a while.
+"""Authenticates tokens through a TokenReview webhook and caches the responses.
 
 Source of the semantics: the page "Authenticating", section "Webhook Token Authentication".
 """
@@ -21,13 +21,16 @@ _CACHE_SIZE: Final = 4096
 
 
 class WebhookTokens:
-    """``seconds`` is the time that answers are kept, also those that don't know a token. Errors are not kept."""
+    """A webhook token authenticator. Responses, including rejections, are cached for ``seconds``. Errors are
+    not cached.
+    """
 
     def __init__(self, reviewer: Reviewer, seconds: float, clock: Clock) -> None:
         self._reviewer = reviewer
         self._seconds = seconds
         self._clock = clock
-        # The keys are hashes, because everyone can send long tokens, and valid ones should not stay in memory.
+        # Cache keys are hashes, because anyone can send very long tokens, and valid tokens should not stay in
+        # memory.
         self._known: LruCache[bytes, tuple[float, TokenUser | None]] = LruCache(_CACHE_SIZE)
 
     async def authenticate_token(self, token: str, audiences: tuple[str, ...]) -> TokenUser | None:
@@ -40,7 +43,7 @@ class WebhookTokens:
         return user
 
     async def _ask(self, token: str, audiences: tuple[str, ...]) -> TokenUser | None:
-        """Raises InvalidCredentialsError for an error, also if there is no answer."""
+        """Raises InvalidCredentialsError if the webhook reports an error or cannot be reached."""
         try:
             found = await self._reviewer.ask({"token": token, "audiences": audiences})
             status = msgspec.convert(found, prepared(TokenReviewStatus))

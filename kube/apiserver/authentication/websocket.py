@@ -1,4 +1,5 @@
-"""Tokens of browsers, which can't set the Authorization header of a WebSocket. They offer the token as a protocol.
+"""Extracts bearer tokens from the WebSocket subprotocol list, since browsers cannot set an Authorization
+header there.
 
 Source of the semantics: k8s.io/apiserver/pkg/authentication/request/websocket.
 """
@@ -16,17 +17,17 @@ _HEADER: Final = "Sec-WebSocket-Protocol"
 
 
 def take_authorization(headers: CIMultiDict[str]) -> str:
-    """Remove the token from the headers, and return it as the value of an Authorization header.
+    """Removes the token from the subprotocol header and returns it as an Authorization header value.
 
-    The result is empty if the headers have no token. The token is removed so that no pod gets it through a proxy.
-    Raises ApiError 401 if the token can't be read.
+    Returns "" if there is no token. Removing the token keeps it from being proxied to a pod. Raises ApiError
+    401 if the token is malformed.
     """
     offered = [each.strip() for value in headers.getall(_HEADER, ()) for each in value.split(",")]
     tokens = [each.removeprefix(PREFIX) for each in offered if each.startswith(PREFIX)]
     if not tokens:
         return ""
     others = [each for each in offered if not each.startswith(PREFIX)]
-    if len(tokens) > 1 or not others:  # the answer has to name a protocol, which can't be the token
+    if len(tokens) > 1 or not others:  # the response must select a real subprotocol
         raise refusal()
     headers[_HEADER] = ", ".join(others)
     try:

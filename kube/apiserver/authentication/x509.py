@@ -1,7 +1,7 @@
-"""Client certificates: the common name is the user, the organizations are its groups.
+"""Authenticates client certificates: the common name is the username, and the organizations are the groups.
 
-The TLS layer has verified the chain, and that the certificate is for clients. The validity period is checked
-here with every request: a connection may outlive it, and the API server's handshake ignores it.
+The TLS layer has already verified the chain and the client key usage. The validity period is checked here on
+every request, because a connection can outlive it and the API server's handshake ignores it.
 """
 
 from hashlib import sha256
@@ -20,7 +20,7 @@ from kube.base.metrics import Metrics
 from kube.base.wire import certificate as x509
 
 _CACHE_SIZE: Final = 1024
-"""Parsed certificates that are kept, since parsing takes 100 µs and most requests repeat one."""
+"""The number of parsed certificates to cache. Parsing takes 100 µs, and most requests reuse a certificate."""
 
 _HOUR: Final = 3600
 _VALIDITY: Final = tuple(
@@ -54,7 +54,7 @@ class CertificateAuthenticator:
 
 
 def _read(der: bytes) -> tuple[UserInfo | None, float, float]:
-    """The user (None without a common name) and the period of validity, in seconds since the epoch."""
+    """Returns the user (None if there is no common name) and the validity period as Unix timestamps."""
     try:
         certificate = x509.read(der)
     except ValueError as error:

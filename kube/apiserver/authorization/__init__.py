@@ -1,6 +1,6 @@
 """Authorization: decides whether a user may make a request. RBAC is one of the authorizers.
 
-A decision reads only memory. If a webhook must be asked first, the caller waits for it and then repeats the
-question. The user comes from `kube.apiserver.authentication`. Rules about the content of objects are in
+Decisions are made from in-memory state. If a webhook must be called first, the caller awaits it and then
+retries. The user comes from `kube.apiserver.authentication`. Rules about the content of objects are in
 `kube.apiserver.admission`.
 """

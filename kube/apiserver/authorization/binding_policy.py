@@ -1,6 +1,6 @@
-"""The bindings of the default roles to users, groups and service accounts, and the roles of single namespaces.
+"""The default role bindings and the default namespaced roles.
 
-The tables have the form of those in `policy`, and the same source.
+These tables use the same format and upstream source as the `policy` module.
 """
 
 from collections.abc import Mapping
@@ -34,10 +34,10 @@ CLUSTER_BINDINGS: Final[Mapping[str, tuple[tuple[str, str], ...]]] = MappingProx
         "system:cluster-trust-bundle-discovery": ((_GROUP_KIND, identities.ALL_SERVICE_ACCOUNTS),),
     }
 )
-"""The subjects of cluster roles, by the name of role and binding: users, groups, or (namespace, service
-account).
+"""Maps each ClusterRoleBinding, named after its role, to its subjects: (User or Group, name) or (namespace,
+service account).
 
-`system:node` has no subjects, because the Node authorizer decides about kubelets.
+`system:node` has no subjects, because kubelets are authorized by the Node authorizer.
 """
 
 NAMESPACE_ROLES: Final[Mapping[tuple[str, str], tuple[PolicyRule, ...]]] = MappingProxyType(
@@ -66,7 +66,7 @@ NAMESPACE_ROLES: Final[Mapping[tuple[str, str], tuple[PolicyRule, ...]]] = Mappi
         ),
     }
 )
-"""The rules of the namespaced roles, by namespace and name."""
+"""Maps each default Role's (namespace, name) to its rules."""
 
 NAMESPACE_BINDINGS: Final[Mapping[tuple[str, str], tuple[str, tuple[tuple[str, str], ...]]]] = (
     MappingProxyType(
@@ -102,4 +102,4 @@ NAMESPACE_BINDINGS: Final[Mapping[tuple[str, str], tuple[str, tuple[tuple[str, s
         }
     )
 )
-"""The role and the subjects of each binding, by its namespace and name."""
+"""Maps each default RoleBinding's (namespace, name) to its role and subjects."""

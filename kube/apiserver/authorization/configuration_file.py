@@ -1,4 +1,4 @@
-"""Reads and validates an AuthorizationConfiguration, in upstream's words.
+"""Reads and validates an AuthorizationConfiguration. Error messages match upstream's.
 
 Source of the semantics: apiserver.config.k8s.io/v1; k8s.io/apiserver/pkg/apis/apiserver/validation; KEP-3221.
 """
@@ -29,7 +29,7 @@ _MAX_CONDITIONS: Final = 64
 
 
 class _Settings(Struct, frozen=True, kw_only=True, rename="camel"):
-    """The base of all parts of the file."""
+    """The base class of all sections of the configuration file."""
 
 
 class ConnectionInfo(_Settings, frozen=True):
@@ -67,7 +67,7 @@ class AuthorizationConfiguration(_Settings, frozen=True):
 
 
 def read(data: bytes, source: str = "") -> AuthorizationConfiguration:
-    """Read the configuration from the text of a YAML or JSON file. Raises ConfigurationError if it is not valid."""
+    """Parses the configuration from YAML or JSON. Raises ConfigurationError if it is invalid."""
     file = ConfigFile(data, source)
     found = file.decode_kind(AuthorizationConfiguration, KIND, VERSIONS)
     try:
@@ -111,7 +111,7 @@ def _validate(configuration: AuthorizationConfiguration, field: Field) -> None:
 
 
 def _validate_webhook(webhook: Webhook, field: Field) -> None:
-    """``field`` is the authorizer's, as in upstream's messages."""
+    """``field`` is the path of the authorizer rather than of its webhook, to match upstream's messages."""
     timeout = duration_seconds(webhook.timeout)
     if not timeout:
         field.child("timeout").required()

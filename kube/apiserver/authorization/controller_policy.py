@@ -1,7 +1,7 @@
 """The rules of the roles `system:controller:NAME`, each of which is bound to a controller's service account.
 
-The rules are those of upstream's controller policy in 1.37 with its default feature gates, and of the
-controllers that upstream lacks. Rows are as in `policy`.
+The rules match upstream's controller policy in 1.37 with default feature gates, plus rules for this project's
+additional controllers. The format is the same as in `policy`.
 """
 
 from collections.abc import Mapping
@@ -16,7 +16,9 @@ _WORKLOAD_PODS: Final = rule("list watch create delete patch", "core", "pods")
 
 
 def _owner(groups: str, resource: str, verbs: str = f"{READ} update") -> tuple[PolicyRule, ...]:
-    """The rules for a controller's own resource: read and update it, its status and its finalizers."""
+    """Returns the rules a controller needs for its own resource, including the status and finalizers
+    subresources.
+    """
     return (
         rule(verbs, groups, resource),
         rule("update", groups, f"{resource}/status"),
@@ -295,4 +297,4 @@ CONTROLLERS: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
         EVENTS,
     ),
 })  # fmt: skip
-"""The rules by the controller's name, which is also its service account's in kube-system."""
+"""Maps each controller's name, which is also its service account in kube-system, to its rules."""

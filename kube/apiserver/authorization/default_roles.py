@@ -1,5 +1,5 @@
-"""The default roles and bindings as objects, from the tables of `policy` and `controller_policy`, and their
-updates.
+"""Builds the default roles and bindings from the `policy` and `controller_policy` tables, and reconciles
+stored copies.
 
 Source of the semantics: "Using RBAC Authorization", sections "Auto-reconciliation" and "Aggregated
 ClusterRoles".
@@ -33,17 +33,18 @@ CONTROLLER_NAMESPACE: Final = "kube-system"
 
 LABELS: Final[Mapping[str, str]] = MappingProxyType({"kubernetes.io/bootstrapping": "rbac-defaults"})
 AUTO_UPDATE: Final = "rbac.authorization.kubernetes.io/autoupdate"
-"""An annotation; with the value `false` the server leaves a default role or binding as it is."""
+"""Setting this annotation to `false` stops the server from reconciling a default role or binding."""
 _ANNOTATIONS: Final[Mapping[str, str]] = MappingProxyType({AUTO_UPDATE: "true"})
 
 _Rules = Mapping[str, tuple[PolicyRule, ...]]
 
 
 def default_objects(has_gangs: bool = False, *, aggregated: bool = True) -> tuple[AnyRole | AnyBinding, ...]:
-    """All default roles and bindings, in upstream's order: cluster roles first, namespaced bindings last.
+    """Returns all default roles and bindings in upstream's order: ClusterRoles first, RoleBindings last.
 
-    ``has_gangs``: whether PodGroups are served. With ``aggregated``, the roles admin, edit and view already have the rules
-    that the controller would gather. Without it they have none, as on a kube-apiserver alone.
+    ``has_gangs`` says whether PodGroups are served. With ``aggregated``, the admin, edit and view roles
+    already contain their aggregated rules. Otherwise they are empty, as on a kube-apiserver without
+    controllers.
     """
     objects = _default_objects(has_gangs)
     if aggregated:
@@ -70,7 +71,7 @@ def _default_objects(has_gangs: bool) -> tuple[AnyRole | AnyBinding, ...]:
 
 
 def aggregate(role: ClusterRole, roles: Iterable[ClusterRole]) -> tuple[PolicyRule, ...]:
-    """The rules of an aggregated role: those of all roles that its selectors match, without duplicates."""
+    """Returns the deduplicated rules of all roles that an aggregated role's selectors match."""
     if role.aggregation_rule is None:
         return role.rules
     selectors = role.aggregation_rule.cluster_role_selectors
@@ -84,15 +85,15 @@ def aggregate(role: ClusterRole, roles: Iterable[ClusterRole]) -> tuple[PolicyRu
 
 
 def _selects(selector: LabelSelector, labels: Mapping[str, str]) -> bool:
-    """Matches equality only, which is enough for the default roles."""
+    """Only supports matchLabels, which is enough for the default roles."""
     return not selector.match_expressions and selector.match_labels.items() <= labels.items()
 
 
 def reconcile(existing: AnyRole | AnyBinding, expected: AnyRole | AnyBinding) -> AnyRole | AnyBinding | None:
-    """`existing` with the missing rules or subjects of `expected`, or None if nothing is missing.
+    """Returns `existing` plus any rules or subjects it lacks from `expected`, or None if nothing is missing.
 
-    Additions of an administrator stay. An object whose annotation `autoupdate` is `false` stays as it is. The
-    role of a binding can't be changed, so the caller has to replace a binding whose roleRef differs.
+    An administrator's additions are kept, and an object annotated `autoupdate: false` is left unchanged.
+    roleRef is immutable, so the caller must recreate a binding whose roleRef differs.
     """
     meta = existing.metadata
     if meta.annotations.get(AUTO_UPDATE) == "false":

@@ -17,10 +17,10 @@ RESOURCES: Final = ("clusterroles", "clusterrolebindings", "roles", "rolebinding
 
 
 class PolicyFollower:
-    """Restarts a watch that has ended, with the present state."""
+    """Feeds RBAC objects into a Policy. A closed watch is restarted from the current state."""
 
     def __init__(self, policy: Policy, api: Transport, table: ResourceTable, clock: Clock) -> None:
-        """`api` is the server's own access."""
+        """`api` is the API server's loopback transport."""
         self._policy = policy
         self._api = api
         self._clock = clock
@@ -30,7 +30,7 @@ class PolicyFollower:
         self._watches: dict[str, WatchHandle] = {}
 
     async def start(self) -> None:
-        """Returns when the policy has the store's state. Raises ApiError, and can then be repeated."""
+        """Returns once the policy has synced with the store. May be retried if it raises ApiError."""
         for row in self._rows:
             if row.plural not in self._watches:
                 await self._watch(row)
@@ -49,7 +49,9 @@ class PolicyFollower:
 
 
 class _Sink:
-    """The sink of one watch. Objects that are missing in the initial state have been deleted."""
+    """Applies one watch's events to the policy. Objects missing from the initial state are treated as
+    deleted.
+    """
 
     def __init__(self, policy: Policy, ended: Callable[[], None]) -> None:
         self._policy = policy

@@ -1,4 +1,4 @@
-"""The rules that default roles have only where PodGroups and Workloads are served.
+"""Additional rules for the default roles when PodGroups and Workloads are served.
 
 Source: upstream's bootstrap policy with the feature gate GenericWorkload.
 """

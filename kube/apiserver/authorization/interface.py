@@ -1,4 +1,4 @@
-"""The interface of authorizers, and the error for a refused user.
+"""The authorizer interface and the errors for unauthorized requests.
 
 Source of the semantics: k8s.io/apiserver/pkg/authorization/authorizer, and the page "Authorization".
 """
@@ -22,8 +22,8 @@ T = TypeVar("T")
 class Attributes(Struct, frozen=True, kw_only=True):
     """The request to authorize (k8s.io/apiserver/pkg/authorization/authorizer).
 
-    ``verb`` is a resource's verb. For other paths it is the HTTP method in lower case, and only ``path`` is
-    set besides. The selectors are the request's.
+    For a resource request, ``verb`` is the API verb. For a non-resource request it is the lowercase HTTP
+    method, and only ``user`` and ``path`` are also set. The selectors come from the request's query.
     """
 
     user: UserInfo
@@ -47,7 +47,9 @@ class Decision(Enum):
 
 
 class Verdict(Struct, frozen=True):
-    """``reason`` may be "". A refused user gets it in the error. ``error`` says why an authorizer could not decide."""
+    """An authorization result. ``reason``, if any, is shown to a denied user. ``error`` explains why an
+    authorizer could not decide.
+    """
 
     decision: Decision
     reason: str = ""
@@ -55,13 +57,15 @@ class Verdict(Struct, frozen=True):
 
 
 _ALLOW: Final = Decision.ALLOW
-"""Every request needs it, and Python 3.11 takes long to read a member of an enumeration."""
+"""Cached because every request uses it and enum member lookup is slow in Python 3.11."""
 NO_OPINION: Final = Verdict(Decision.NO_OPINION)
 ALLOWED: Final = Verdict(Decision.ALLOW)
 
 
 class UndecidedError(Exception):
-    """An authorizer must ask another server first. After ``ask`` the same question gets an answer."""
+    """An authorizer must call its webhook before it can decide. Await ``ask``, then retry the
+    authorization.
+    """
 
     def __init__(self, ask: Callable[[], Awaitable[None]]) -> None:
         super().__init__("the authorization webhook has not been asked yet")
@@ -70,12 +74,16 @@ class UndecidedError(Exception):
 
 class Authorizer(Protocol):
     def authorize(self, attributes: Attributes, /) -> Verdict:
-        """Decides from memory, without waiting. Raises UndecidedError if there is a webhook, see ``settled``."""
+        """Decides from in-memory state without blocking. Raises UndecidedError if a webhook must be called
+        first; see ``settled``.
+        """
         ...
 
 
 async def settled(decide: Callable[[], T]) -> T:
-    """The result of a function that asks authorizers. It is called again after each answer of a webhook."""
+    """Calls ``decide`` and returns its result, awaiting the webhook and retrying whenever it raises
+    UndecidedError.
+    """
     while True:
         try:
             return decide()
@@ -84,7 +92,7 @@ async def settled(decide: Callable[[], T]) -> T:
 
 
 class AllowAll:
-    """Allows everyone everything (``--authorization-mode=AlwaysAllow``)."""
+    """Allows every request (``--authorization-mode=AlwaysAllow``)."""
 
     def authorize(self, _: Attributes) -> Verdict:
         return ALLOWED
@@ -104,7 +112,7 @@ DENY_ALL: Final = DenyAll()
 
 
 class PrivilegedGroups:
-    """Allows everything to the members of some groups."""
+    """Allows every request from members of the given groups."""
 
     def __init__(self, *groups: str) -> None:
         self._groups = frozenset(groups)
@@ -114,7 +122,7 @@ class PrivilegedGroups:
 
 
 class UnionAuthorizer:
-    """Tries several authorizers, until one allows or denies."""
+    """Tries each authorizer in order until one allows or denies the request."""
 
     def __init__(self, *authorizers: Authorizer) -> None:
         self.authorizers = authorizers
@@ -140,8 +148,8 @@ def _combined(undecided: tuple[Verdict, ...]) -> Verdict:
 async def permit(
     authorizer: Authorizer, attributes: Attributes, timer: "DecisionTimer | None" = None
 ) -> None:
-    """Raises ApiError (403) with the authorizer's reason if the user is not allowed, and AuthorizerError if that could
-    not be found out.
+    """Raises ApiError (403) with the authorizer's reason if the request is not allowed, or AuthorizerError if
+    authorization failed.
     """
     if timer is not None:
         timer.begin()
@@ -170,14 +178,16 @@ class AuthorizerError(ApiError):
 
 
 class RefusedError(ForbiddenError):
-    """An authorizer did not allow the request, or it impersonates no user. Admission refuses with a plain ApiError."""
+    """The request was denied by authorization or has invalid impersonation headers. Admission denials use a
+    plain ApiError.
+    """
 
     decision = Decision.NO_OPINION
 
 
 class DecisionTimer:
-    """The authorizers' time for one request, and upstream's name for their last decision, which is "" before the
-    first one.
+    """Tracks one request's total authorization time and the metric label of its latest decision ("" until
+    there is one).
     """
 
     __slots__ = ("_began", "_stopwatch", "result", "seconds")
@@ -192,9 +202,7 @@ class DecisionTimer:
         self._began = self._stopwatch()
 
     def end(self, verdict: Verdict | None) -> None:
-        """Record the answer of the authorizers, and how long it took. If one of them has raised an error, ``verdict`` is
-        None.
-        """
+        """Records the decision and its duration. ``verdict`` is None if an authorizer raised an exception."""
         self.seconds += self._stopwatch() - self._began
         if verdict is None:
             self.result = "error"
@@ -207,7 +215,7 @@ class DecisionTimer:
 
 
 def forbidden_to(attributes: Attributes, reason: str = "") -> RefusedError:
-    """The error for a request that the user may not make."""
+    """Builds the 403 error for an unauthorized request."""
     why = forbidden_message(attributes)
     if reason:
         why = f"{why}: {reason}"
@@ -216,7 +224,7 @@ def forbidden_to(attributes: Attributes, reason: str = "") -> RefusedError:
 
 
 def forbidden_message(attributes: Attributes) -> str:
-    """Upstream's message about a request that the user may not make."""
+    """Returns upstream's "User X cannot ..." message for an unauthorized request."""
     user, verb = quote(attributes.user.username), attributes.verb
     if not attributes.resource_request:
         return f"User {user} cannot {verb} path {quote(attributes.path)}"

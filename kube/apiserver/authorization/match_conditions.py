@@ -1,4 +1,4 @@
-"""Match conditions of authorization webhooks: CEL expressions about the SubjectAccessReview of a request.
+"""Match conditions of authorization webhooks: CEL expressions evaluated against a SubjectAccessReview.
 
 Source of the semantics: k8s.io/apiserver/pkg/authorization/cel.
 """
@@ -47,8 +47,8 @@ class Matcher:
         self._conditions = tuple((source, compile_condition(source)) for source in conditions)
 
     def matches(self, spec: Mapping[str, Any]) -> tuple[bool, str]:
-        """Whether all conditions are true for the spec of a review. The text says why that can't be decided, and is
-        empty if it can.
+        """Returns whether all conditions hold for a SubjectAccessReview spec, and an error message if
+        evaluation failed.
         """
         errors = []
         for source, program in self._conditions:

@@ -1,8 +1,8 @@
 """The Node authorizer: a kubelet may read only the objects that pods on its node need.
 
-Upstream keeps a graph of these relations. Here they are found in the watch cache, which has an index of pods by
-node, so they cost nothing until a kubelet asks. Source of the semantics: plugin/pkg/auth/authorizer/node; the page
-"Using Node Authorization".
+Upstream maintains a graph of these relationships. Here they are looked up in the watch cache, which indexes
+pods by node, so they cost nothing until a kubelet makes a request. Source of the semantics:
+plugin/pkg/auth/authorizer/node; the page "Using Node Authorization".
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -32,7 +32,7 @@ LEASES: Final = "kube-node-lease"
 
 
 class Cache(Protocol):
-    """The part of ``storage.cacher.Cacher`` that is needed."""
+    """The subset of ``storage.cacher.Cacher`` that the Node authorizer uses."""
 
     @property
     def holds_state(self) -> bool: ...
@@ -47,7 +47,7 @@ class Cache(Protocol):
 
 
 Caches = Callable[[str, str], Cache]
-"""Returns the watch cache of a group and plural."""
+"""Returns the watch cache for an API group and resource."""
 
 _READ: Final = frozenset(("get", "list", "watch"))
 _WRITE: Final = frozenset(("get", "create", "update", "patch", "delete"))
@@ -63,7 +63,7 @@ _OF_PODS: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {
 
 
 def node_of(user: UserInfo) -> str | None:
-    """The name of the node whose kubelet the user is, None for other users. It may be empty."""
+    """Returns the node name (possibly empty) if the user is a kubelet, otherwise None."""
     if NODES not in user.groups or not user.username.startswith(NODE_PREFIX):
         return None
     return user.username[len(NODE_PREFIX) :]
@@ -182,7 +182,7 @@ class NodeAuthorizer:
             return ALLOWED
         return _refused("can only list/watch podcertificaterequests with nodeName field selector")
 
-    # -- relations
+    # -- relationships between nodes and objects
 
     def _related(self, node: str, attributes: Attributes) -> Verdict:
         name = _name(attributes)
@@ -198,7 +198,7 @@ class NodeAuthorizer:
         if resource == "persistentvolumes":
             volume = self._find(group, resource, name)
             return volume is not None and self._uses(node, volume)
-        if resource not in _OF_PODS:  # these objects name their node
+        if resource not in _OF_PODS:  # these resources have a spec.nodeName field
             found = self._find(group, resource, f"{namespace}/{name}" if namespace else name)
             return found is not None and found.spec.node_name == node
         names = _OF_PODS[resource]
@@ -229,7 +229,7 @@ class NodeAuthorizer:
         return None if entry is None else entry.object
 
     def _cache(self, group: str, resource: str) -> Cache:
-        """Raises UndecidedError if the cache must be filled first."""
+        """Returns a resource's watch cache. Raises UndecidedError if the cache has not been filled yet."""
         cache = self._caches(group, resource)
         if not cache.holds_state:
             raise UndecidedError(cache.start)
@@ -238,14 +238,16 @@ class NodeAuthorizer:
 
 @memoize(256)
 def _by_rules(verb: str, group: str, resource: str, subresource: str) -> Verdict:
-    """The verdict on requests that depend on no object. Most are for Events."""
+    """Authorizes requests that do not depend on a specific object, mostly for Events, using the static node
+    rules.
+    """
     wanted = Attributes(
         user=UserInfo(), verb=verb, api_group=group, resource=resource, subresource=subresource
     )
     return ALLOWED if any(rule_allows(rule, wanted) for rule in NODE_RULES) else NO_OPINION
 
 
-# -- objects with the node's own name. Their content is checked by the admission plugin NodeRestriction.
+# -- objects named after the node. The NodeRestriction admission plugin checks their content.
 
 
 def _lease(node: str, attributes: Attributes) -> Verdict:
@@ -286,7 +288,7 @@ def _node(node: str, attributes: Attributes) -> Verdict:
 
 
 def _name(attributes: Attributes) -> str:
-    """The object's name, which a list or watch has in its field selector."""
+    """Returns the requested object's name. For a list or watch, it is taken from the field selector."""
     return attributes.name or _selected(attributes, "metadata.name") or ""
 
 
@@ -295,7 +297,9 @@ def _selects(attributes: Attributes, field: str, value: str) -> bool:
 
 
 def _selected(attributes: Attributes, field: str) -> str | None:
-    """The only value that the field selector allows."""
+    """Returns the value that the field selector requires for `field`, or None if it requires no exact
+    value.
+    """
     if not attributes.field_selector:
         return None
     try:

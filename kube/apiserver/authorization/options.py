@@ -1,4 +1,4 @@
-"""The settings of authorization, which are flags of kube-apiserver or an AuthorizationConfiguration."""
+"""Authorization settings, from kube-apiserver flags or an AuthorizationConfiguration."""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
@@ -14,28 +14,30 @@ MODES: Final = ("AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook")
 
 
 class WebhookAuthorization(Struct, frozen=True, kw_only=True):
-    """The webhook is asked about requests for which all ``match_conditions`` (CEL) are true. If it fails, it has no
-    opinion, or it denies the request.
+    """Settings of an authorization webhook. It is called for requests that meet all ``match_conditions``
+    (CEL). If the call fails, the result is NoOpinion, or Deny with ``denies_on_error``.
     """
 
     webhook: "ReviewWebhook"
     seconds: float = 30.0
-    """The time for one answer."""
+    """The timeout for one webhook call."""
     authorized_seconds: float = 300.0
-    """How long permissions are kept."""
+    """How long "allowed" responses are cached."""
     unauthorized_seconds: float = 30.0
-    """How long refusals are kept."""
+    """How long "not allowed" responses are cached."""
     denies_on_error: bool = False
     match_conditions: tuple[str, ...] = ()
 
 
 class AuthorizationOptions(Struct, frozen=True, kw_only=True):
-    """``modes`` are asked in their order. Each ``Webhook`` among them is the next of ``webhooks``."""
+    """Authorization settings. ``modes`` are consulted in order, and the nth ``Webhook`` mode uses the nth
+    entry of ``webhooks``.
+    """
 
     modes: tuple[str, ...] = ("Node", "RBAC")
     webhooks: tuple[WebhookAuthorization, ...] = ()
     changes: "Callable[[], AuthorizationOptions | None] | None" = None
-    """Returns the options again when their file has changed. Raises ConfigurationError, OSError."""
+    """Returns the reloaded options if their file has changed. Raises ConfigurationError or OSError."""
 
     def __post_init__(self) -> None:
         require_sync("changes", self.changes)

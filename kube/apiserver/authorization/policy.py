@@ -1,9 +1,9 @@
-"""The rules of the default cluster roles, as tables from which `default_roles` makes objects.
+"""The rules of the default ClusterRoles, as tables from which `default_roles` builds the objects.
 
-The rules are those of upstream's bootstrap policy in 1.37 with its default feature gates; the page "Using
-RBAC Authorization" lists the roles for users. The controllers' roles are in `controller_policy`, the bindings
-and the roles of single namespaces in `binding_policy`. A rule lists verbs, API groups and resources, each
-separated by blanks; the core group is written `core`.
+The rules match upstream's bootstrap policy in 1.37 with default feature gates; the page "Using RBAC
+Authorization" lists the user-facing roles. Controller roles are in `controller_policy`; bindings and
+namespaced roles are in `binding_policy`. A rule gives verbs, API groups and resources as space-separated
+strings, with `core` for the core group.
 """
 
 from collections.abc import Mapping
@@ -282,12 +282,12 @@ RULES: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
     "system:kube-scheduler": _SCHEDULER_RULES,
     "system:cluster-trust-bundle-discovery": (rule(READ, "certificates.k8s.io", "clustertrustbundles"),),
 })  # fmt: skip
-"""The rules of the cluster roles, by name."""
+"""Maps each default ClusterRole's name to its rules."""
 
 AGGREGATE_LABEL: Final = f"{GROUP}/aggregate-to-"
 
 AGGREGATED: Final = ("admin", "edit", "view")
-"""Cluster roles that collect the rules of all cluster roles with the label `aggregate-to-NAME`."""
+"""The ClusterRoles that aggregate the rules of all ClusterRoles labelled `aggregate-to-NAME`."""
 
 AGGREGATES_TO: Final[Mapping[str, str]] = MappingProxyType(
     {

@@ -1,8 +1,8 @@
 """Role-based access control, by Roles, ClusterRoles and their bindings.
 
-Source of the semantics: the page "Using RBAC Authorization", and upstream's rule matching. `*` stands for
-every value of its field, and `*/scale` for that subresource of every resource. There is no other wildcard,
-except at the end of a nonResourceURL. Roles only add rights.
+Source of the semantics: the page "Using RBAC Authorization", and upstream's rule matching. `*` matches every
+value of its field, and `*/scale` matches that subresource of every resource. The only other wildcard is a
+trailing `*` in a nonResourceURL. Permissions are purely additive.
 """
 
 from collections.abc import Collection, Iterable, Iterator
@@ -36,7 +36,7 @@ def _includes_name(rule: rbac_v1.PolicyRule, attributes: Attributes) -> bool:
 
 
 def _covers(rule: rbac_v1.PolicyRule, attributes: Attributes) -> bool:
-    """Whether the rule allows the request for objects of some names at least."""
+    """Returns whether the rule matches the request, ignoring resourceNames."""
     verbs = rule.verbs
     if attributes.verb not in verbs and ALL not in verbs:
         return False
@@ -64,7 +64,7 @@ class ResourceRules(Struct, frozen=True):
     """The rules for a user in a namespace: `(verbs, apiGroups, resources, resourceNames)` and `(verbs,
     paths)`.
 
-    `error` says why some may be missing.
+    `error` explains why the list may be incomplete.
     """
 
     resources: tuple[tuple[tuple[str, ...], tuple[str, ...], tuple[str, ...], tuple[str, ...]], ...]
@@ -73,7 +73,9 @@ class ResourceRules(Struct, frozen=True):
 
 
 class _Grant(Struct, frozen=True):
-    """One binding of a subject. `role` is the role's namespace (empty for a ClusterRole) and name."""
+    """A role granted to a subject by one binding. `role` is (namespace, name), with an empty namespace for a
+    ClusterRole.
+    """
 
     role: tuple[str, str]
     reason: str
@@ -82,16 +84,18 @@ class _Grant(Struct, frozen=True):
 class Policy:
     """The RBAC objects of a cluster, indexed by their subjects.
 
-    Watches of the four resources update it by `set` and `remove`, with effect from the next decision on.
+    Watches on the four RBAC resources call `set` and `remove`. Changes apply to the next decision.
     """
 
     def __init__(self, objects: Iterable[AnyRole | AnyBinding] = ()) -> None:
         self._roles: dict[tuple[str, str], AnyRole] = {}
         self._bindings: dict[tuple[str, str], AnyBinding] = {}
         self._grants: dict[tuple[str, str, str], dict[tuple[str, str], tuple[_Grant, ...]]] = {}
-        """By scope, kind (User or Group) and name of the subject; then by binding."""
+        """Maps (namespace, subject kind, subject name) to the subject's grants, keyed by binding."""
         self._known: LruCache[tuple[object, ...], Verdict] = LruCache(_MAX_KNOWN)
-        """Permissions that don't depend on the name of the object, since the last change."""
+        """Caches "allowed" verdicts that do not depend on the object's name. Cleared when the policy
+        changes.
+        """
         for obj in objects:
             self.set(obj)
 
@@ -125,7 +129,7 @@ class Policy:
             self._unbind(known)
 
     def retain(self, kind: str, names: Collection[tuple[str, str]]) -> None:
-        """Remove the objects of a kind whose namespace and name are not among `names`."""
+        """Removes every object of this kind whose (namespace, name) is not in `names`."""
         known: tuple[AnyRole | AnyBinding, ...] = (*self._roles.values(), *self._bindings.values())
         for obj in known:
             if obj.kind == kind and (obj.metadata.namespace, obj.metadata.name) not in names:
@@ -176,7 +180,7 @@ class Policy:
         return Verdict(Decision.NO_OPINION, f"RBAC: {_aggregate(errors)}")
 
     def rules_for(self, user: UserInfo, namespace: str) -> ResourceRules:
-        """All rules for the user in the namespace, including those for the whole cluster."""
+        """Returns all rules that apply to the user in the namespace, including cluster-wide rules."""
         errors: list[str] = []
         resources = []
         paths = []
@@ -193,7 +197,9 @@ class Policy:
         return ResourceRules(tuple(resources), tuple(paths), _aggregate(errors))
 
     def _grants_of(self, user: UserInfo, namespace: str) -> Iterator[_Grant]:
-        """The bindings of the user and its groups, for the whole cluster and then for the namespace."""
+        """Yields the grants of the user and its groups: cluster-wide grants first, then those in the
+        namespace.
+        """
         for scope in ("", namespace) if namespace else ("",):
             for kind, names in (("User", (user.username,)), ("Group", user.groups)):
                 for name in names:
@@ -205,7 +211,7 @@ _NONE: Final[dict[tuple[str, str], tuple[_Grant, ...]]] = {}
 
 
 def _index_key(subject: rbac_v1.Subject, namespace: str) -> tuple[str, str] | None:
-    """The kind and name of a subject in the index; None if no user can match it."""
+    """Returns a subject's (kind, name) index key, or None if no user can match the subject."""
     if subject.kind in ("User", "Group"):
         return (subject.kind, subject.name)
     home = subject.namespace or namespace

@@ -1,4 +1,4 @@
-"""The spec of a SubjectAccessReview for a request, which webhooks get and match conditions read.
+"""Builds the SubjectAccessReview spec that is sent to webhooks and evaluated by match conditions.
 
 Source of the semantics: plugin/pkg/authorizer/webhook (Authorize, resourceAttributesFrom).
 """
@@ -17,11 +17,11 @@ _OPERATORS: Final = {
     labels.EXISTS: "Exists",
     labels.DOES_NOT_EXIST: "DoesNotExist",
 }
-"""Requirements with other operators are left out, which only makes the question broader."""
+"""Requirements with other operators are dropped, which only broadens the access being checked."""
 
 
 def full_spec(attributes: Attributes) -> dict[str, Any]:
-    """The spec with all text fields, also the empty ones, as expressions see it."""
+    """Returns the spec as CEL expressions see it, including empty string fields."""
     user = attributes.user
     spec: dict[str, Any] = {
         "user": user.username,
@@ -46,7 +46,7 @@ def full_spec(attributes: Attributes) -> dict[str, Any]:
 
 
 def sent_spec(attributes: Attributes) -> dict[str, Any]:
-    """The spec as a webhook gets it, without empty fields."""
+    """Returns the spec to send to a webhook, with empty fields omitted."""
     spec = full_spec(attributes)
     for name in ("resourceAttributes", "nonResourceAttributes"):
         if name in spec:
@@ -55,7 +55,7 @@ def sent_spec(attributes: Attributes) -> dict[str, Any]:
 
 
 def _selectors(attributes: Attributes) -> dict[str, Any]:
-    """A selector that can't be parsed is left out; the request fails later."""
+    """Returns the request's selectors. An unparsable selector is omitted, and the request fails later."""
     found = {
         "fieldSelector": _field_requirements(attributes.field_selector),
         "labelSelector": _label_requirements(attributes.label_selector),

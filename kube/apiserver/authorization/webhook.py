@@ -1,4 +1,4 @@
-"""Authorization by another server. Its answers are kept for a while.
+"""Authorizes requests through a SubjectAccessReview webhook and caches the responses.
 
 Source of the semantics: the page "Webhook Mode", and plugin/pkg/authorizer/webhook.
 """
@@ -24,7 +24,9 @@ if TYPE_CHECKING:
 
 _CACHE_SIZE: Final = 8192
 _AT_LEAST: Final = 1.0
-"""An answer is kept for at least this number of seconds, because the request that needs it asks for it again."""
+"""The minimum time in seconds that a response is cached, so that the waiting request finds it when it
+retries.
+"""
 
 
 class WebhookAuthorizer:
@@ -34,16 +36,16 @@ class WebhookAuthorizer:
         self._clock = clock
         self._matcher: Matcher | None = None
         if options.match_conditions:
-            from kube.apiserver.authorization import match_conditions  # noqa: PLC0415  # with it comes CEL
+            from kube.apiserver.authorization import match_conditions  # noqa: PLC0415  # avoids loading CEL unless needed
 
             self._matcher = match_conditions.Matcher(options.match_conditions)
         self._on_error = Decision.DENY if options.denies_on_error else Decision.NO_OPINION
-        # The keys are hashes, because everyone can send long paths and selectors.
+        # Cache keys are hashes, because anyone can send very long paths and selectors.
         self._known: LruCache[bytes, tuple[float, Verdict]] = LruCache(_CACHE_SIZE)
         self._log = get_logger(__name__)
 
     def authorize(self, attributes: Attributes) -> Verdict:
-        """Raises UndecidedError if the answer is not known yet."""
+        """Raises UndecidedError if no webhook response is cached for this request."""
         if self._matcher is not None:
             matches, error = self._matcher.matches(full_spec(attributes))
             if error:

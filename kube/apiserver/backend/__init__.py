@@ -1,4 +1,5 @@
-"""Every verb on every resource: authorization, admission, registry. HTTP and the process's components use it.
+"""Executes API verbs (authorization, admission, registry) for both HTTP requests and in-process components.
 
-Callers use ``interface``, which ``verbs`` implements. ``writes`` has the steps of a write. Nothing here knows HTTP.
+Callers use ``interface``, which ``verbs`` implements. ``writes`` contains the steps of a write. This package
+is independent of HTTP.
 """

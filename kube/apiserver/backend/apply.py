@@ -1,4 +1,4 @@
-"""The bodies and options of apply patches (server-side apply).
+"""Parses and validates the bodies and options of server-side apply patches.
 
 Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers/patch.go (applyPatcher) and ValidatePatchOptions.
 """
@@ -23,7 +23,7 @@ _MAP: Final = "map[string]interface {}"
 
 
 def check_options(patch: Patch, options: Options) -> None:
-    """Raises ApiError (422) for options that don't belong to the type of the patch."""
+    """Raises ApiError (422) if the options are not valid for the patch type."""
     if patch.type == APPLY_PATCH:
         errors = [] if options.field_manager else [_MANAGER_MISSING]
     else:
@@ -37,9 +37,11 @@ _FORCE_GIVEN: Final = field.forbidden(Path("force"), "may not be specified for n
 
 
 def as_json(data: bytes) -> tuple[bytes, tuple[str, ...]]:
-    """A configuration as JSON, with the complaint about repeated keys. Raises YamlError, and ApiError (413).
+    """Converts an apply body to JSON and returns it with any duplicate key errors. Raises YamlError or
+    ApiError (413).
 
-    It is read as YAML if it may have a key twice, because that complaint has the line of the key.
+    JSON that may contain duplicate keys is parsed as YAML, because the error must include the key's line
+    number.
     """
     if data.lstrip()[:1] == b"{":
         check_content(data)
@@ -52,10 +54,10 @@ def as_json(data: bytes) -> tuple[bytes, tuple[str, ...]]:
 
 
 class Configuration:
-    """The applied configuration of one request, as a tree."""
+    """The parsed body of one server-side apply request."""
 
     def __init__(self, patch: Patch, field_validation: str) -> None:
-        """For ``offload``. Raises ApiError (400)."""
+        """Parses the patch. Must be called through ``offload``. Raises ApiError (400)."""
         spend(2 * len(patch.data))
         self._mode = field_validation or WARN
         try:
@@ -72,7 +74,7 @@ class Configuration:
         self.tree: JsonTree = tree or {}
 
     def complain(self, ctx: Context) -> None:
-        """Warn of keys that the body has twice. Raises ApiError (400) in strict mode."""
+        """Warns about duplicate keys in the body, or raises ApiError (400) in strict mode."""
         for text in self._repeated:
             if self._mode == STRICT:
                 raise bad_request(f"error strict decoding patch: error converting YAML to JSON: {text}")
@@ -82,11 +84,11 @@ class Configuration:
 
 
 def undecodable(error: YamlError) -> ApiError:
-    """400 for a body that is neither YAML nor JSON."""
+    """Returns the 400 error for a body that is neither YAML nor JSON."""
     return bad_request(f"error decoding patch: error converting YAML to JSON: {error.answer}")
 
 
 def uid_mismatch(ctx: Context, uid: str) -> ApiError:
-    """409 for a configuration with the uid of an object that does not exist."""
+    """Returns the 409 error for applying a configuration with a UID when the object does not exist."""
     why = f"uid mismatch: the provided object specified uid {uid}, and no existing object was found"
     return conflict(ctx.resource.group_resource, ctx.name, why)

@@ -1,4 +1,6 @@
-"""What an update, a patch and an apply make of the stored object. The other steps of these writes are the same."""
+"""Computes the new object from the stored object for an update, patch or apply. All other steps of these
+writes are shared.
+"""
 
 from abc import abstractmethod
 from collections.abc import Awaitable
@@ -24,11 +26,13 @@ class Change(Struct, frozen=True, kw_only=True):
     has_managers: bool = True
     """Whether the object is stored with its managed fields."""
     may_create: ClassVar[bool] = False
-    """Whether a missing object is created, whatever the rule of its kind is."""
+    """Whether a missing object is created even if its strategy does not allow create-on-update."""
 
     @abstractmethod
     def applied_to(self, stored: Entry | None, ctx: Context) -> Awaitable[Any]:
-        """The new object in the stored version, with its defaults and managed fields. Raises ApiError."""
+        """Returns the new object in the storage version, with defaults and managed fields. Raises
+        ApiError.
+        """
 
 
 class _Replacement(Change, frozen=True):
@@ -64,14 +68,14 @@ class _Apply(Change, frozen=True):
 
 
 def replacement(target: Target, ctx: Context, body: Any) -> Change:
-    """The change of a PUT. Raises ApiError (400)."""
+    """Builds the Change for a PUT request. Raises ApiError (400)."""
     check_name(body, ctx.name)
     uid = body.metadata.uid
     return _Replacement(body, target=target, preconditions=Preconditions(uid=uid) if uid else None)
 
 
 async def parsed_patch(target: Target, ctx: Context, body: Any) -> Change:
-    """The change of a PATCH. Raises ApiError (400, 415, 422)."""
+    """Builds the Change for a PATCH request. Raises ApiError (400, 415, 422)."""
     if not isinstance(body, Patch):
         raise bad_request("a patch is expected")
     check_options(body, ctx.options)
@@ -82,7 +86,9 @@ async def parsed_patch(target: Target, ctx: Context, body: Any) -> Change:
 
 
 def _at_url(obj: Any, ctx: Context) -> Any:
-    """The object in the namespace of the URL. Raises ApiError (400) if it has another namespace or name."""
+    """Sets the object's namespace from the URL. Raises ApiError (400) if its namespace or name conflicts with
+    the URL.
+    """
     obj = with_namespace(obj, ctx.namespace)
     check_name(obj, ctx.name)
     return obj

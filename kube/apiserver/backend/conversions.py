@@ -1,7 +1,7 @@
-"""Conversions by a webhook for the managers of fields, whose fields are named in the versions that they have used.
+"""Webhook conversions for managedFields, where each manager's fields are recorded in the API version it used.
 
-The managers are found by a function that can't wait. It stops where it needs a conversion, and is called again with
-its result.
+The field manager is synchronous and cannot await a webhook. When it needs a conversion it is aborted, and
+then rerun once the result is available.
 """
 
 from collections.abc import Callable
@@ -18,7 +18,7 @@ from kube.base.offload import offload
 T = TypeVar("T")
 
 Key = tuple[str, str, bytes]
-"""The version that is wanted, the version of the object, and the object."""
+"""(target API version, source API version, encoded object)."""
 
 
 class _MissingError(Exception):
@@ -28,7 +28,7 @@ class _MissingError(Exception):
 
 
 class Conversions:
-    """The conversions of one kind."""
+    """Performs webhook conversions for one kind on behalf of synchronous code."""
 
     def __init__(self, registry: Registry, kind: str) -> None:
         self._registry = registry
@@ -36,7 +36,9 @@ class Conversions:
         self._known: dict[Key, JsonTree] = {}
 
     def convert(self, tree: JsonTree, api_version: str) -> JsonTree:
-        """For functions that `run` calls."""
+        """Returns a conversion result, or aborts the caller so that `run` can fetch it. Only valid inside
+        `run`.
+        """
         key = (api_version, tree["apiVersion"], encode(tree))
         found = self._known.get(key)
         if found is None:
@@ -44,7 +46,9 @@ class Conversions:
         return found
 
     async def run(self, ctx: Context, work: Callable[[], T]) -> T:
-        """Raises ApiError if the webhook fails."""
+        """Calls `work`, retrying it after each conversion that it needs. Raises ApiError if the webhook
+        fails.
+        """
         added: list[Key] = []
         try:
             while True:

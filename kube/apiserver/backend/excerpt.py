@@ -1,7 +1,7 @@
-"""The part of an object that a merge patch names: some top-level fields, and some fields of the metadata.
+"""Extracts only the top-level and metadata fields that a merge patch touches.
 
-Patching only this part saves a tenth of the time of apiserver/custom's patches. The rest is not decoded again, and later
-steps see at once that it has not changed.
+Patching just this excerpt makes patches 10 % faster in the apiserver/custom benchmark. The other fields are
+not decoded again, so later steps can tell by identity that they are unchanged.
 """
 
 from typing import Any, Final
@@ -16,13 +16,15 @@ _MEMBERS: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
 def has_excerpt(patch: JsonTree) -> bool:
-    """Whether a merge patch or a strategic one changes only the fields that it names. A directive may change others."""
+    """Returns whether a merge or strategic merge patch changes only the fields it names. A `$` directive may
+    change other fields.
+    """
     metadata = patch.get("metadata", {})
     return isinstance(metadata, dict) and "$" not in "".join((*patch, *metadata))
 
 
 def excerpt(document: bytes, patch: JsonTree) -> bytes:
-    """The JSON of an object with only its type and the fields that the patch names."""
+    """Returns the object's JSON reduced to kind, apiVersion and the fields named in the patch."""
     part: dict[str, Any] = _named(document, ("kind", "apiVersion", *patch))
     if "metadata" in part:
         part["metadata"] = _named(part["metadata"], patch["metadata"])
@@ -35,6 +37,6 @@ def _named(document: bytes, names: tuple[str, ...]) -> dict[str, msgspec.Raw]:
 
 
 def completed(part: Any, old: Any, patch: JsonTree, objects: Objects) -> Any:
-    """The decoded and patched excerpt, with all other fields from ``old``."""
+    """Returns the patched excerpt combined with all other fields of ``old``."""
     metadata = with_fields_of(old.metadata, part.metadata, patch.get("metadata", ()))
     return msgspec.structs.replace(objects.with_fields_of(old, part, patch), metadata=metadata)

@@ -1,4 +1,4 @@
-"""The interface that HTTP requests and the components of this process use."""
+"""The backend interface shared by HTTP handlers and in-process components."""
 
 from typing import Any, Protocol
 
@@ -10,16 +10,16 @@ from kube.client.interface import Request, WatchHandle
 
 
 class Backend(Protocol):
-    """Carries out requests. Each call runs in its caller's task.
+    """Executes API requests. Each call runs in the caller's task.
 
-    The order is: authorization, mutating admission, the strategy's validation, validating admission, storage.
-    Bodies are objects of the API version that the request names, or a Patch. Answers are of that version too.
+    The order is: authorization, mutating admission, strategy validation, validating admission, storage. A
+    body is a Patch or an object in the request's API version. Results use that version too.
     """
 
     async def call(self, request: Request, user: UserInfo, warnings: list[str], manager: str = "") -> Result:
-        """Any verb except watch. Adds warnings for the client to ``warnings``. Raises ApiError.
+        """Executes any verb except watch, appending client warnings to ``warnings``. Raises ApiError.
 
-        ``manager`` is the field manager of a write whose options name none.
+        ``manager`` is the default field manager, used if the request's options do not set one.
         """
         ...
 
@@ -30,15 +30,15 @@ class Backend(Protocol):
     async def connect(self, request: Request, user: UserInfo, path: str = "") -> Any:
         """Open a stream (exec, attach, port-forward, proxy, log) and return it to the caller, which runs it.
 
-        ``request.verb`` is the verb to authorize: ``create`` for exec, attach and port-forward, whatever the
-        HTTP method is. ``request.body`` are the options from the query, an object of the subresource's kind.
-        ``path`` is the part of the URL behind the subresource. Raises ApiError.
+        ``request.verb`` is the verb to authorize: ``create`` for exec, attach and port-forward, regardless of
+        the HTTP method. ``request.body`` holds the query options as an object of the subresource's kind.
+        ``path`` is the part of the URL after the subresource. Raises ApiError.
         """
         ...
 
 
 class DirectBackend(Backend, Protocol):
-    """The backend for callers that audit or measure their requests. It adds its part to their ``observation``."""
+    """A Backend that also records audit annotations and timings in the caller's ``observation``."""
 
     async def call(
         self,
@@ -50,7 +50,7 @@ class DirectBackend(Backend, Protocol):
         is_permitted: bool = False,
         observation: Observation | None = None,
     ) -> Result:
-        """``is_permitted``: the HTTP filter has authorized the request already."""
+        """``is_permitted`` means that the HTTP filter chain has already authorized the request."""
         ...
 
     async def watch(

@@ -39,10 +39,10 @@ from kube.base.on_demand import cached_property
 
 
 class _Versions:
-    """The API versions of the kind of a row. Implements ``updater.Versions``.
+    """Implements ``updater.Versions`` for the API versions of one kind.
 
-    Upstream can't compare the fields of different groups. So an Event that was written through ``events.k8s.io/v1`` loses
-    the entries of these writes when it is written through ``v1``, and vice versa.
+    Upstream cannot compare fields across API groups. An Event written through ``events.k8s.io/v1`` therefore
+    loses those managedFields entries when it is next written through ``v1``, and vice versa.
     """
 
     def __init__(self, table: ResourceTable, body: Resource | Subresource, conversions: Conversions) -> None:
@@ -54,7 +54,9 @@ class _Versions:
         self._objects: dict[str, Objects] = {body.api_version: body.objects}
 
     def of(self, api_version: str) -> Objects:
-        """The objects of a version. Raises MissingVersionError or RemovedVersionError."""
+        """Returns the codec and schema for an API version. Raises MissingVersionError or
+        RemovedVersionError.
+        """
         found = self._objects.get(api_version)
         if found is None:
             row = self._table.by_api_version(api_version, self._kind)
@@ -79,7 +81,7 @@ class _Versions:
 
 
 class ManagedFields:
-    """The field manager of one target. Objects are in the version that the target serves."""
+    """The field manager for one resource or subresource. Objects are in the served API version."""
 
     def __init__(
         self,
@@ -89,7 +91,7 @@ class ManagedFields:
         subresource: str,
         conversions: Conversions,
     ) -> None:
-        """Takes the row of the objects as ``body``. It is that of the resource or of a scale."""
+        """``body`` describes the kind being written: the resource itself, or its Scale subresource."""
         self._kind = body.kind
         self._version = body.api_version
         self._objects = body.objects
@@ -102,11 +104,13 @@ class ManagedFields:
         self._manager = FieldManager(updater, self._version, subresource)
         has_status = "status" in self._objects.zero.__struct_fields__
         self._resets_status = has_status and not keep(frozenset((("f:status",),)))
-        # Two caches. Each figure is the share of a benchmark's processor time that it saves.
+        # The percentages below are the share of a benchmark's CPU time that each cache saves.
         self._transitions = Transitions()
-        """Updates of pods' statuses: 12 % of cluster/rollout."""
+        """Caches the results of pod status updates. Saves 12 % in the cluster/rollout benchmark."""
         self._of_known_content = memoize(256)(self._of_content)
-        """New objects with equal content: 0.13 ms for each pod of a template, over 10 % of apiserver/create."""
+        """Caches entries for new objects with identical content. Saves 0.13 ms per pod of a template, over 10
+        % in the apiserver/create benchmark.
+        """
 
     def write(self, old: Any, new: Any, manager: str, now: float) -> Any:
         """Returns ``new`` with its managed fields. ``old`` is the object that it replaces, or None."""
@@ -121,7 +125,7 @@ class ManagedFields:
         return self.create(new, manager, now) if old is None else self.update(old, new, manager, now)
 
     def create(self, new: Any, manager: str, now: float) -> Any:
-        """``new`` with the entry of its creator."""
+        """Returns ``new`` with a managedFields entry for its creator."""
         meta = new.metadata
         if meta.managed_fields:
             return self.update(None, new, manager, now)
@@ -132,11 +136,12 @@ class ManagedFields:
         return with_metadata(new, "managed_fields", (entry,))
 
     def _of_new(self, new: Any) -> Entries:
-        """The entry of a new object, without its manager and time."""
+        """Returns the managedFields entry for a new object, without manager name and time."""
         if self._resets_status:  # a Node is created with a large status
             new = replace(new, status=self._objects.zero.status)
-        # The values of labels and annotations often have the object's name, and don't matter for their owner. Leaving them
-        # out saves 10 % of the creates of apiserver/custom.
+        # Label and annotation values often contain the object's name and do not affect ownership. Blanking
+        # them lets more objects share a cache entry, which speeds up creates by 10 % in the apiserver/custom
+        # benchmark.
         bare = _without_system_fields(new)
         for name in ("labels", "annotations"):
             if texts := getattr(bare.metadata, name):
@@ -144,18 +149,19 @@ class ManagedFields:
         return self._of_known_content(encode(bare))
 
     def _of_content(self, data: bytes) -> Entries:
-        """The entry of an object that is created with this content."""
+        """Computes the managedFields entry for a new object with this encoded content."""
         spend(len(data))
         trees = self._zero, parse(data)
         try:
             return self._manager.update(State(), lambda _: trees, "", from_seconds(0)).entries()
-        except (ElementError, RecursionError):  # validation will refuse such a list, or a body of such depth
+        except (ElementError, RecursionError):  # validation later rejects the bad list or deep nesting
             return ()
 
     def update(self, old: Any, new: Any, manager: str, now: float, given: Sequence[ListPath] = ()) -> Any:
-        """The general case of ``write``. ``create`` is faster, for new objects without managed fields.
+        """The general implementation of ``write``. ``create`` is a fast path for new objects without managed
+        fields.
 
-        ``given`` has the lists that the client has given empty.
+        ``given`` holds the paths of lists that the client explicitly sent as empty.
         """
         held: Entries = () if old is None else old.metadata.managed_fields
         wanted: Entries = new.metadata.managed_fields
@@ -172,7 +178,9 @@ class ManagedFields:
         return with_entries(new, self._changed(held, left, right, manager, time))
 
     def _changed(self, held: Entries, left: Any, right: Any, manager: str, time: Time) -> Entries:
-        """The entries after ``left`` was replaced by ``right``, for a request that leaves them to the server."""
+        """Returns the entries after ``left`` is replaced by ``right``, using caches. For requests that do not
+        set managedFields.
+        """
         changed = self._objects.replaced_values(left, right)
         entries = None if changed is None else self._manager.renewed(held, changed, manager, time)
         if entries is not None:
@@ -188,7 +196,7 @@ class ManagedFields:
     def _updated(
         self, state: State, left: Any, right: Any, manager: str, time: Time, *, given: Sequence[ListPath] = ()
     ) -> Entries:
-        """The entries after ``left`` was replaced by ``right``."""
+        """Computes the managedFields entries after ``left`` is replaced by ``right``."""
 
         def trees(version: str) -> tuple[JsonTree, JsonTree]:
             if version == self._version:
@@ -203,11 +211,13 @@ class ManagedFields:
             return self._manager.update(state, trees, manager, time).entries()
         except RemovedVersionError:
             return ()
-        except (ElementError, RecursionError):  # validation will refuse such a list, or a body of such depth
+        except (ElementError, RecursionError):  # validation later rejects the bad list or deep nesting
             return ()
 
     def _state(self, held: Entries, given: Entries) -> State:
-        """The entries to start from: those in the request, if they can be read, or else the present ones."""
+        """Returns the state to start from: the request's managedFields if they are valid, otherwise the
+        stored entries.
+        """
         if not self._subresource and given and given != held:
             if given == RESET:
                 return State()
@@ -221,9 +231,9 @@ class ManagedFields:
             return State()
 
     def apply(self, old: Any, config: JsonTree, manager: str, now: float, *, force: bool) -> Any:
-        """``old`` (None for a new object) with the applied configuration, without defaults.
+        """Merges the apply configuration into ``old`` (None for a new object). Defaults are not applied.
 
-        It is ``old`` itself if nothing changes. Raises ApiError (400, 409, 500).
+        Returns ``old`` itself if nothing changes. Raises ApiError (400, 409, 500).
         """
         self._check(config)
         zero = self._zero
@@ -276,7 +286,7 @@ class ManagedFields:
 
 
 def _metadata(config: JsonTree) -> JsonTree:
-    """The configuration has not been validated yet, so its metadata may be no object. Then the result is empty."""
+    """Returns the unvalidated configuration's metadata, or an empty dict if it is not a JSON object."""
     found = config.get("metadata")
     return found if isinstance(found, dict) else {}
 
@@ -293,7 +303,7 @@ def _gvk(api_version: str, kind: str) -> str:
 
 
 def _without_system_fields(obj: Any) -> Any:
-    """Returns the object without the metadata that never has an owner."""
+    """Returns the object without the metadata fields that no field manager can own."""
     meta: ObjectMeta = obj.metadata
     bare = replace(
         meta,
@@ -310,7 +320,9 @@ def _without_system_fields(obj: Any) -> Any:
 
 
 def _make_null(tree: JsonTree, path: ListPath) -> None:
-    """Gives an empty list the value that upstream has for it, which differs from a list that is given empty."""
+    """Replaces an empty list with null, which is how upstream distinguishes an unset list from an explicitly
+    empty list.
+    """
     *parents, name = path
     for parent in parents:
         tree = tree[parent]
@@ -318,7 +330,9 @@ def _make_null(tree: JsonTree, path: ListPath) -> None:
 
 
 def with_valid_managers(admitted: Any, before: Any, ctx: Context) -> Any:
-    """The object after mutating admission. Managed fields that a webhook has spoilt are those of ``before`` again."""
+    """Returns the admitted object, restoring the managedFields of ``before`` if a mutating webhook corrupted
+    them.
+    """
     entries, held = admitted.metadata.managed_fields, before.metadata.managed_fields
     if entries is held or entries == held:
         return admitted

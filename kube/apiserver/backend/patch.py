@@ -1,4 +1,4 @@
-"""Patches: a patch document is applied to an object, and the result is checked as upstream does.
+"""Applies JSON, merge and strategic merge patches, and validates the result as upstream does.
 
 Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers/patch.go; field validation: KEP-2885.
 """
@@ -41,17 +41,18 @@ _SCALARS: Final = ("string", "bool", "int32", "int64", "float64")
 
 
 class Patcher:
-    """One patch request. A lost race calls ``apply`` again with the new state.
+    """Applies the patch of one request. After a write conflict, ``apply`` is called again with the latest
+    object.
 
-    Both steps are for ``offload``.
+    Call both the constructor and ``apply`` through ``offload``.
     """
 
     def __init__(
         self, patch: Patch, objects: Objects, field_validation: str, is_custom: bool = False
     ) -> None:
-        """``objects`` is the kind that the patch is for. Raises ApiError (400, 415).
+        """``objects`` describes the kind being patched. Raises ApiError (400, 415).
 
-        A custom resource takes no strategic merge patch, not even for its Scale, which is a built-in kind.
+        Custom resources do not support strategic merge patch, even on their Scale, which is a built-in kind.
         """
         accepted = (
             _UNTYPED if is_custom or objects.patch_schema is None else (*_UNTYPED, STRATEGIC_MERGE_PATCH)
@@ -77,10 +78,12 @@ class Patcher:
         return strategic.merge(document, self._patch, schema)
 
     def apply(self, current: Entry, ctx: Context) -> Any:
-        """The patched object, without defaults for removed fields. Raises ApiError (400, 413, 422)."""
+        """Returns the patched object. Removed fields are not defaulted here. Raises ApiError (400, 413,
+        422).
+        """
         document, patch = current.encoded, self._patch
         if self._type != JSON_PATCH and len(document) + self._size <= UNCOUNTED and has_excerpt(patch):
-            with suppress(errors.ApiError):  # it is raised again below, where it can show the whole object
+            with suppress(errors.ApiError):  # raised again below, with the whole object in the message
                 part = self._patched(excerpt(document, patch), ctx)
                 return completed(part, current.object, patch, self._objects)
         return self._patched(document, ctx)
@@ -111,9 +114,10 @@ class Patcher:
         return as_given(self._of_own_kind(decoded.object, data), data)
 
     def _of_own_kind(self, obj: Any, data: bytes) -> Any:
-        """The patched object with its original kind and apiVersion.
+        """Returns the patched object with its original kind and apiVersion.
 
-        A strategic merge patch can't change them; the other formats fail if they try.
+        A strategic merge patch's changes to these fields are ignored. Other patch types fail if they change
+        them.
         """
         own = self._objects.zero
         if obj.kind == own.kind and obj.api_version == own.api_version:
@@ -128,7 +132,7 @@ class Patcher:
         return replace(obj, kind=own.kind, api_version=own.api_version)
 
     def _misnamed(self, obj: Any, data: bytes) -> errors.ApiError:
-        """The error for a custom resource that has lost or changed its kind or apiVersion."""
+        """Returns the error for a patch that removed or changed a custom resource's kind or apiVersion."""
         if not obj.kind:
             return self._refusal(data, kind_is_missing(data))
         if not obj.api_version:
@@ -137,7 +141,9 @@ class Patcher:
         return other_kind(obj, own.kind, own.api_version)
 
     def _refusal(self, data: bytes, why: str) -> errors.ApiError:
-        """422. It shows the patched object, or for a strategic merge patch the patch itself."""
+        """Returns a 422 error that quotes the patched object, or the patch itself for a strategic merge
+        patch.
+        """
         if self._type == STRATEGIC_MERGE_PATCH:
             shown = plain(self._patch)
         else:
@@ -146,8 +152,8 @@ class Patcher:
 
 
 def _in_order(patched: JsonTree, before: JsonTree) -> JsonTree:
-    """The document with its members in the order in which upstream's errors show them. Objects that the patch has
-    changed are sorted, and others are as they were.
+    """Orders keys as in upstream's error messages: objects changed by the patch are sorted, and the rest keep
+    their order.
     """
     if patched is before:
         return patched
@@ -161,7 +167,8 @@ def _in_order(patched: JsonTree, before: JsonTree) -> JsonTree:
 
 
 def converter_message(error: serializer.DecodeError) -> str:
-    """The message about a value of a wrong type, which upstream does not decode from JSON in this case.
+    """Returns the type mismatch message of upstream's unstructured converter, which differs from the JSON
+    decoder's.
 
     Source: k8s.io/apimachinery/pkg/runtime/converter.go.
     """
@@ -182,14 +189,14 @@ def converter_message(error: serializer.DecodeError) -> str:
 
 
 def _parsed(patch: Patch, mode: str) -> tuple[JsonTree, tuple[str, ...]]:
-    """The parsed patch, with the names of its repeated and unknown fields. Raises ApiError (400)."""
+    """Returns the parsed patch and messages about its duplicate and unknown fields. Raises ApiError (400)."""
     spend(2 * len(patch.data))
     strict = mode != serializer.IGNORE
     prefix = "error decoding patch: " if strict and patch.type in _UNTYPED else ""
     try:
         decoded = serializer.decode_tree(patch.data, mode, verbatim=patch.type in _UNTYPED)
     except serializer.DecodeError as error:
-        # A number that is too large and nesting that is too deep can be valid JSON.
+        # Oversized numbers and excessive nesting fail to decode even though the JSON is valid.
         is_json = str(error).startswith("json: cannot unmarshal") or "exceeded max depth" in str(error)
         raise errors.bad_request(f"{prefix}{error}" if is_json else "invalid JSON patch") from None
     tree = decoded.object

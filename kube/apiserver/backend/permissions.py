@@ -1,4 +1,4 @@
-"""The question that a request puts to the authorizers."""
+"""Builds the authorization attributes for a request and checks them."""
 
 from collections.abc import Awaitable
 from typing import Final
@@ -18,7 +18,7 @@ def authorize(authorizer: Authorizer, ctx: Context, verb: str) -> Awaitable[None
 def attributes(ctx: Context, verb: str) -> Attributes:
     resource, namespace = ctx.resource, ctx.namespace
     if ctx.name and (resource.group, resource.plural) == _NAMESPACES:
-        namespace = ctx.name  # upstream's rule: a namespace is in the namespace of its own name
+        namespace = ctx.name  # as upstream, a Namespace counts as being inside itself
     return Attributes(
         user=ctx.user,
         verb=verb,

@@ -1,4 +1,4 @@
-"""The errors that clients get when the store fails."""
+"""Converts store failures to API errors."""
 
 from kube.apimachinery.errors import ApiError, internal_error, server_timeout, too_many_requests
 from kube.apiserver.storage.errors import CorruptListError, CorruptObjectError
@@ -6,14 +6,15 @@ from kube.client.interface import Request
 from kube.store.errors import NoLeaderError, StoreError, TooManyRequestsError
 
 UNUSABLE = (StoreError, CorruptObjectError, CorruptListError)
-"""Errors that are not the client's mistake."""
+"""Store failures that are not the client's fault."""
 
 
 def interpret(error: Exception, request: Request) -> ApiError:
-    """The error for a client. If the request has certainly had no effect, the error says when to try again.
+    """Converts a store failure to an ApiError. It includes a retry delay if the request certainly had no
+    effect.
 
-    ``error`` is one of ``UNUSABLE``. An unreadable object is reported here if the client did not ask for it,
-    but the request needed it (a service's allocations, an eviction's budgets).
+    ``error`` is one of ``UNUSABLE``. A corrupt object is reported here when the request needed it only
+    indirectly, such as a Service's IP allocations or an eviction's PodDisruptionBudgets.
     """
     if isinstance(error, CorruptObjectError | CorruptListError):
         return internal_error(error)

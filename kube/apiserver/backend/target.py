@@ -1,4 +1,6 @@
-"""How one resource or subresource is served, and the conversion between its API version and the stored one."""
+"""Resolves the handler for a resource or subresource, and converts between its served and storage
+versions.
+"""
 
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -23,16 +25,16 @@ from kube.base.offload import offload
 from kube.base.on_demand import cached_property
 
 _WITHOUT_MANAGERS: Final = ("Binding", "Eviction")
-"""Kinds of bodies that are neither stored nor returned."""
+"""Request kinds that have no managedFields, because they are neither stored nor returned."""
 _TOO_LARGE: Final = (
     "the object is too large for all its managedFields, so only those of applied configurations are kept"
 )
 
 
 class Target:
-    """One target is kept for each served resource.
+    """The REST handler, field manager and version conversion for one served resource or subresource.
 
-    ``body`` is the row of the kind of bodies and answers, and ``objects`` has the objects of that kind.
+    ``body`` describes the kind used in request and response bodies, and ``objects`` is that kind's codec.
     """
 
     def __init__(self, registry: Registry, resource: Resource, subresource: str) -> None:
@@ -61,7 +63,7 @@ class Target:
         self.objects = self.body.objects
         self._served = {verb for verb in self.verbs if hasattr(self.rest, METHODS.get(verb, verb))}
 
-    # Most resources are only watched, so the rest is made when it is needed.
+    # These helpers are created lazily, because most resources are only ever watched.
 
     @cached_property
     def _selectors(self) -> Selectors:
@@ -84,7 +86,7 @@ class Target:
             raise method_not_allowed()
 
     def selection(self, ctx: Context) -> Awaitable[Selection]:
-        """The objects that a list or a watch asks for. Raises ApiError (400)."""
+        """Compiles the namespace, name and selectors of a list or watch request. Raises ApiError (400)."""
         labels, fields = ctx.options.label_selector, ctx.options.field_selector
         return offload(self._selectors.compile, ctx.namespace, ctx.name, labels, fields)
 
@@ -99,7 +101,9 @@ class Target:
         )
 
     def completed(self, ctx: Context, old: Any, new: Any, *, has_managers: bool = True) -> Awaitable[Any]:
-        """``new`` in the stored version, with its defaults and managed fields. ``old`` is the object that it replaces."""
+        """Returns ``new`` in the storage version, with defaults and managed fields. ``old`` is the object it
+        replaces, or None.
+        """
         fields = self._fields if has_managers else None
         if fields is not None and self.is_stored_version and not self.objects.is_converted_by_webhook:
             return offload(self._managed, ctx, fields, old, new)
@@ -121,7 +125,8 @@ class Target:
     def _managed(self, ctx: Context, fields: ManagedFields, old: Any, new: Any) -> Any:
         if self.objects.has_defaults:
             given, new = new, self.objects.default(new)
-            if ctx.features is not LATEST and not self.resource.is_custom:  # a disabled field gets no default
+            # don't default feature-gated fields that are disabled.
+            if ctx.features is not LATEST and not self.resource.is_custom:
                 new = gated_fields.disabled(new.__class__, ctx.features).dropped(new, given)
         return fields.write(old, new, ctx.field_manager, ctx.now)
 
@@ -132,7 +137,8 @@ class Target:
                     ctx, partial(fields.write, old, new, ctx.field_manager, ctx.now)
                 )
             except ApiError:
-                # The write itself does not need the webhook. Upstream drops the entries in this case too.
+                # The write itself does not need the webhook, so drop managedFields and continue, as upstream
+                # does.
                 return with_entries(new, ())
         convert = self.objects.convert
         before, after = None if old is None else convert(old), convert(new)
@@ -140,7 +146,9 @@ class Target:
         return with_entries(new, served.metadata.managed_fields)
 
     async def applied(self, ctx: Context, old: Any, config: JsonTree, *, has_managers: bool) -> Any:
-        """``old`` with an applied configuration. Both are in the stored version. Raises ApiError."""
+        """Returns the result of applying ``config`` to ``old``. Both objects are in the storage version.
+        Raises ApiError.
+        """
         fields = self._fields
         if fields is None:
             raise method_not_allowed()
@@ -150,7 +158,7 @@ class Target:
         new = await (
             self._conversions.run(ctx, apply) if self.objects.is_converted_by_webhook else offload(apply)
         )
-        if not has_managers:  # it was too large for the store
+        if not has_managers:  # retrying because the object was too large to store
             ctx.warn(_TOO_LARGE)
             new = with_entries(
                 new, tuple(each for each in new.metadata.managed_fields if each.operation == "Apply")
@@ -160,7 +168,7 @@ class Target:
         return await offload(self._to_storage, new, self.objects.default_merged)
 
     async def served(self, result: Result) -> Result:
-        """A result of the registry, converted to the served version."""
+        """Converts a registry result to the served version."""
         if isinstance(result, StatusResult):
             return result
         if isinstance(result, ListResult):
@@ -175,7 +183,7 @@ class Target:
         return replace(result, object=entry.object, entry=entry)
 
     def entry(self, entry: Entry) -> Entry:
-        """The entry in the served version, which is made once and shared."""
+        """Returns the entry in the served version. The conversion is cached and shared."""
         return entry if self.is_stored_version else entry.view(self.resource.gvr, self._converted)
 
     def _converted(self, entry: Entry) -> Entry:
@@ -183,7 +191,7 @@ class Target:
         return Entry(entry.key, entry.revision, obj, cause=entry.cause)
 
     def event(self, event: StoredEvent) -> StoredEvent:
-        """The event in the served version, which is made once and shared."""
+        """Returns the event in the served version. The conversion is cached and shared."""
         return event if self.is_stored_version else event.view(self.resource.gvr, self._converted_event)
 
     def _converted_event(self, event: StoredEvent) -> StoredEvent:

@@ -1,7 +1,8 @@
-"""The backend's entry point: authorizes a request, finds what serves its resource, and dispatches by verb.
+"""The backend's entry point: authorizes a request, finds the handler for its resource, and dispatches on the
+verb.
 
-HTTP requests and the components of the process all come through here, in the caller's task. The steps of writes are
-in ``writes``. Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers.
+Both HTTP requests and in-process calls pass through here, in the caller's task. The steps of a write are in
+``writes``. Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers.
 """
 
 from typing import TYPE_CHECKING, Any, Final
@@ -37,13 +38,17 @@ else:
     wording = OnDemand("kube.api.releases.wording")
 
 MIN_WATCH_SECONDS: Final = 1800.0
-"""A watch without timeoutSeconds lasts this long to twice as long (upstream's --min-request-timeout)."""
+"""A watch without timeoutSeconds lasts between one and two times this long (upstream's
+--min-request-timeout).
+"""
 _NAMED: Final = frozenset(("get", "update", "patch", "delete"))
 _VERBS: Final = _NAMED | {"list", "create", "deletecollection"}
 
 
 class Verbs:
-    """Implements ``backend.interface.DirectBackend``. ``chance`` is for uids and generated names."""
+    """Implements ``backend.interface.DirectBackend``. ``chance`` is the random source for UIDs and generated
+    names.
+    """
 
     def __init__(
         self,
@@ -70,7 +75,7 @@ class Verbs:
         self._targets_of = -1
 
     async def aclose(self) -> None:
-        """Stop the timers that end watches. Storage ends the watches themselves."""
+        """Stops the watch timeout timers. The watches themselves are closed by the storage layer."""
         await self._tasks.aclose()
 
     async def call(
@@ -123,9 +128,10 @@ class Verbs:
                 warnings[:] = wording.known_warnings(warnings, self._features)
 
     async def add(self, obj: Any, user: UserInfo, field_manager: str) -> None:
-        """Store a default object of the server itself without admission and validation, which tests do for all of them.
+        """Stores one of the server's built-in default objects, skipping admission and validation. Tests
+        validate these objects instead.
 
-        A start writes about two hundred. Raises ApiError (409).
+        About 200 such objects are written at startup. Raises ApiError (409).
         """
         resource = self._registry.table.by_api_version(obj.api_version, obj.kind)
         assert resource is not None
@@ -188,14 +194,14 @@ class Verbs:
             raise interpret(error, request) from error
 
     def _target(self, resource: Resource, subresource: str) -> Target:
-        """The target of a row and subresource. Raises ApiError (404)."""
+        """Returns the cached Target for a resource and subresource. Raises ApiError (404)."""
         if self._targets_of != self._registry.revision:
             self._targets.clear()
             self._targets_of = self._registry.revision
         key = (resource.group, resource.version, resource.plural, subresource)
         target = self._targets.get(key)
         if target is None:
-            # A client of this process may still have an older row of a custom resource.
+            # An in-process client may still hold an outdated description of a custom resource.
             row = self._registry.table.get(*resource.gvr) or resource
             target = self._targets[key] = Target(self._registry, row, subresource)
         return target
@@ -238,7 +244,7 @@ def _check_url(target: Target, ctx: Context) -> None:
 
 
 def _received(target: Target, ctx: Context, body: Any) -> Any:
-    """The body in the request's namespace. Raises ApiError (400)."""
+    """Checks the body's type and sets its namespace from the request. Raises ApiError (400)."""
     if not target.objects.includes(body):
         wanted, given = target.body.kind, type(body).__name__
         raise bad_request(f"the object provided is unrecognized (must be of type {wanted}): {given}")

@@ -1,4 +1,4 @@
-"""A watch between storage and its caller, in the version that the caller wants."""
+"""Relays watch events from storage to the caller, converting them to the requested API version."""
 
 from collections.abc import Callable, Sequence
 
@@ -8,12 +8,12 @@ from kube.client.interface import WatchHandle
 
 
 class ConvertingWatch:
-    """The sink that storage delivers to, and the handle by which the caller cancels the watch."""
+    """Acts as both the event sink for storage and the watch handle for the caller."""
 
     __slots__ = ("_convert", "_ended", "_handle", "_sink", "deliver", "is_over")
 
     def __init__(self, sink: EventSink, convert: Callable[[StoredEvent], StoredEvent] | None) -> None:
-        """``convert`` is None if the caller wants the stored version."""
+        """``convert`` is None if the caller requested the storage version."""
         self._sink = sink
         self._convert = convert
         self._handle: WatchHandle | None = None
@@ -24,7 +24,7 @@ class ConvertingWatch:
         )
 
     def begin(self, handle: WatchHandle, ended: Callable[[], object]) -> None:
-        """Called when the watch has started. ``ended`` is called once, when it is over."""
+        """Attaches the started watch. ``ended`` is called exactly once, when the watch closes."""
         self._handle = handle
         self._ended = ended
         if self.is_over:
@@ -39,7 +39,7 @@ class ConvertingWatch:
         self._sink.closed(error)
 
     def cancel(self) -> None:
-        """End the stream; ``closed`` is not called. Idempotent."""
+        """Cancels the watch without calling ``closed``. Idempotent."""
         self._end()
         if self._handle is not None:
             self._handle.cancel()

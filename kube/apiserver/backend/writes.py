@@ -1,7 +1,7 @@
-"""The steps of create, update, patch, apply and delete, in their order.
+"""The ordered steps of create, update, patch, apply and delete.
 
-Each step calls down into admission, the registry or storage, and gets its result back. Checks that may take long go
-through ``offload``. Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers and
+Each step is a direct call into admission, the registry or storage. Potentially slow checks run through
+``offload``. Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers and
 pkg/registry/generic/registry.
 """
 
@@ -36,7 +36,7 @@ MAX_NAME_ATTEMPTS: Final = 8
 
 
 class Writes:
-    """Carries out writes that are already authorized. All methods raise ApiError, and the errors of the store."""
+    """Executes writes that have already been authorized. All methods may raise ApiError or store errors."""
 
     def __init__(self, authorizer: Authorizer, admission: Chain) -> None:
         self._authorizer = authorizer
@@ -65,11 +65,11 @@ class Writes:
                     raise
                 new = with_entries(new, ())  # as upstream, retry without managed fields
             finally:
-                while undo:  # the store empties the list if the object is written
+                while undo:  # roll back; the store clears this list after a successful write
                     await undo.pop()()
 
     async def update(self, target: Target, ctx: Context, change: Change) -> ObjectResult:
-        """An update, a patch or an apply. All steps are repeated if another write of the object comes first."""
+        """Executes an update, patch or apply. All steps are retried after a conflicting write."""
         update: Update = target.rest.begin_update(ctx, change.preconditions, may_create=change.may_create)
         attempt = self._try_scale if isinstance(target.rest, ScaleRest) else self._try_update
         undo: Undo = []
@@ -79,7 +79,7 @@ class Writes:
             except RequestTooLargeError:
                 if not change.has_managers:
                     raise
-                change = replace(change, has_managers=False)  # as in `create`
+                change = replace(change, has_managers=False)  # as upstream, retry without managed fields
             except Exception as error:
                 if await update.should_retry(error):
                     continue
@@ -109,9 +109,11 @@ class Writes:
     async def _try_scale(
         self, rest: ScaleRest, ctx: Context, change: Change, update: Update, undo: Undo
     ) -> ObjectResult:
-        """The same steps, but the client and admission see a Scale, while the store sees the whole object."""
+        """Attempts one update of the scale subresource. The client and admission see a Scale, while the store
+        sees the whole object.
+        """
         stored = await update.read()
-        assert stored is not None  # a subresource creates nothing
+        assert stored is not None  # a subresource update never creates the object
         old, old_scale = stored.object, rest.entry(ctx, stored)
         scale = await change.applied_to(old_scale, ctx)
         scale = await self._admit(ctx, scale, old_scale.object)
@@ -121,7 +123,7 @@ class Writes:
         return ObjectResult(rest.read(ctx, result.object), unchanged=result.unchanged)
 
     async def _act(self, action: Action, ctx: Context, body: Any) -> Result:
-        """The rest of a create whose body is not stored, such as a binding or a review."""
+        """Finishes a create request whose body is not stored, such as a Binding or a review."""
         body = await action.checked(ctx, body)
         if action.asks_for_dry_run(body):
             ctx = replace(ctx, dry_run=True)
@@ -132,12 +134,12 @@ class Writes:
         options = _delete_options(ctx)
         if isinstance(target.rest, Store):
             result, is_gone = await self._delete(target.rest, ctx, options, admitted_as=ctx)
-        else:  # an extension server has its own admission
+        else:  # an extension server runs its own admission
             result, is_gone = await target.rest.delete(ctx, options)
         return result if is_gone or options.orphan_dependents is not False else replace(result, accepted=True)
 
     async def delete_collection(self, target: Target, ctx: Context) -> Result:
-        """Delete the objects of a list, one after the other. Returns the list."""
+        """Deletes the matching objects sequentially and returns them as a list."""
         options, store = _delete_options(ctx), target.rest
         if options.ignore_store_read_error_with_cluster_breaking_potential:
             why = "is not allowed with DELETECOLLECTION, try again after removing the option"
@@ -161,7 +163,9 @@ class Writes:
     async def _delete(
         self, store: Store, ctx: Context, options: DeleteOptions, *, admitted_as: Context
     ) -> Deleted:
-        """A deletion marks the object, removes it, or both. Admission can refuse each of these writes."""
+        """Deletes one object by marking it for deletion, removing it, or both. Admission can reject each of
+        these writes.
+        """
         deleter = await store.begin_delete(ctx, options)
         while await deleter.plan():
             if options.ignore_store_read_error_with_cluster_breaking_potential:
@@ -189,20 +193,22 @@ class Writes:
         return admitted if admitted.metadata is new.metadata else with_valid_managers(admitted, new, ctx)
 
     async def _validate(self, ctx: Context, new: Any, old: Any, undo: Undo) -> None:
-        """Validating admission, which also charges quotas."""
+        """Runs validating admission, which also charges resource quotas."""
         asked = for_admission(ctx, "CREATE" if old is None else "UPDATE", new, old, undo)
         await self._admission.validate(asked)
 
 
 async def _prepared_new(store: Store, ctx: Context, new: Any, undo: Undo) -> Any:
-    """A new object as it will be stored: with its name, uid and addresses, and validated by its strategy."""
+    """Fills in a new object's name, UID and allocated addresses, and validates it with its strategy."""
     new = store.with_system_fields(ctx, new)
     new = await store.strategy.allocate(ctx, new, None, undo)
     return await offload(store.checked_new, ctx, new)
 
 
 async def _prepared_change(store: Store, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
-    """The same for an object that replaces ``old``. Raises ApiError (409) if it was made from an older version."""
+    """Prepares and validates an object that replaces ``old``. Raises ApiError (409) if its resourceVersion is
+    stale.
+    """
     new = store.with_checked_version(ctx, new, old)
     new = await store.strategy.allocate(ctx, new, old, undo)
     return await offload(store.checked_change, ctx, new, old)

@@ -1,1 +1,1 @@
-"""The objects that the API server writes itself, at its start and whenever they go missing."""
+"""The objects that the API server creates at startup and recreates if they are deleted."""

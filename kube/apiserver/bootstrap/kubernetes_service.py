@@ -1,8 +1,9 @@
 """The Service `default/kubernetes`, and the Endpoints and EndpointSlices with the addresses of the API
 servers.
 
-Semantics: pkg/controlplane/controller/kubernetesservice and pkg/controlplane/reconcilers. Upstream's API
-servers all have the same port. Here each may have its own, since several can run on one host.
+Source of the semantics: pkg/controlplane/controller/kubernetesservice and pkg/controlplane/reconcilers.
+Upstream assumes that all API servers use the same port. Here ports may differ, since several servers can run
+on one host.
 """
 
 from collections.abc import Iterable, Sequence
@@ -45,7 +46,9 @@ def service(service_ip: str, port: int) -> Service:
 
 
 def merged_service(existing: Service, wanted: Service) -> Service | None:
-    """The existing Service with the server's present port; None if nothing changes."""
+    """Returns the existing Service updated to the server's current port, or None if it is already up to
+    date.
+    """
     ports = tuple(
         replace(port, node_port=old.node_port)
         for port, old in zip(wanted.spec.ports, existing.spec.ports or (ServicePort(),), strict=False)
@@ -72,7 +75,9 @@ def endpoints(addresses: Iterable[Address]) -> Endpoints:
 
 
 def slices(addresses: Iterable[Address]) -> tuple[EndpointSlice, ...]:
-    """One slice for each port and address family: ``kubernetes``, ``kubernetes-2`` and so on."""
+    """Builds one EndpointSlice per port and address family, named ``kubernetes``, ``kubernetes-2`` and so
+    on.
+    """
 
     def kind(address: Address) -> tuple[int, str]:
         return address.port, "IPv6" if ":" in address.ip else "IPv4"
@@ -97,14 +102,16 @@ def _slice_name(number: int) -> str:
 
 
 def superfluous(existing: Iterable[EndpointSlice], wanted: Sequence[EndpointSlice]) -> list[EndpointSlice]:
-    """The slices for ports that no API server has any more."""
+    """Returns the EndpointSlices for ports that no API server uses any more."""
     names = {found.metadata.name for found in wanted}
     others = [found for found in existing if found.metadata.name not in names]
     return [found for found in others if found.metadata.name.removeprefix(f"{NAME}-").isdecimal()]
 
 
 def merged_endpoints(existing: Any, wanted: Any) -> Any:
-    """The existing object with the wanted addresses; None if they are the same."""
+    """Returns the existing Endpoints or EndpointSlice with the wanted addresses, or None if it is already up
+    to date.
+    """
     if isinstance(wanted, Endpoints):
         return None if existing.subsets == wanted.subsets else replace(existing, subsets=wanted.subsets)
     parts = ("address_type", "endpoints", "ports")

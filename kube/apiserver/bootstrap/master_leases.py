@@ -1,7 +1,7 @@
-"""The running API servers over one store.
+"""Tracks the running API servers that share a store.
 
-Semantics: the Leases of pkg/controlplane/reconcilers. Each server has a key that expires soon after the
-server has ended. Upstream reads the keys every 10 s, here they are watched.
+Source of the semantics: the Leases of pkg/controlplane/reconcilers. Each server holds a key that expires soon
+after the server exits. Upstream polls the keys every 10 s; here they are watched.
 """
 
 from collections.abc import AsyncGenerator
@@ -19,7 +19,9 @@ PREFIX: Final = b"/registry/masterleases/"
 
 
 class MasterLeases:
-    """``own`` is this server's address, None if it does not listen. All methods raise StoreError."""
+    """The API servers' lease keys. ``own`` is this server's address, or None if it is not listening. All
+    methods may raise StoreError.
+    """
 
     def __init__(self, store: Store, session: Session, own: Address | None) -> None:
         self._store = store
@@ -27,7 +29,7 @@ class MasterLeases:
         self._own = own
 
     async def alive(self) -> tuple[Address, ...]:
-        """The addresses of all servers that have a key. This server writes its own one first."""
+        """Ensures that this server's lease exists, and returns the addresses of all servers with a lease."""
         held = await self._held()
         if self._own is None or self._own in held:
             return held
@@ -39,7 +41,7 @@ class MasterLeases:
         return tuple(address for kv in found.kvs for address in _addresses(kv.value))
 
     async def changes(self) -> AsyncGenerator[None, None]:
-        """Yields at once, and whenever a key is added or removed."""
+        """Yields immediately, and again whenever a lease key is added or removed."""
         stream = await self._store.watch(PREFIX, prefix_end(PREFIX))
         try:
             while True:
@@ -63,7 +65,9 @@ def _key(address: Address) -> bytes:
 
 
 def _addresses(value: bytes) -> list[Address]:
-    """An empty list for a value that another program has written."""
+    """Decodes the addresses in a lease value. Returns an empty list if the value is in another program's
+    format.
+    """
     try:
         found = msgspec.json.decode(value, type=prepared(Endpoints))
     except msgspec.DecodeError:

@@ -1,10 +1,10 @@
-"""The objects that the API server writes at its start: system namespaces, default roles, priority classes,
-the Service `kubernetes`, and the data that extension servers need to authenticate users.
+"""Creates the API server's startup objects: system namespaces, default roles, priority classes, the
+`kubernetes` Service, and the data that extension servers need to authenticate users.
 
 Source of the semantics: upstream's post-start hooks (start-system-namespaces-controller,
 rbac/bootstrap-roles, scheduling/bootstrap-system-priority-classes, start-kubernetes-service-controller,
-start-cluster-authentication-info-controller). Everything can be repeated over an existing store: existing
-objects stay, and missing ones are added.
+start-cluster-authentication-info-controller). Every step is idempotent: existing objects are kept, and
+missing objects are added.
 """
 
 import asyncio
@@ -47,7 +47,7 @@ PRIORITY_CLASSES: Final = (
         description="For pods of the system that the cluster needs, on whichever node.",
     ),
 )
-"""Upstream's two classes, with the highest values that exist."""
+"""Upstream's two system PriorityClasses, which have the highest priorities."""
 
 _AUTHENTICATION: Final = "extension-apiserver-authentication"
 _RESTORED: Final = (
@@ -56,38 +56,42 @@ _RESTORED: Final = (
     *((kind, kubernetes.NAMESPACE, kubernetes.NAME) for kind in (Service, Endpoints)),
     (EndpointSlice, kubernetes.NAMESPACE, ""),
 )
-"""The kind, namespace and name of the objects that are restored while the server runs. "" stands for all."""
+"""The kind, namespace and name of each object that is restored while the server runs. "" matches any
+value.
+"""
 
 _FLOW_CONTROL: Final = "api-priority-and-fairness-config-producer-v1"
 _ATTEMPTS: Final = 5
 _IMMUTABLE: Final = ("role_ref", "address_type")
-"""Fields that updates can't change. The object is deleted and created again instead."""
+"""Immutable fields. To change them, the object is deleted and recreated."""
 
 Merge = Callable[[Any, Any], Any]
-"""Merges the wanted object into the existing one. Returns None if the existing one can stay as it is."""
+"""Merges the wanted object into the existing object. Returns None if no update is needed."""
 
 
 Add = Callable[..., Awaitable[object]]
-"""Stores a new object. Takes the options of a create. Raises ApiError."""
+"""Stores a new object, accepting the same options as `create`. Raises ApiError."""
 
 
 class Alarm(asyncio.Event):
-    """The sink of watches whose events matter only as a signal. It is also set when one of them ends."""
+    """A watch sink that sets itself whenever an event arrives or a watch closes."""
 
     has_ended = False
 
-    def deliver(self, events: Sequence[Any]) -> bool:  # noqa: ARG002  # the protocol
+    def deliver(self, events: Sequence[Any]) -> bool:  # noqa: ARG002  # required by the EventSink protocol
         self.set()
         return True
 
-    def closed(self, error: ApiError | None) -> None:  # noqa: ARG002  # the protocol
+    def closed(self, error: ApiError | None) -> None:  # noqa: ARG002  # required by the EventSink protocol
         self.has_ended = True
         self.set()
 
 
 class Bootstrap:
     def __init__(self, client: TypedClient, add: Add | None = None) -> None:
-        """`client` is the server's own one. `add` stores new default objects faster, without checking them."""
+        """`client` is the loopback client. `add` is a faster way to store default objects, skipping
+        validation.
+        """
         self._client = client
         self._add = add or client.create
 
@@ -97,7 +101,9 @@ class Bootstrap:
 
     @asynccontextmanager
     async def watching(self) -> AsyncIterator[Alarm]:
-        """The alarm is set when an object that the server restores may have changed."""
+        """Yields an event that is set whenever one of the objects that the server restores may have
+        changed.
+        """
         alarm = Alarm()
         with ExitStack() as watches:
             try:
@@ -122,17 +128,19 @@ class Bootstrap:
         await self._ensure(PRIORITY_CLASSES, _keep)
 
     async def flow_control(self) -> None:
-        """The default priority levels and flow schemas. Raises ApiError."""
+        """Ensures that the default priority levels and flow schemas exist. Raises ApiError."""
         wanted = tuple(flow_control.default_objects())
         await self._ensure_defaults(wanted, flow_control.merged, field_manager=_FLOW_CONTROL)
 
     async def kubernetes_service(self, service_ip: str, port: int, *, update: bool = True) -> None:
-        """Without `update` an existing Service keeps its port. Raises ApiError."""
+        """Ensures that the `kubernetes` Service exists. Its port is only changed if `update` is true. Raises
+        ApiError.
+        """
         merge = kubernetes.merged_service if update else _keep
         await self._ensure([kubernetes.service(service_ip, port)], merge)
 
     async def service_range(self, cidrs: str, now: float) -> None:
-        """The ServiceCIDR `kubernetes` with the addresses of Services. Raises ApiError."""
+        """Ensures that the default ServiceCIDR, `kubernetes`, exists and is ready. Raises ApiError."""
         metadata = ObjectMeta(name=kubernetes.NAME, finalizers=(RANGE_FINALIZER,))
         wanted = ServiceCIDR(metadata=metadata, spec=ServiceCIDRSpec(cidrs=tuple(cidrs.split(","))))
         await self._ensure([wanted], _keep)
@@ -149,9 +157,9 @@ class Bootstrap:
     async def kubernetes_endpoints(
         self, addresses: Sequence[kubernetes.Address], *, tidy: bool = True
     ) -> None:
-        """Make these API servers the endpoints of the Service `kubernetes`.
+        """Sets the endpoints of the `kubernetes` Service to these API server addresses.
 
-        `tidy` removes the slices of other API servers. Raises ApiError.
+        If `tidy` is true, EndpointSlices of other API servers are deleted. Raises ApiError.
         """
         slices = kubernetes.slices(addresses)
         await self._ensure([kubernetes.endpoints(addresses), *slices], kubernetes.merged_endpoints)
@@ -165,7 +173,9 @@ class Bootstrap:
             await self._delete(superfluous)
 
     async def authentication(self, client_ca: str, proxies: RequestHeader) -> None:
-        """The ConfigMap `extension-apiserver-authentication`; ``client_ca`` is PEM. Raises ApiError."""
+        """Writes the `extension-apiserver-authentication` ConfigMap. ``client_ca`` is in PEM format. Raises
+        ApiError.
+        """
         data = {"client-ca-file": client_ca, "requestheader-client-ca-file": proxies.client_ca.decode()}
         for name, value in asdict(proxies).items():
             if name != "client_ca" and (value or name != "uid_headers"):
@@ -174,7 +184,7 @@ class Bootstrap:
         await self._ensure([ConfigMap(metadata=metadata, data=data)], _merge_authentication)
 
     async def legacy_token_tracking(self, now: float) -> None:
-        """Write the ConfigMap with the date since which the API server records uses of old tokens. Raises ApiError."""
+        """Writes the ConfigMap that records when tracking of legacy token use began. Raises ApiError."""
         metadata = ObjectMeta(name=TRACKING, namespace=TRACKING_NAMESPACE)
         await self._ensure([ConfigMap(metadata=metadata, data={SINCE: day_of(now)})], _with_day)
 
@@ -184,13 +194,15 @@ class Bootstrap:
         await _all(self._ensure_one(obj, existing.get(_identity(obj)), merge, add) for obj in wanted)
 
     async def _ensure(self, wanted: Sequence[Any], merge: Merge) -> None:
-        """Only writes get tasks, because the check runs after each change of a namespace and rarely finds work."""
+        """Creates or updates the wanted objects. Tasks are only started for writes, because this runs on
+        every namespace change and rarely finds work.
+        """
         found = [(obj, await self._get(obj)) for obj in wanted]
         due = [(obj, old) for obj, old in found if old is None or merge(old, obj) is not None]
         await _all(self._ensure_one(obj, old, merge) for obj, old in due)
 
     async def _existing(self, wanted: Iterable[Any]) -> dict[tuple[str, str, str], Any]:
-        """The existing objects of the same kinds, by kind, namespace and name."""
+        """Lists the existing objects of the wanted kinds, keyed by kind, namespace and name."""
         found: dict[tuple[str, str, str], Any] = {}
         for kind in dict.fromkeys(map(type, wanted)):
             objects: ObjectList[Any] = await self._client.list(kind)
@@ -198,7 +210,9 @@ class Bootstrap:
         return found
 
     async def _ensure_one(self, wanted: Any, existing: Any, merge: Merge, add: Add | None = None) -> None:
-        """Raises ApiError, for example a conflict if others keep changing the object."""
+        """Creates or updates one object. Raises ApiError, such as a conflict if other writers keep changing
+        it.
+        """
         refused: ApiError | None = None
         for _ in range(_ATTEMPTS):
             try:
@@ -217,7 +231,8 @@ class Bootstrap:
             except ApiError as error:
                 refused, before = error, existing
                 existing = await self._get(wanted)
-                # If another API server has just created the Service, its address is taken, which is no conflict.
+                # If another API server has just created the Service, the error is "IP already allocated"
+                # rather than a conflict.
                 is_new = before is None and existing is not None
                 if not (is_new or is_conflict(error) or is_already_exists(error) or is_not_found(error)):
                     raise
@@ -225,7 +240,7 @@ class Bootstrap:
         raise refused
 
     async def _get(self, wanted: Any) -> Any:
-        """The existing object, or None."""
+        """Returns the stored object with the same name, or None."""
         meta = wanted.metadata
         try:
             return await self._client.get(type(wanted), meta.name, namespace=meta.namespace)
@@ -244,7 +259,7 @@ class Bootstrap:
 
 
 async def _all(writes: Iterable[Awaitable[None]]) -> None:
-    """Finish all writes, and then raise the first error."""
+    """Waits for all writes to finish, then raises the first error, if any."""
     for result in await asyncio.gather(*writes, return_exceptions=True):
         if result is not None:
             raise result
@@ -255,18 +270,18 @@ def _identity(obj: Any) -> tuple[str, str, str]:
 
 
 def _keep(_existing: Any, _wanted: Any) -> None:
-    """Keeps any existing object."""
+    """A merge function that leaves the existing object unchanged."""
 
 
 def _with_day(existing: ConfigMap, wanted: ConfigMap) -> ConfigMap | None:
-    """Keeps the stored date if it is valid."""
+    """A merge function that only replaces the stored date if it is invalid."""
     if start_of(existing.data.get(SINCE, "")) is not None:
         return None
     return replace(existing, data={**existing.data, **wanted.data})
 
 
 def _merge_authentication(existing: ConfigMap, wanted: ConfigMap) -> ConfigMap | None:
-    """Keeps certificates that others have added, which may be those of other authorities."""
+    """A merge function that preserves CA certificates added by other writers."""
     data = dict(existing.data)
     for name, value in wanted.data.items():
         held = data.get(name, "")

@@ -1,7 +1,8 @@
-"""Makes sure that each cluster IP has its IPAddress, and repairs what interrupted requests, users and earlier releases
-have left.
+"""Ensures that every cluster IP has an IPAddress object, and repairs inconsistencies left by interrupted
+requests, users or earlier releases.
 
-Unlike upstream's, this repair loop looks only at what a change may have broken, and at everything when it starts.
+Unlike upstream's repair loop, this controller scans everything only at startup, and afterwards checks only
+what a change may have broken.
 """
 
 import asyncio
@@ -45,16 +46,18 @@ from kube.store.errors import StoreError
 _SOURCE: Final = "ipallocator-repair-controller"
 _CHANGES: Final = WatchOptions(send_initial_events=False)
 _UP_TO_DATE: Final = ListOptions(selection=Selection(namespace="-", name="-"))
-"""An empty list. Its answer comes when the cache has the store's latest revision."""
+"""List options that match nothing. The list returns once the cache has reached the store's latest
+revision.
+"""
 _BATCH: Final = 500
-"""Services that are repaired together."""
+"""The number of Services repaired concurrently."""
 GRACE_SECONDS: Final = 60.0
-"""The time for a request to write the Service after its IPAddress."""
+"""How long a request may take to store the Service after creating its IPAddress."""
 _RETRY_SECONDS: Final = 1.0
 
 
 class _Sink:
-    """One of the two watches."""
+    """A watch sink that passes each event to a callback."""
 
     def __init__(self, take: Callable[[StoredEvent], None], ended: Callable[[], None]) -> None:
         self._take = take
@@ -65,12 +68,14 @@ class _Sink:
             self._take(event)
         return True
 
-    def closed(self, error: ApiError | None) -> None:  # noqa: ARG002  # the protocol
+    def closed(self, error: ApiError | None) -> None:  # noqa: ARG002  # required by the EventSink protocol
         self._ended()
 
 
 class ServiceAddresses:
-    """``client`` writes events. All methods may raise ApiError, StorageError and StoreError."""
+    """The IPAddress repair controller. ``client`` is used to write Events. All methods may raise ApiError,
+    StorageError or StoreError.
+    """
 
     def __init__(
         self,
@@ -84,7 +89,7 @@ class ServiceAddresses:
         chance: Chance,
         is_alone: bool,
     ) -> None:
-        """``is_alone``: no other API server uses the store."""
+        """``is_alone`` means that no other API server uses the store."""
         self._services = services
         self._addresses = addresses
         self._ips = ips
@@ -100,21 +105,25 @@ class ServiceAddresses:
         self._was_complete = False
         self._turn = asyncio.Lock()
         self._due: dict[tuple[str, str], None] = {}
-        """Services, by namespace and name, that may lack an IPAddress."""
+        """The (namespace, name) of Services that may be missing an IPAddress."""
         self._doubtful: dict[str, float] = {}
-        """IPAddresses whose Service is not stored yet, or no longer, and since when (wall seconds)."""
+        """Maps each IPAddress that has no stored Service to the Unix time since which it has been
+        orphaned.
+        """
         self._worker: asyncio.Task[None] | None = None
         self._later: Timer | None = None
 
     async def try_start(self) -> None:
-        """Like ``start``. If stored objects can't be read, the work is tried again in the background."""
+        """Like ``start``, but retries in the background instead of raising if stored objects cannot be
+        read.
+        """
         try:
             await self.start()
         except (ApiError, StorageError):
             self._wake()
 
     async def start(self) -> None:
-        """Wait until each stored Service has its IPAddress."""
+        """Waits until every stored Service has its IPAddresses."""
         if self._complete.is_set():
             return
         async with self._turn:
@@ -134,12 +143,14 @@ class ServiceAddresses:
             self._check(entry.object)
             if not all(map(self._ips.covers, addresses_of(entry.object))):
                 self._due[entry.object.metadata.namespace, entry.object.metadata.name] = None
-        # At first, Services without IPAddresses are those of earlier releases, which is no reason for warnings.
+        # On the first pass, Services without IPAddresses come from earlier releases, so no warnings are
+        # recorded.
         await self._repair(warns=self._was_complete)
         for entry in self._addresses.storage.peek_all():
             meta = entry.object.metadata
             if is_managed(entry.object) and not has_address(self._parent(entry.object), entry.object):
-                # The only API server has no requests before this, so none can be about to write the Service.
+                # A sole API server has served no requests yet, so no request can be about to write the
+                # Service.
                 is_left_over = self._is_alone and not self._was_complete
                 self._doubtful[meta.name] = 0.0 if is_left_over else to_seconds(meta.creation_timestamp)
         await self._collect_leaked()
@@ -152,11 +163,11 @@ class ServiceAddresses:
             self._watches.pop().cancel()
 
     def _closed(self) -> None:
-        """Restart the watches, because changes may be missed."""
+        """Restarts both watches, because changes may have been missed."""
         self._end()
         self._wake()
 
-    # -- changes
+    # -- event handlers
 
     def _on_service(self, event: StoredEvent) -> None:
         before = event.entry if event.type == "DELETED" else event.prev_entry
@@ -190,17 +201,20 @@ class ServiceAddresses:
                 self._doubtful.pop(address.metadata.name, None)
 
     def _doubt(self, name: str) -> None:
-        """Recheck the IPAddress when the request that has written it must have ended."""
+        """Schedules a recheck of a possibly leaked IPAddress for when the request that created it must have
+        finished.
+        """
         self._doubtful[name] = self._clock.now()
         if self._later is None:
             self._later = self._timers.after(GRACE_SECONDS, self._wake)
 
-    # -- work
+    # -- worker
 
     def _wake(self) -> None:
         is_busy = self._worker is not None and not self._worker.done()
         if not is_busy and not self._tasks.closed:
-            # The work is not that of the client whose change has led here, nor of a leader that may lose its Lease.
+            # Use a fresh context, so the worker is tied neither to the triggering client nor to a leader that
+            # may lose its Lease.
             self._worker = contextvars.Context().run(self._start_work)
 
     def _start_work(self) -> asyncio.Task[None]:
@@ -216,7 +230,7 @@ class ServiceAddresses:
                     await self._collect_leaked()
             except (ApiError, StorageError, StoreError) as error:
                 if isinstance(error, ApiError) and is_service_unavailable(error):
-                    return  # the server stops
+                    return  # the server is shutting down
                 if str(error) != logged:
                     logged = str(error)
                     get_logger(__name__).info("IPAddresses of Services are not up to date", error=logged)
@@ -226,13 +240,15 @@ class ServiceAddresses:
                     return
 
     async def _repair(self, *, warns: bool) -> None:
-        """Write the IPAddresses that Services lack. ``warns``: record a warning event for each."""
+        """Creates the missing IPAddresses of queued Services. If ``warns`` is true, records a Warning event
+        for each.
+        """
         if self._due:
             await self._catch_up()
         while self._due:
             keys = tuple(islice(self._due, _BATCH))
             for key in keys:
-                del self._due[key]  # before the work, so that a concurrent change requeues it
+                del self._due[key]  # remove first, so that a concurrent change requeues it
             try:
                 await asyncio.gather(*(self._examine(*key, warns=warns) for key in keys))
             except BaseException:
@@ -263,7 +279,7 @@ class ServiceAddresses:
                 await self._record(fault, service)
 
     async def _collect_leaked(self) -> None:
-        """Delete the IPAddresses that have had no Service for too long."""
+        """Deletes IPAddresses that have had no Service for longer than the grace period."""
         limit = self._clock.now() - GRACE_SECONDS
         late = [name for name, since in self._doubtful.items() if since <= limit]
         if late:
@@ -320,5 +336,5 @@ class ServiceAddresses:
         )
         try:
             await self._client.create(event)
-        except ApiError as error:  # the namespace is being deleted, for example
+        except ApiError as error:  # for example, the namespace is being deleted
             get_logger(__name__).debug("event not written", reason=fault.reason, error=str(error))

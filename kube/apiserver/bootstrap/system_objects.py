@@ -1,4 +1,6 @@
-"""The objects that every cluster has: written when its API server starts, and again if they are deleted."""
+"""Creates the objects that every cluster has when the API server starts, and recreates them if they are
+deleted.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -19,7 +21,7 @@ from kube.store.errors import StoreError
 PERIOD: Final = 10.0
 """Upstream's DefaultEndpointReconcilerInterval. Upstream checks namespaces once a minute."""
 NO_SERVER: Final = Address(port=6443, ip=NOWHERE)
-"""Endpoints need an address, even if no API server listens."""
+"""A placeholder, because the Endpoints need an address even if no API server is listening."""
 _RETRY: Final = Backoff(initial=0.05, cap=2.0)
 
 
@@ -34,9 +36,9 @@ class SystemObjects:
         leases: MasterLeases | None,
         authorities: tuple[str, RequestHeader],
     ) -> None:
-        """Only a cluster with several API servers passes ``leases``.
+        """``leases`` is None unless the cluster has several API servers.
 
-        ``authorities`` has the client CA bundle as PEM, and the settings for authenticating proxies.
+        ``authorities`` holds the client CA bundle in PEM format and the authenticating proxy settings.
         """
         self._bootstrap = bootstrap
         self._clock = clock
@@ -54,24 +56,26 @@ class SystemObjects:
         await self._bootstrap.authentication(*self._authorities)
 
     async def service(self) -> None:
-        """Write the Service `kubernetes`. Raises ApiError."""
+        """Writes the `kubernetes` Service. Raises ApiError."""
         await self._bootstrap.kubernetes_service(self._service_ip, self._address.port)
 
     async def move(self, address: Address) -> None:
-        """Use another address of this server in the next writes. Raises StoreError."""
+        """Changes the address that this server advertises in later writes. Raises StoreError."""
         self._address = address
         if self._leases is not None:
             await self._leases.move(address)
 
     async def endpoints(self) -> None:
-        """Write the endpoints of the Service. Raises ApiError, StoreError."""
+        """Writes the endpoints of the `kubernetes` Service. Raises ApiError or StoreError."""
         async with self._lock:
             alive = (self._address,) if self._leases is None else await self._leases.alive()
             await self._bootstrap.kubernetes_endpoints(alive or (NO_SERVER,), tidy=alive != self._alive)
             self._alive = alive
 
     async def keep(self) -> None:
-        """Restore the objects at the end of each period in which one has changed, as long as the server runs."""
+        """Runs until cancelled, restoring the system objects at the end of each period in which any of them
+        changed.
+        """
         began = self._clock.monotonic()
         repairs = (self._bootstrap.namespaces, self.authentication, self._service_again, self.endpoints)
         await self._clock.sleep(PERIOD)
@@ -105,7 +109,7 @@ class SystemObjects:
             attempt += 1
 
     async def _attempt(self, work: Callable[[], Awaitable[None]]) -> None:
-        """An error is logged once, and the next period or change retries."""
+        """Runs `work` and logs each distinct error once. The next period or change triggers a retry."""
         try:
             await work()
             self._errors.pop(work, None)

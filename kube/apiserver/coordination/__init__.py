@@ -1,1 +1,1 @@
-"""What control planes on one store share: identities, sessions, fences and the certificate authority."""
+"""State shared by the control planes that use one store: identities, sessions, write fencing and the CA."""

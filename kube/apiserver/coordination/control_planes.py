@@ -1,8 +1,9 @@
-"""The control planes over one store: their identities in elections, and the numbers of their simulated nodes.
+"""A registry of the control planes that share a store, with their leader election identities and simulated
+node numbers.
 
-A new control plane gets the next free numbers. A restarted one gets its old numbers back, which stay reserved
-while their Nodes exist. A restarted control plane is recognised by its place: the host and the address it
-listens on.
+A new control plane gets the next free node numbers. A restarted control plane gets its old numbers back,
+which stay reserved while their Nodes exist. A restart is recognized by its `place`: the host and listen
+address.
 """
 
 import math
@@ -22,17 +23,17 @@ from kube.store.kv import KeyValue, Store, prefix_end
 
 TABLE: Final = b"/kube-actors/control-planes"
 ALIVE: Final = b"/kube-actors/alive/"
-"""The prefix of a key for each running control plane, which ends in its identity."""
+"""The prefix of the liveness keys. Each running control plane holds this prefix followed by its identity."""
 AT_THE_STORE: Final = "store"
-"""The place of the control plane in the store's process. There is only one at a time."""
+"""The `place` of the control plane that runs in the store's process. At most one exists at a time."""
 _MAX_PREDECESSORS: Final = 4
 
 
 class ControlPlane(Struct, frozen=True, kw_only=True):
-    """``process`` is its ``process_mark``. ``predecessors`` are earlier identities at the same place, the
-    latest first.
+    """A registered control plane. ``process`` is its ``process_mark``. ``predecessors`` lists earlier
+    identities at the same place, newest first.
 
-    ``nodes`` are ranges of numbers, each with its first and last one.
+    ``nodes`` holds its node numbers as inclusive (first, last) ranges.
     """
 
     identity: str
@@ -46,11 +47,10 @@ class ControlPlane(Struct, frozen=True, kw_only=True):
 
 
 def ranges(numbers: Iterable[int]) -> tuple[tuple[int, int], ...]:
-    """Numbers as ``ControlPlane.nodes`` has them, in their order.
+    """Compresses numbers into the inclusive ranges used by ``ControlPlane.nodes``, preserving their order.
 
     >>> ranges([0, 1, 2, 7, 5, 6])
     ((0, 2), (7, 7), (5, 6))
-
     """
     found: list[tuple[int, int]] = []
     for number in numbers:
@@ -70,10 +70,10 @@ def enter(
     alive: Collection[str],
     existing: Collection[int],
 ) -> tuple[ControlPlane, ...]:
-    """The table with ``new`` at its end, which replaces ``before``.
+    """Returns the table with ``new`` appended in place of ``before``.
 
-    ``alive`` are identities, ``existing`` numbers that have a Node. A control plane that is not alive and has
-    no Node is removed.
+    ``alive`` holds the identities of running control planes, and ``existing`` the numbers that have a Node. A
+    control plane that is not running and has no Nodes is dropped.
     """
     others = []
     for each in table:
@@ -89,7 +89,7 @@ def enter(
 
 
 class Register:
-    """``session`` is None if no other process can reach the store."""
+    """The stored list of control planes. ``session`` is None if no other process can reach the store."""
 
     def __init__(self, store: Store, session: Session | None, clock: Clock) -> None:
         self._store = store
@@ -99,14 +99,17 @@ class Register:
     async def enter(
         self, new: ControlPlane, wanted: int, existing: Callable[[], Awaitable[Collection[int]]]
     ) -> ControlPlane:
-        """Join with at least so many nodes. Raises StoreError, and the errors of ``existing``."""
+        """Registers a control plane with at least ``wanted`` node numbers. Raises StoreError and any error
+        from ``existing``.
+        """
         if self._session is not None:
             await self._session.hold(ALIVE + new.identity.encode(), b"")
         while True:
             found = await self._store.range(TABLE)
             table = _read(found.kvs[0]) if found.kvs else ()
             before = await self._ended_at(new, table)
-            # A store without a table is older than the table and had one control plane, whose Nodes this one takes over.
+            # A store without this table predates it and had a single control plane, whose Nodes the new
+            # control plane takes over.
             nodes = await existing() if found.kvs else ()
             entered = enter(table, new, wanted, before=before, alive=await self._alive(), existing=nodes)
             revision = found.kvs[0].mod_revision if found.kvs else 0
@@ -127,7 +130,9 @@ class Register:
         return None
 
     async def _has_ended(self, other: ControlPlane, own_process: str) -> bool:
-        """Looks for its process on the same host. Elsewhere waits until its key expires or is renewed."""
+        """Returns whether a control plane has exited. On the same host this checks its process; otherwise it
+        waits until its liveness key expires or is renewed.
+        """
         ended, is_here = has_ended(other.process), other.process == own_process != ""
         if ended is not None and not is_here:
             return ended

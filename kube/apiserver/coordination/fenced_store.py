@@ -1,8 +1,8 @@
 """A store that accepts a leader's writes only while the leader holds its Lease.
 
-A process can be stopped in the middle of a write and continue when another one leads, which no clock can
-prevent. So each write of a leading component is a transaction that also checks the Lease, and a successor
-changes the Lease before it acts.
+A process can be paused in the middle of a write and resume after another process has become leader, which no
+timeout can prevent. Each write by a leader is therefore a transaction that also checks the Lease, and a new
+leader updates the Lease before it acts.
 """
 
 from collections.abc import Awaitable
@@ -30,7 +30,9 @@ from kube.store.kv import (
 
 
 class FencedStore:
-    """Implements ``kube.store.kv.Store``. All writes of API objects use one of the two methods below."""
+    """Implements ``kube.store.kv.Store``. It fences `optimistic_put` and `optimistic_delete`, which all API
+    object writes use.
+    """
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -67,7 +69,7 @@ class FencedStore:
                 return OptimisticResult(False, result.revision, found)
             if lease is None or _holder(lease) != leader.identity:
                 raise _lost()
-            revision = lease.mod_revision  # it was renewed at the same moment
+            revision = lease.mod_revision  # the Lease was renewed concurrently
 
 
 def _unchanged(key: bytes, revision: int) -> Compare:
@@ -82,7 +84,7 @@ def _only(response: Any) -> KeyValue | None:
 def _holder(kv: KeyValue) -> str | None:
     try:
         return msgspec.json.decode(kv.value, type=prepared(Lease)).spec.holder_identity
-    except msgspec.DecodeError:  # protobuf: a leader has written it through kube-apiserver
+    except msgspec.DecodeError:  # a leader wrote it as protobuf through kube-apiserver
         return None
 
 

@@ -1,4 +1,6 @@
-"""Keys that exist as long as the process that wrote them: etcd's ``concurrency.Session``, for any store."""
+"""Keys that exist only while the process that wrote them is alive, like etcd's ``concurrency.Session`` but
+for any store.
+"""
 
 import asyncio
 from typing import Final
@@ -15,7 +17,7 @@ GOODBYE_SECONDS: Final = 0.5
 
 
 class Session:
-    """A lease that is renewed. Start it once, close it once."""
+    """A store lease that is kept alive in the background. It can only be started and closed once."""
 
     def __init__(self, store: Store, clock: Clock, ttl: int = TTL) -> None:
         self.ttl = ttl
@@ -32,7 +34,7 @@ class Session:
         self._tasks.start(self._keep_alive(), name="keep alive")
 
     async def hold(self, key: bytes, value: bytes) -> None:
-        """Write a key that exists until it is dropped or this process has ended. Raises StoreError."""
+        """Writes a key that exists until it is deleted or this process exits. Raises StoreError."""
         self._keys[key] = value
         try:
             await self._store.put(key, value, self._lease)
@@ -45,7 +47,9 @@ class Session:
             await self._store.delete_range(key)
 
     async def aclose(self) -> None:
-        """Revoke the lease, which removes its keys. If the store does not answer, the lease expires later."""
+        """Revokes the lease, which deletes its keys. If the store does not respond, the lease is left to
+        expire.
+        """
         await self._tasks.aclose()
         if self._lease:
             try:

@@ -1,9 +1,8 @@
-"""The certificate authorities of a cluster that outlives its process, and the key of its tokens. They are in
-the store, beside the objects.
+"""Keeps the CAs and the service account signing key of a persistent cluster in its store.
 
-Anyone who can read the store can control the cluster already, for example by its Secrets. All processes over
-one store use the same authorities and key, so each kubeconfig and token works for all of them, also after
-restarts.
+This adds no exposure, because anyone who can read the store can already control the cluster through its
+Secrets. All processes that share a store use the same CAs and key, so kubeconfigs and tokens work with all of
+them and survive restarts.
 """
 
 from typing import Final
@@ -19,14 +18,16 @@ from kube.store.errors import CorruptError
 from kube.store.kv import KV, KeyValue
 
 KEYS: Final = {CLUSTER: b"/kube-actors/pki/ca", FRONT_PROXY: b"/kube-actors/pki/front-proxy-ca"}
-"""By common name. The keys are outside of ``/registry``, because they are no objects of the API."""
+"""Maps each CA's common name to its store key. The keys are outside ``/registry`` because they are not API
+objects.
+"""
 KEY: Final = KEYS[CLUSTER]
 TOKEN_KEY: Final = b"/kube-actors/pki/sa"
-"""kubeadm's file with this key is ``pki/sa.key``."""
+"""The store key of the service account signing key, named after kubeadm's ``pki/sa.key``."""
 
 
 class _Stored(Struct, frozen=True):
-    """Both PEM."""
+    """A CA's certificate and private key, both in PEM format."""
 
     certificate: str
     key: str
@@ -35,9 +36,9 @@ class _Stored(Struct, frozen=True):
 async def stored_authority(
     store: KV, now: float, chance: Chance, common_name: str = CLUSTER
 ) -> CertificateAuthority:
-    """The store's authority, created if it is missing. Those of earlier releases last ten years, and are renewed.
+    """Returns the stored CA, creating it if it is missing. Ten-year CAs from earlier releases are renewed.
 
-    Raises StoreError; CorruptError if it is unreadable.
+    Raises StoreError, or CorruptError if the stored CA cannot be parsed.
     """
     key = KEYS[common_name]
     found = await store.range(key)
@@ -49,7 +50,7 @@ async def stored_authority(
     else:
         made, revision = CertificateAuthority.create(now, chance, common_name), 0
     result = await store.optimistic_put(key, stored_form(made), revision)
-    return made if result.kv is None else _read(result.kv, chance)  # another process has written one
+    return made if result.kv is None else _read(result.kv, chance)  # another process stored its CA first
 
 
 def stored_form(authority: CertificateAuthority) -> bytes:
@@ -57,15 +58,15 @@ def stored_form(authority: CertificateAuthority) -> bytes:
 
 
 async def stored_token_key(store: KV, chance: Chance) -> bytes:
-    """The store's private key for the tokens of service accounts, PEM, created if it is missing. Raises
-    StoreError; CorruptError if it is unreadable.
+    """Returns the stored service account signing key in PEM format, creating it if it is missing. Raises
+    StoreError, or CorruptError if it cannot be parsed.
     """
     found = await store.range(TOKEN_KEY)
     if found.kvs:
         return _checked(found.kvs[0])
     made = token_key(chance)
     result = await store.optimistic_put(TOKEN_KEY, made, 0)
-    return made if result.kv is None else _checked(result.kv)  # another process has written one
+    return made if result.kv is None else _checked(result.kv)  # another process stored its key first
 
 
 def _checked(kv: KeyValue) -> bytes:

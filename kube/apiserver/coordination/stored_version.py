@@ -1,4 +1,4 @@
-"""The Kubernetes version of the data in a store, which is kept beside the objects."""
+"""Records in the store which Kubernetes version its data belongs to."""
 
 from typing import Final
 
@@ -9,16 +9,18 @@ from kube.store.kv import KV
 
 KEY: Final = b"/kube-actors/kubernetes-version"
 _UNRECORDED: Final = "1.37"
-"""The version of a cluster that has no such key. Earlier releases wrote none."""
+"""The version assumed if the key is missing, as in stores written by earlier releases."""
 
 
 async def read_version(store: KV, wanted: str | None) -> str:
-    """The version to run: ``wanted``, or else the stored one. Raises ConfigurationError for a downgrade, and StoreError."""
+    """Returns the version to run: ``wanted`` if given, otherwise the stored version. Raises
+    ConfigurationError on a downgrade, or StoreError.
+    """
     if found := (await store.range(KEY)).kvs:
         stored = found[0].value.decode(errors="replace")
     elif (await store.range(stored_authority.KEY)).kvs:
         stored = _UNRECORDED
-    else:  # a new store, or the objects of a real cluster
+    else:  # a new store, or data from a real cluster
         return wanted or KUBERNETES_VERSIONS[-1]
     if stored not in KUBERNETES_VERSIONS:
         raise ConfigurationError(f"the stored data is from Kubernetes {stored}: upgrade kube-actors")

@@ -1,4 +1,4 @@
-"""The Kubernetes API over HTTP: filters, paths, and the formats of bodies and answers.
+"""The Kubernetes API over HTTP: filters, routing, and request and response formats.
 
-The requests are carried out in ``kube.apiserver.backend``; the HTTP server is ``kube.apiserver.http``.
+Requests are executed by ``kube.apiserver.backend``. The HTTP server is in ``kube.apiserver.http``.
 """

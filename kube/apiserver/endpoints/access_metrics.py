@@ -1,4 +1,6 @@
-"""Upstream's metrics of logins and rights (k8s.io/apiserver/pkg/endpoints/filters/metrics.go)."""
+"""The authentication and authorization metrics defined upstream in
+k8s.io/apiserver/pkg/endpoints/filters/metrics.go.
+"""
 
 from typing import Final
 
@@ -15,7 +17,7 @@ _KNOWN_USERS: Final = frozenset(
 
 
 class AccessMetrics:
-    """Counts and measures how HTTP requests pass authentication and authorization."""
+    """Records the results and durations of authenticating and authorizing HTTP requests."""
 
     def __init__(self, metrics: Metrics, clock: Clock) -> None:
         self.stopwatch = stopwatch_of(clock)
@@ -29,7 +31,7 @@ class AccessMetrics:
         self._success, self._allowed = self._logins.child("success"), self._decisions.child("allowed")
 
     def authenticated(self, username: str, began: float) -> None:
-        """``began`` is the stopwatch's time before the authentication."""
+        """Records a successful authentication that started at stopwatch time ``began``."""
         self._success.recent.append(self.stopwatch() - began)
         self._users.child(_kind_of_user(username)).inc()
 
@@ -38,7 +40,7 @@ class AccessMetrics:
         self._logins.child(result).observe(self.stopwatch() - began)
 
     def decided(self, timer: DecisionTimer | None) -> None:
-        """Record the decision about an answered request, if an authorizer was asked."""
+        """Records the authorization decision of a finished request, if an authorizer was consulted."""
         if timer is not None and timer.result == "allowed":
             self._allowed.recent.append(timer.seconds)
         elif timer is not None and timer.result:
@@ -46,7 +48,7 @@ class AccessMetrics:
 
 
 def _measured(metrics: Metrics, step: str, attempts: str, help_: str) -> Family[Histogram]:
-    """The durations by result. Their number is another metric."""
+    """Registers a duration histogram labelled by result, and an attempts counter derived from it."""
     family = metrics.histogram(
         f"{step}_duration_seconds", f"Time that the {step} of a request took.", ("result",), _BUCKETS
     )
@@ -60,7 +62,7 @@ def _measured(metrics: Metrics, step: str, attempts: str, help_: str) -> Family[
 
 @memoize(1024)
 def _kind_of_user(username: str) -> str:
-    """Few values, so that metrics name no users and have few labels."""
+    """Reduces a username to a few categories, so that metrics reveal no users and keep a low cardinality."""
     if username in _KNOWN_USERS:
         return username
     return "email_id" if "@" in username else "other"

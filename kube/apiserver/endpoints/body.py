@@ -1,4 +1,4 @@
-"""Request bodies, decoded to the objects that their verbs expect, with upstream's errors.
+"""Decodes request bodies into the objects that their verbs expect, with the same errors as upstream.
 
 Source of the semantics: the create, update and delete handlers of k8s.io/apiserver/pkg/endpoints/handlers,
 and KEP-2885 for unknown and repeated fields.
@@ -31,14 +31,14 @@ from kube.base.offload import offload
 from kube.client.interface import Patch
 
 INLINE_YAML: Final = 4 * 1024
-"""The most bytes of YAML that are parsed on the event loop. Longer documents can take seconds."""
+"""The largest YAML body, in bytes, that is parsed on the event loop. Larger documents can take seconds."""
 
 Row = Resource | Subresource
-"""The row of the expected kind."""
+"""The resource or subresource that determines a body's expected kind."""
 
 
 class BodyReader:
-    """Decodes bodies. There is one per server."""
+    """Decodes request bodies. Each server has one instance."""
 
     def __init__(self, table: ResourceTable, features: Features = LATEST) -> None:
         self._features = features
@@ -55,9 +55,9 @@ class BodyReader:
         *,
         stored: bytes = b"",
     ) -> Any:
-        """The object of a create or update. Raises ApiError 400, 413 or 415.
+        """Decodes the object of a create or update request. Raises ApiError 400, 413 or 415.
 
-        ``stored`` is the JSON of the object that it replaces, as for `check_content`.
+        ``stored`` is the JSON of the object being replaced; see `check_content`.
         """
         mode = field_validation or serializer.WARN
         body = data
@@ -67,7 +67,7 @@ class BodyReader:
         decoded = await offload(partial(self._decode, data, expected, mode))
         if self._features is not LATEST and not expected.objects.must_name_kind:
             older = await offload(gated_fields.decoded_by, self._features.version, decoded)
-            # Protobuf skips unknown fields without a complaint.
+            # Protobuf silently ignores unknown fields.
             decoded = replace(older, problems=()) if body_media(content_type) == "protobuf" else older
         if (version := decoded.object.api_version).count("/") > 1:
             raise serializer.is_unrecognized(
@@ -86,12 +86,13 @@ class BodyReader:
         return as_given(self._checked(decoded.object, expected), data)
 
     async def read_delete_options(self, data: bytes, content_type: str) -> DeleteOptions:
-        """The options in the body of a delete. Raises ApiError 400, 415 or 422."""
+        """Decodes the DeleteOptions in a request body. Raises ApiError 400, 415 or 422."""
         data, _ = await self._to_json(data, content_type, "DeleteOptions")
         return await offload(partial(_delete_options, data))
 
     async def read_patch(self, data: bytes, content_type: str, *, is_custom: bool = False) -> Patch:
-        """The patch. Only long YAML is parsed here, because it would hold up the event loop.
+        """Returns the body as a Patch. Large YAML is converted here in a thread, because parsing it later
+        would block the event loop.
 
         Raises ApiError 400, 413 or 415.
         """
@@ -111,7 +112,9 @@ class BodyReader:
     async def _to_json(
         self, data: bytes, content_type: str, kind: str, max_objects: int = MAX_OBJECTS, stored: bytes = b""
     ) -> tuple[bytes, list[str]]:
-        """The body as JSON, and the complaints about keys that YAML has twice. Raises ApiError 400, 413 or 415."""
+        """Returns the body as JSON, and any errors about duplicate YAML keys. Raises ApiError 400, 413 or
+        415.
+        """
         media = body_media(content_type)
         repeated: list[str] = []
         try:
@@ -149,7 +152,9 @@ class BodyReader:
             ) from None
 
     def _checked(self, obj: Any, expected: Row) -> Any:
-        """The object with the expected kind. Equivalent API versions are replaced by the expected one."""
+        """Checks that the object has the expected kind, and normalizes an equivalent apiVersion to the
+        expected version.
+        """
         if expected.objects.must_name_kind:
             if obj.api_version != expected.api_version:
                 raise _wrong_version(obj.api_version, expected)
@@ -167,7 +172,7 @@ class BodyReader:
         return obj
 
     def _wrong_kind(self, api_version: str, kind: str, expected: Row) -> ApiError:
-        """400 for a body of another kind than the URL's."""
+        """Returns the 400 error for a body whose kind does not match the URL."""
         row = self._table.by_api_version(api_version, kind)
         group, version = split_api_version(api_version)
         if row is not None and (group, kind) == (expected.group, expected.kind):
@@ -200,7 +205,7 @@ def _delete_options(data: bytes) -> DeleteOptions:
 
 
 def _wrong_version(api_version: str, expected: Row) -> ApiError:
-    """400 for a body in another version than the URL's."""
+    """Returns the 400 error for a body whose API version does not match the URL."""
     return bad_request(
         f"the API version in the data ({api_version}) does not match"
         f" the expected API version ({expected.api_version})"

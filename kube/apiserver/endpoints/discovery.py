@@ -23,9 +23,9 @@ _LIST: Final = "APIGroupDiscoveryList"
 
 
 def aggregated_version(accept: str) -> str:
-    """The version of the aggregated format that the client prefers; empty for the older format.
+    """Returns the aggregated discovery version that the client prefers, or "" for legacy discovery.
 
-    Raises ApiError 406 if it accepts neither.
+    Raises ApiError 406 if the client accepts neither format.
     """
     for clause in negotiation.parse_accept(accept):
         asked = dict(clause.parameters)
@@ -48,9 +48,9 @@ class DiscoveryHandler:
         self._address = address
 
     def serve(self, request: HttpRequest) -> HttpResponse | None:
-        """The answer, or None for other paths.
+        """Returns the discovery response, or None if the path is not a discovery path.
 
-        Raises ApiError 404 for a path that its group does not have, and 406.
+        Raises ApiError 404 for an unknown path in a built-in group, or 406 for an unsupported Accept header.
         """
         match parts := request.path.strip("/").split("/"):
             case ["api" | "apis" as root]:

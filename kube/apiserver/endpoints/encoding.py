@@ -1,7 +1,7 @@
-"""Answers as bytes, in the negotiated format.
+"""Encodes responses in the negotiated format.
 
-All readers share an object's JSON. A list is assembled from the bytes of its objects instead of encoding them
-again. Long lists are made in pieces, so that other work can continue in between.
+An object's JSON is cached and shared by all readers, and lists are assembled from these cached bytes. Long
+lists are produced in chunks, so that other tasks can run in between.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -36,23 +36,23 @@ else:
 Body = bytes | Iterator[Piece]
 
 PIECE: Final = 256 * 1024
-"""Bytes of one piece of a long answer, which takes at most a few milliseconds."""
+"""The chunk size of a long response, in bytes. Producing a chunk takes at most a few milliseconds."""
 _YAML_WORK: Final = 5
-"""The units of `kube.base.cost` that a byte of JSON takes to become YAML."""
+"""The cost of converting one byte of JSON to YAML, in `kube.base.cost` units."""
 _YAML_AT_ONCE: Final = 128 * 1024
-"""The most bytes of JSON that are given to the writer of YAML at once, if the object can be divided."""
+"""Objects whose JSON is larger than this are split up before being converted to YAML."""
 _MEMBERS: Final = 1000
-"""The number of members of a portion of a large object."""
+"""The number of list items or map entries converted to YAML per batch."""
 _SHORT_KEY: Final = 100
-"""Longer keys have another syntax."""
+"""Fields with longer keys are not split, because YAML writes long keys in a different syntax."""
 _YAML_PIECE: Final = 12 * 1024
-"""Bytes of JSON that become YAML in one turn of the event loop."""
+"""The number of JSON bytes converted to YAML per event loop iteration."""
 _PROTOBUF_BYTES: Final = 2
-"""The bytes of JSON whose object becomes protobuf in one unit of `kube.base.cost`."""
+"""The number of JSON bytes that can be encoded as protobuf for one `kube.base.cost` unit."""
 _PROTOBUF_PIECE: Final = 64 * 1024
-"""Bytes of JSON that become protobuf in one turn of the event loop."""
+"""The number of JSON bytes converted to protobuf per event loop iteration."""
 _ITEM: Final = 4 * 1024
-"""The assumed size of an item that is not stored in its present form."""
+"""The assumed size of a list item whose encoded size is not known."""
 
 
 class _List(msgspec.Struct, frozen=True, rename={"api_version": "apiVersion"}):
@@ -65,7 +65,9 @@ class _List(msgspec.Struct, frozen=True, rename={"api_version": "apiVersion"}):
 
 
 def encode_result(result: Result, resource: Resource, form: Representation, include: str, now: float) -> Body:
-    """`include` is the content of table rows, `now` wall seconds since the epoch. Raises ApiError 406."""
+    """Encodes a result. `include` is the Table's includeObject policy, and `now` is a Unix timestamp. Raises
+    ApiError 406.
+    """
     match result:
         case ObjectResult():
             return _encode_object(result, resource, form, include, now)
@@ -84,7 +86,9 @@ async def audited_document(
     include: str = "",
     now: float = 0.0,
 ) -> Status | msgspec.Raw | None:
-    """What an audit event needs of a result. It has objects in JSON, whichever format the client gets."""
+    """Returns the response body for an audit event. It is always JSON, whichever format the client
+    receives.
+    """
     if isinstance(result, StatusResult):
         return result.status
     if not record.shows_answer:
@@ -105,7 +109,7 @@ def encode_status(status: Status, form: Representation) -> bytes:
 
 
 def encode_document(document: bytes, form: Representation) -> bytes:
-    """An object in JSON, indented or converted to another format if that is wanted."""
+    """Converts a JSON document to the requested format: JSON, indented JSON, YAML or protobuf."""
     if form.media == "yaml":
         return to_yaml(document)
     if form.media == "protobuf":
@@ -115,7 +119,7 @@ def encode_document(document: bytes, form: Representation) -> bytes:
 
 
 def to_yaml(document: bytes) -> bytes:
-    """YAML as sigs.k8s.io/yaml writes it: block style, sorted keys."""
+    """Converts JSON to YAML in the style of sigs.k8s.io/yaml: block style with sorted keys."""
     spend(_YAML_WORK * len(document))
     load("kube.apimachinery.yaml.writer")
     tree = parse(document)
@@ -125,9 +129,9 @@ def to_yaml(document: bytes) -> bytes:
 
 
 def _yaml_portions(tree: dict[str, Any]) -> Iterator[bytes]:
-    """The fields of a large object, and the members of a large field in portions.
+    """Yields the YAML of a large object one field at a time, splitting large fields into batches.
 
-    The writer needs fifty times as much memory as the text has.
+    This limits memory use, because the YAML writer needs about 50 times the size of its output.
     """
     for key in sorted(tree):
         value = tree[key]
@@ -169,7 +173,7 @@ def _encode_object(
 
 
 def _go_type(resource: Resource, kind: str, custom: str) -> str:
-    """The name of upstream's internal type, which one message contains."""
+    """Returns the name of upstream's internal Go type, for use in an error message."""
     if resource.is_custom:
         return f"unstructured.{custom}"
     return f"{FOLDERS.get(resource.group, resource.group)}.{kind}"
@@ -222,7 +226,7 @@ def _list_parts(
     *,
     entries: Sequence[Entry],
 ) -> tuple[bytes, Callable[[Entry], bytes]]:
-    """The JSON of the list without items, which ends in `[]}`, and a function that makes an item's JSON."""
+    """Returns the JSON of the empty list, which ends in `[]}`, and a function that encodes one item."""
     match form.transform:
         case "Table":
             maker = TableMaker(printer_of_list(resource.printer, entries), include, form.version)
@@ -232,7 +236,7 @@ def _list_parts(
             head = _List("PartialObjectMetadataList", version, metadata)
             return encode(head), lambda entry: encode(partial_metadata(entry.object, version))
         case "":
-            if resource.is_custom:  # its items keep their kind and apiVersion, and `continue` is never absent
+            if resource.is_custom:  # items keep their kind and apiVersion, and `continue` is always present
                 always = {"continue": "", **msgspec.to_builtins(metadata)}
                 head = _List(resource.list_kind, resource.api_version, always)
                 return encode(head), lambda entry: entry.encoded
@@ -246,7 +250,7 @@ def _list_parts(
 
 
 def protobuf_item(entry: Entry) -> bytes:
-    """An object's protobuf message, which all readers and watches share."""
+    """Returns an object's protobuf message, cached and shared by all readers and watches."""
     return entry.view(_message, _message)
 
 
@@ -257,7 +261,9 @@ def _message(entry: Entry) -> bytes:
 def _protobuf_list(
     head: bytes, entries: Sequence[Entry], message: Callable[[Entry], bytes]
 ) -> Iterator[Piece]:
-    """A list begins with its size, so all items are made before the first piece. The pieces are empty until then."""
+    """Yields a protobuf list. It starts with its total size, so empty chunks are yielded until all items are
+    encoded.
+    """
     made: dict[int, bytes] = {}
 
     def make(number: int, batch: Sequence[Entry]) -> bytes:
@@ -277,7 +283,7 @@ def _size(entry: Entry) -> int:
 
 
 def _batches(entries: Sequence[Entry], limit: int) -> Iterator[Sequence[Entry]]:
-    """Divides the entries into batches of at most ``limit`` bytes. An entry that is larger has a batch of its own."""
+    """Splits the entries into batches of at most ``limit`` bytes. A larger entry gets its own batch."""
     start = size = 0
     for at, entry in enumerate(entries):
         size += _size(entry)
@@ -289,7 +295,7 @@ def _batches(entries: Sequence[Entry], limit: int) -> Iterator[Sequence[Entry]]:
 
 
 def _in_pieces(parts: Iterable[bytes]) -> Iterator[bytes]:
-    """Joins short parts."""
+    """Joins small byte strings into chunks of about ``PIECE`` bytes."""
     joined: list[bytes] = []
     size = 0
     for part in parts:
@@ -303,12 +309,16 @@ def _in_pieces(parts: Iterable[bytes]) -> Iterator[bytes]:
 
 
 def type_prefix(resource: Resource) -> bytes:
-    """The beginning of every object's JSON. Items of lists leave it out, except for the brace."""
+    """Returns the kind and apiVersion prefix of an object's JSON. List items omit it, except for the opening
+    brace.
+    """
     return b'{"kind":%b,"apiVersion":%b,' % (encode(resource.kind), encode(resource.api_version))
 
 
 def _json_list(head: bytes, entries: Sequence[Entry], item: Callable[[Entry], bytes]) -> Iterator[bytes]:
-    """`head` ends in an empty array and a brace; the items go into the array. Only the last piece ends a line."""
+    """Yields a JSON list by inserting the items into the empty array at the end of `head`. Only the last
+    chunk ends with a newline.
+    """
     before, left = head[:-2], len(entries)
     for batch in _batches(entries, PIECE):
         left -= len(batch)
@@ -319,8 +329,8 @@ def _json_list(head: bytes, entries: Sequence[Entry], item: Callable[[Entry], by
 
 
 def _stored_list(head: bytes, entries: Sequence[Entry], start: int) -> Iterator[bytes]:
-    """The same for at least one whole object, whose JSON counts from `start` on. Copying each one only once saves a quarter
-    of the time of a list of pods.
+    """Yields a non-empty JSON list directly from stored bytes, skipping the first `start` bytes of each
+    object. Copying each object only once makes listing pods 25 % faster.
     """
     parts: list[bytes | memoryview] = []
     before, size = head[:-2] + b"{", 0
@@ -335,7 +345,9 @@ def _stored_list(head: bytes, entries: Sequence[Entry], start: int) -> Iterator[
 
 
 def _pretty_list(head: bytes, entries: Sequence[Entry], item: Callable[[Entry], bytes]) -> Iterator[Piece]:
-    """An indented list. Its items are indented in batches, inside of a list without other fields."""
+    """Yields an indented JSON list. Each batch of items is formatted inside a dummy list to get the right
+    indentation.
+    """
     array = head[head.rindex(b',"') + 1 : -2]  # `"items":[` or `"rows":[`
     around = msgspec.json.format(b"{%b0]}" % array, indent=2)
     opening, closing = around.split(b"0")
@@ -353,7 +365,7 @@ def _pretty_list(head: bytes, entries: Sequence[Entry], item: Callable[[Entry], 
 
 
 def _yaml_list(head: bytes, entries: Sequence[Entry], item: Callable[[Entry], bytes]) -> Iterator[Piece]:
-    """One document with sorted keys, so the array of items comes between the other fields."""
+    """Yields a list as one YAML document. Keys are sorted, so the items appear between the other fields."""
     outer = msgspec.json.decode(head)
     array = "rows" if "rows" in outer else "items"
     before = {key: value for key, value in outer.items() if key < array}

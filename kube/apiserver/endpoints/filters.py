@@ -1,7 +1,8 @@
-"""The filters that every HTTP request passes, in the order of the list in ``FilterChain``.
+"""The filters that every HTTP request passes through, in the order listed in ``FilterChain``.
 
-A filter does one thing and then calls the filters after it, or answers in their place. Upstream:
-k8s.io/apiserver/pkg/server's DefaultBuildHandlerChain. Components of this process call the backend directly.
+Each filter either calls the rest of the chain or returns its own response. Upstream:
+k8s.io/apiserver/pkg/server's DefaultBuildHandlerChain. In-process components skip the filters and call the
+backend directly.
 """
 
 import asyncio
@@ -65,9 +66,13 @@ REQUEST_TIMEOUT: Final = 60.0
 _AUDIT_ID: Final = "Audit-ID"
 _MAX_AUDIT_ID: Final = 64
 _BOUNDED: Final = frozenset({"get", "list", "watch"})
-"""These verbs have other limits: the store's deadline, or the time of a watch."""
+"""Read verbs, which are limited by the store's deadline or the watch timeout instead of the request
+timeout.
+"""
 _LONG_RUNNING: Final = frozenset({"attach", "exec", "log", "portforward", "proxy"})
-"""Subresources that are exempt from priority and fairness, because they can last as long as their client wants."""
+"""Subresources that are exempt from priority and fairness, because their requests can stay open
+indefinitely.
+"""
 _PANIC: Final = "This request caused apiserver to panic. Look in the logs for details."
 _LOOPBACK: Final = ("127.0.0.1", "::1")
 _NO_CREDENTIAL: Final = StatusCause(
@@ -75,7 +80,9 @@ _NO_CREDENTIAL: Final = StatusCause(
     message="Run `kube env --help`, which shows how to get a token and watch with curl. "
     "The manual's page 'The watch API' has the rest.",
 )
-"""Added to the details of a refusal, because clients compare its message with upstream's."""
+"""This hint goes in the error's details rather than its message, because clients compare the message with
+upstream's.
+"""
 
 
 class ExtensionServer(Protocol):
@@ -85,13 +92,13 @@ class ExtensionServer(Protocol):
 
 
 FindServer = Callable[[str, str], ExtensionServer | None]
-"""Returns the extension server of a group and version, if this server doesn't have them itself."""
+"""Returns the extension server for a group and version, or None if they are served locally."""
 
 _AS_HTML: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;"})
 
 
 class Exchange(Struct, frozen=True):
-    """A request on its way through the filters."""
+    """The state of a request as it passes through the filter chain."""
 
     request: HttpRequest
     info: RequestInfo
@@ -99,9 +106,9 @@ class Exchange(Struct, frozen=True):
     observation: Observation
     warnings: list[str]
     headers: list[tuple[str, str]]
-    """Headers for the answer, even if it is an error."""
+    """Headers to add to the response, even if it is an error."""
     deadline: Deadline
-    """The time limit of writes. A handler that takes longer on purpose suspends it."""
+    """The timeout for writes. A handler that deliberately takes longer suspends it."""
     user: UserInfo = UserInfo()
     """Empty before authentication."""
 
@@ -112,7 +119,7 @@ Filter = Callable[[Inner, Exchange], Awaitable[Answer]]
 
 
 class FilterChain:
-    """Answers HTTP requests. One per server."""
+    """Handles HTTP requests by running them through the filters. Each server has one instance."""
 
     def __init__(
         self,
@@ -175,8 +182,8 @@ class FilterChain:
                 self._chain = partial(each, self._chain)
 
     async def handle(self, request: HttpRequest) -> Answer:
-        """Raises only CancelledError."""
-        IS_LENGTHY.set(False)  # the requests of one connection share a task
+        """Handles one request. All errors except CancelledError become responses."""
+        IS_LENGTHY.set(False)  # reset, because requests on one connection share a task
         audit_id = request.header(_AUDIT_ID)[:_MAX_AUDIT_ID] or self._chance.uid()
         info = request_info(request.method, request.path, request.query)
         request.observation = Observation(decisions=DecisionTimer(self._access.stopwatch))
@@ -216,7 +223,7 @@ class FilterChain:
         return answer
 
     async def _answer_errors(self, inner: Inner, exchange: Exchange) -> Answer:
-        """Turn every error into an answer, usually a Status."""
+        """Converts every exception to a response, usually a Status."""
         request, info = exchange.request, exchange.info
         try:
             return await inner(exchange)
@@ -234,7 +241,7 @@ class FilterChain:
             self._metrics.terminated(info, 504)
             message = "request did not complete within requested timeout - context deadline exceeded"
             return await _failure(request, timeout(message))
-        except Exception as error:  # noqa: BLE001  # the last resort of a server: one request fails, not all
+        except Exception as error:  # noqa: BLE001  # last resort: fail this request, not the server
             self._log.error("request panicked", URI=request.target, verb=info.verb, exc_info=error)
             return await _failure(request, internal_error(_PANIC))
 
@@ -284,7 +291,7 @@ class FilterChain:
         return await inner(exchange)
 
     async def _wait_for_seat(self, inner: Inner, exchange: Exchange) -> Answer:
-        """Priority and fairness."""
+        """Applies API Priority and Fairness to the request."""
         if exchange.info.subresource in _LONG_RUNNING:
             return await inner(exchange)
         flow = await self._flows.flow(_digest(exchange.user, exchange.info))
@@ -307,7 +314,7 @@ class FilterChain:
     async def _limit_in_flight(
         self, slots: "max_in_flight.MaxInFlight", inner: Inner, exchange: Exchange
     ) -> Answer:
-        """Takes the place of priority and fairness if that is turned off."""
+        """Applies the max-in-flight limit, which is used when priority and fairness is disabled."""
         info = exchange.info
         if info.subresource in _LONG_RUNNING or info.verb == "watch":
             return await inner(exchange)
@@ -322,7 +329,9 @@ class FilterChain:
         return text(TOO_MANY, "Too many requests, please try again later.\n")
 
     async def _authorize(self, inner: Inner, exchange: Exchange) -> Answer:
-        """Refuse before routing and before the body is read, so that a refused user learns and costs nothing."""
+        """Authorizes before routing and reading the body, so that a denied request reveals nothing and costs
+        little.
+        """
         if exchange.request.audit is not None:
             exchange.request.audit.is_decided = True
         asked = attributes_of(exchange.user, exchange.info)
@@ -330,7 +339,7 @@ class FilterChain:
         return await inner(exchange)
 
     async def _dispatch(self, exchange: Exchange) -> Answer:
-        """The end of the chain: an extension server, a path that is no resource, or a resource of this server."""
+        """Routes the request to an extension server, a non-resource path handler, or a local resource."""
         request, info, user = exchange.request, exchange.info, exchange.user
         if not info.is_resource_request:
             match info.path.strip("/").split("/"):
@@ -355,7 +364,7 @@ class FilterChain:
 
 
 async def _audit_answer(auditor: "Auditor", inner: Inner, exchange: Exchange) -> Answer:
-    """Write the answer to the audit log, even if the request has failed to authenticate."""
+    """Writes the response to the audit log, even if authentication failed."""
     request = exchange.request
     try:
         answer = await inner(exchange)
@@ -377,7 +386,7 @@ async def _audit_answer(auditor: "Auditor", inner: Inner, exchange: Exchange) ->
 
 
 async def _audit_request(auditor: "Auditor", inner: Inner, exchange: Exchange) -> Answer:
-    """Begin the request's record, if the audit policy wants one."""
+    """Starts the request's audit record, if the audit policy selects the request."""
     request = exchange.request
     request.audit = auditor.begin(request, attributes_of(exchange.user, exchange.info), exchange.audit_id)
     if request.audit is not None:
@@ -415,7 +424,9 @@ def attributes_of(user: UserInfo, info: RequestInfo) -> Attributes:
 
 
 def _time_allowed(request: HttpRequest, limit: float) -> float:
-    """The request's time in seconds, which the query can shorten. Raises ApiError 400."""
+    """Returns the request timeout in seconds. The `timeout` query parameter can shorten it. Raises ApiError
+    400.
+    """
     asked = first(request.query, "timeout")
     if not asked:
         return limit

@@ -1,7 +1,7 @@
 """Health endpoints: `/healthz`, `/livez`, `/readyz`, each of their checks, and `/version`.
 
 Source of the semantics: k8s.io/apiserver/pkg/server/healthz, and the page "Kubernetes API health endpoints".
-The reason of a failure is only in the log.
+Failure reasons are logged but withheld from the summary response.
 """
 
 from collections.abc import Awaitable, Callable, Mapping
@@ -17,7 +17,7 @@ from kube.base.process_metrics import BUILD, add_process_metrics
 from kube.base.version import KUBERNETES_MAJOR
 
 Check = Callable[[], str | Awaitable[str]]
-"""Returns the problem, or "". It is called for each request, on the event loop."""
+"""A health check. Returns an error message, or "" if healthy. It runs on the event loop for every request."""
 
 ENDPOINTS: Final = ("healthz", "livez", "readyz")
 
@@ -56,21 +56,23 @@ class HealthChecks:
             self._checks[endpoint][name] = check
 
     def paths(self) -> list[str]:
-        """All paths that `serve` answers."""
+        """Returns all paths that `serve` handles."""
         found: list[str] = []
         for endpoint, checks in self._checks.items():
             found += [f"/{endpoint}", *(f"/{endpoint}/{name}" for name in checks)]
         return found
 
     def metrics(self) -> bytes:
-        """The content of `/metrics/slis`: the results of the checks that clients have asked for (KEP-3466)."""
+        """Renders `/metrics/slis`, which reports the results of the health checks that clients triggered
+        (KEP-3466).
+        """
         return self._metrics.render()
 
     async def is_ready(self) -> bool:
         return not any([await _run(check) for check in tuple(self._checks["readyz"].values())])
 
     async def serve(self, path: str, query: Query) -> HttpResponse | None:
-        """The answer, or None for other paths."""
+        """Returns the response, or None if the path is not a health endpoint."""
         endpoint, slash, name = path.strip("/").partition("/")
         checks = self._checks.get(endpoint)
         if checks is None:

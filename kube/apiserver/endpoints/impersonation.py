@@ -1,8 +1,9 @@
 """Impersonation: a user makes a request as another user.
 
-The caller needs rights for each value: the user, each group, the uid, and each extra value. They are verbs of a mode,
-such as `impersonate:user-info`, and `impersonate-on:user-info:list` for the request. The old verb `impersonate` allows
-every request. Source of the semantics: the page "User Impersonation"; KEP-5284 (constrained impersonation).
+The caller must be authorized for each impersonated value: the user, each group, the UID and each extra value.
+Constrained modes use verbs such as `impersonate:user-info` for the values and `impersonate-on:user-info:list`
+for the request. The legacy `impersonate` verb allows any request. Source of the semantics: the page "User
+Impersonation"; KEP-5284 (constrained impersonation).
 """
 
 from collections.abc import Callable, Iterator
@@ -36,11 +37,15 @@ def has_impersonation(headers: CIMultiDict[str]) -> bool:
 class Impersonated(Struct, frozen=True):
     user: UserInfo
     constraint: str
-    """The verb of the mode that allowed it, for the audit log; empty for the old verb."""
+    """The verb that authorized the impersonation, for the audit log. Empty for the legacy `impersonate`
+    verb.
+    """
 
 
 class _Mode(Struct, frozen=True):
-    """`verb` is asked for each value. The old mode has no name."""
+    """An impersonation mode. Its `verb` is authorized for each impersonated value. The legacy mode has an
+    empty name.
+    """
 
     name: str
     fits: Callable[[UserInfo, UserInfo], bool]
@@ -51,7 +56,7 @@ class _Mode(Struct, frozen=True):
 
 
 def _is_own_node(wanted: UserInfo, caller: UserInfo) -> bool:
-    """Whether a service account impersonates the node that its token names."""
+    """Returns whether a service account is impersonating the node that its token is bound to."""
     is_account = _service_account(caller.username) is not None
     node = _node(wanted.username)
     return (
@@ -72,16 +77,19 @@ _MODES: Final = (
     ),
     _Mode("", lambda *_: True),
 )
-"""In upstream's order. The one that allows the request determines the groups of the user."""
+"""The impersonation modes in upstream's order. The mode that allows the request determines the user's
+groups.
+"""
 
 
 _CACHE_SIZE: Final = 10_000
 
 
 class Impersonator:
-    """Tries the modes in their order, after the mode that last allowed a request of the same caller.
+    """Tries each impersonation mode in order, starting with the mode that last succeeded for the same caller.
 
-    So a caller with the old verb ``impersonate`` costs few authorizations, and gets the errors of that verb.
+    A caller that uses the legacy ``impersonate`` verb therefore needs few authorization checks and gets that
+    verb's errors.
     """
 
     def __init__(self, authorizer: Authorizer) -> None:
@@ -89,9 +97,9 @@ class Impersonator:
         self._last: LruCache[str, _Mode] = LruCache(_CACHE_SIZE)
 
     async def impersonated(self, headers: CIMultiDict[str], request: Attributes) -> Impersonated | None:
-        """The impersonated user, or None if the headers are empty. ``request`` has the caller.
+        """Returns the impersonated user, or None if the headers are empty. ``request.user`` is the caller.
 
-        Raises ApiError: 403, or 400 for headers that lack the user's name.
+        Raises ApiError 403 if not allowed, or 400 if the headers have no username.
         """
         wanted = UserInfo(
             username=headers.get(_USER, ""),
@@ -115,14 +123,16 @@ class Impersonator:
                 else:
                     self._last[caller.username] = mode
                     return Impersonated(user, mode.verb if mode.name else "")
-        assert refusal is not None  # the last mode fits every user
+        assert refusal is not None  # the legacy mode applies to every user
         raise refusal
 
 
 async def _as(wanted: UserInfo, mode: _Mode, request: Attributes, authorizer: Authorizer) -> UserInfo:
-    """The user with the groups that nodes, service accounts and authenticated users have. Raises ApiError."""
+    """Authorizes the impersonation in one mode, and returns the user with its implied groups. Raises
+    ApiError.
+    """
     caller = request.user
-    if mode.name == "associated-node":  # the decision must be the same for all pods of the account
+    if mode.name == "associated-node":  # all pods of the service account must get the same decision
         caller = replace(caller, extra={_ASSOCIATED: tuple(sorted(caller.extra))})
     if mode.name:
         verb = f"impersonate-on:{mode.name}:{request.verb}"
@@ -145,7 +155,9 @@ async def _as(wanted: UserInfo, mode: _Mode, request: Attributes, authorizer: Au
 
 
 def _questions(wanted: UserInfo, mode: _Mode, caller: UserInfo) -> Iterator[Attributes]:
-    """The caller's rights that the user's fields need. Raises ApiError for values that are never allowed."""
+    """Yields the authorization checks needed for each impersonated value. Raises ApiError for values that are
+    never allowed.
+    """
     group = _AUTHENTICATION if mode.name else ""
     base = Attributes(user=caller, verb=mode.verb, api_group=group, api_version="v1")
     account, node = _service_account(wanted.username), _node(wanted.username) if mode.name else ""
@@ -174,7 +186,7 @@ def _questions(wanted: UserInfo, mode: _Mode, caller: UserInfo) -> Iterator[Attr
 
 
 def _extra_fault(key: str, values: tuple[str, ...]) -> str:
-    """The reason why a value is allowed only by the old verb."""
+    """Returns why an extra key or value is invalid for constrained impersonation, or "" if it is valid."""
     domain, slash, rest = key.partition("/")
     if not key:
         return "impersonating the empty string key in extra is not allowed"
@@ -196,12 +208,11 @@ def _extra(headers: CIMultiDict[str]) -> dict[str, tuple[str, ...]]:
 
 
 def _is_bare(user: UserInfo) -> bool:
-    """Whether only the name is given."""
     return not (user.uid or user.groups or user.extra)
 
 
 def _node(username: str) -> str:
-    """The node's name if this is a node's user, else an empty text."""
+    """Returns the node name if this is a kubelet's username, otherwise ""."""
     name = username.removeprefix(identities.NODE_PREFIX)
     return name if name != username and not list(dns1123_subdomain(name)) else ""
 
@@ -214,7 +225,7 @@ def _service_account(name: str) -> tuple[str, str] | None:
 
 
 def _printed(user: UserInfo) -> str:
-    """The user as Go prints it with ``%#v``."""
+    """Formats the user as Go's ``%#v`` does."""
 
     def strings(values: tuple[str, ...]) -> str:
         return f"[]string{{{', '.join(map(quote, values))}}}"

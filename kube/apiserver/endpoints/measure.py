@@ -1,4 +1,4 @@
-"""Metrics of requests, under upstream's names and labels (k8s.io/apiserver/pkg/endpoints/metrics and filters)."""
+"""Request metrics with upstream's names and labels (k8s.io/apiserver/pkg/endpoints/metrics and filters)."""
 
 from typing import Final
 
@@ -17,7 +17,7 @@ _SIZES: Final = tuple(1000 * 10**power for power in range(7))
 _LABELS: Final = ("verb", "group", "version", "resource", "subresource", "scope", "component")
 _READING: Final = frozenset({"get", "list", "watch"})
 _CONNECTIONS: Final = frozenset({"attach", "exec", "log", "portforward", "proxy"})
-"""Subresources whose requests can last as long as their client wants, as watches do."""
+"""Subresources whose requests, like watches, can stay open indefinitely."""
 _APPLY: Final = "application/apply-patch+yaml"
 _MEASURED_PATHS: Final = {
     "/healthz": "/healthz",
@@ -25,26 +25,26 @@ _MEASURED_PATHS: Final = {
     "/readyz": "/readyz",
     "/openapi/v3": "openapi/v3",
 }
-"""The paths outside of resources that are measured, and their label ``subresource``."""
+"""Maps each measured non-resource path to its ``subresource`` label."""
 TOO_MANY: Final = 429
 _MAX_CHILDREN: Final = 4096
 
 
 class _Children(Struct):
-    """The metrics of requests with the same labels."""
+    """The metric series for one combination of request labels."""
 
     total: Counter
     duration: Histogram
     own_duration: Histogram | None
     """None for a dry run."""
     sizes: Histogram | None
-    """None for a request that writes."""
+    """None for write requests."""
     open: Gauge | None
-    """None for a request that ends with its answer."""
+    """The gauge of open long-running requests. None for other requests."""
 
 
 class RequestMetrics:
-    """Counts and measures the requests of the filter chain."""
+    """Records the count, latency and size of HTTP requests."""
 
     def __init__(self, metrics: Metrics) -> None:
         prefix = "apiserver"
@@ -88,11 +88,11 @@ class RequestMetrics:
         self._children: LruCache[tuple[str | bool | int, ...], _Children] = LruCache(_MAX_CHILDREN)
         metrics.on_forget("requests", self._children.clear)
         self._number = 0
-        """Of requests so far."""
+        """The number of requests started so far."""
         self._settle = metrics.settle
 
     def began(self, info: RequestInfo) -> Gauge:
-        """Returns the gauge that counts the request until it is answered."""
+        """Increments and returns the in-flight gauge. The caller decrements it when the response is ready."""
         self._number += 1
         if self._number % MOST_RECENT == 0:
             self._settle()
@@ -101,7 +101,7 @@ class RequestMetrics:
         return gauge
 
     def terminated(self, info: RequestInfo, code: int) -> None:
-        """The request got no seat (429), or took too long (504)."""
+        """Records a request that was throttled (429) or timed out (504)."""
         labels = _labels(info, is_apply=False)
         self._terminated.child(*labels, str(code)).inc()
         if code == TOO_MANY:
@@ -113,7 +113,9 @@ class RequestMetrics:
     def answered(
         self, info: RequestInfo, request: HttpRequest, answer: Answer, seconds: float, waited: float = 0.0
     ) -> None:
-        """``waited`` is the part of the time that webhooks took, or the wait for a seat."""
+        """Records a response. ``waited`` is the part of ``seconds`` spent in webhooks or priority and
+        fairness queues.
+        """
         key = (
             info.verb,
             info.group,

@@ -1,4 +1,4 @@
-"""Content negotiation: the formats of answers and bodies, by the Accept and Content-Type headers.
+"""Content negotiation: chooses response and request formats from the Accept and Content-Type headers.
 
 Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers/negotiation, the page "Kubernetes API
 Concepts" (alternate representations), and RFC 9110, section 12.5.1.
@@ -36,7 +36,7 @@ _OFFERED: Final = {
     (True, True): (JSON, PROTOBUF),
     (False, True): (JSON,),
 }
-"""The formats of a kind with or without protobuf messages, for an answer or a stream."""
+"""Maps (supports protobuf, is a watch stream) to the media types offered."""
 
 _MEDIA: Final[dict[str, Media]] = {JSON: "json", YAML: "yaml", PROTOBUF: "protobuf"}
 _NAMES: Final = {media: name for name, media in _MEDIA.items()}
@@ -48,7 +48,9 @@ _BROWSERS: Final = ("curl", "Wget", "Mozilla/5.0")
 
 
 class Representation(Struct, frozen=True):
-    """`transform` is the wanted kind of meta.k8s.io (a Table) instead of the object, or empty."""
+    """A response format. `transform` is the meta.k8s.io kind to return instead of the object, such as Table,
+    or "".
+    """
 
     media: Media = "json"
     transform: str = ""
@@ -61,7 +63,7 @@ class Representation(Struct, frozen=True):
 
     @property
     def is_plain_json(self) -> bool:
-        """Whether the answer is exactly the shared JSON of an object."""
+        """Whether the object's cached JSON can be sent unchanged."""
         return self.media == "json" and not self.transform and not self.pretty
 
 
@@ -84,10 +86,10 @@ class _Clause(Struct, frozen=True):
 def negotiate(
     accept: str, *, streaming: bool = False, transforms: bool = True, protobuf: bool = True
 ) -> Representation:
-    """The best format for the client. Raises ApiError 406.
+    """Returns the response format that best matches the Accept header. Raises ApiError 406.
 
-    A watch (`streaming`) is never YAML. Without `transforms` (a Status, a document) there are no tables. `protobuf` is
-    False for custom resources.
+    A watch (`streaming`) cannot use YAML. `transforms` is False for responses that cannot be Tables, such as
+    a Status. `protobuf` is False for custom resources.
     """
     if not accept:
         return PLAIN
@@ -100,13 +102,17 @@ def negotiate(
 
 
 def _unavailable(offered: Sequence[str]) -> ApiError:
-    """406 for media types in which nothing is served. Upstream's router refuses them before any handler sees them."""
+    """Returns the 406 error for media types that the server never serves. Upstream's router rejects these
+    before any handler runs.
+    """
     why = f"406: Not Acceptable\n\nAvailable representations: {', '.join(offered)}"
     return ApiError(406, "NotAcceptable", why, StatusDetails())
 
 
 def negotiate_error(accept: str) -> Representation:
-    """The format of an error, which is JSON if the client accepts none of the formats."""
+    """Returns the format for an error response, falling back to JSON if the client accepts no supported
+    format.
+    """
     found = _negotiate(accept, MEDIA_TYPES, False) if accept else PLAIN
     return PLAIN if found is None else found
 
@@ -139,7 +145,7 @@ def _with_parameters(clause: _Clause, media_type: str, transforms: bool) -> Repr
 
 
 def parse_accept(accept: str) -> list[_Clause]:
-    """The media ranges by preference: quality, then specificity, then the order of the header."""
+    """Returns the media ranges sorted by quality, then specificity, then header order."""
     clauses = []
     for text in accept.split(","):
         media_range, *parameters = (part.strip() for part in text.split(";"))
@@ -162,7 +168,7 @@ def _pair(parameter: str) -> tuple[str, str]:
 
 
 def _quality(text: str) -> float:
-    """Invalid qualities count as the highest, as in upstream's parser."""
+    """Parses a `q` value. As in upstream's parser, an invalid value counts as 1.0."""
     try:
         return min(max(float(text), 0.0), 1.0)
     except ValueError:
@@ -170,7 +176,9 @@ def _quality(text: str) -> float:
 
 
 def wants_pretty(query: Query, user_agent: str) -> bool:
-    """Whether to indent JSON: if the query asks for it, or for user agents that people use."""
+    """Returns whether to indent JSON: if the `pretty` parameter is set, or by default for browsers, curl and
+    Wget.
+    """
     asked = query.get("pretty")
     if asked and asked[0]:
         return asked[0] in ("1", "t", "T", "true", "TRUE", "True")
@@ -178,14 +186,16 @@ def wants_pretty(query: Query, user_agent: str) -> bool:
 
 
 def with_pretty(form: Representation, query: Query, user_agent: str) -> Representation:
-    """The format, with indentation if that is wanted."""
+    """Returns the format with indentation enabled if the request calls for it."""
     if form.pretty or form.media != "json" or not wants_pretty(query, user_agent):
         return form
     return replace(form, pretty=True)
 
 
 def body_media(content_type: str) -> Media:
-    """The format of a body, which is JSON without a header. Raises ApiError 415."""
+    """Returns the format of a request body, defaulting to JSON if there is no Content-Type. Raises ApiError
+    415.
+    """
     media_type = media_type_of(content_type)
     if not media_type:
         return "json"
@@ -211,7 +221,9 @@ def media_type_of(content_type: str) -> str:
 
 
 def no_list_is_metadata(list_wanted: bool, kind: str) -> ApiError:
-    """406 for a PartialObjectMetadataList of a single object, or a PartialObjectMetadata of a list."""
+    """Returns the 406 error for requesting a single object as PartialObjectMetadataList, or a list as
+    PartialObjectMetadata.
+    """
     if list_wanted:
         why = f"you requested PartialObjectMetadataList, but the requested object is not a list (*{kind})"
     else:

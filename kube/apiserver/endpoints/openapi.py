@@ -20,16 +20,16 @@ _V2_TYPES: Final = (JSON, V2_PROTOBUF_ACCEPTED, V2_PROTOBUF)
 
 
 class Extensions(Protocol):
-    """The documents of extension servers."""
+    """Provides the OpenAPI documents of extension servers."""
 
     def v3_urls(self) -> Mapping[str, str]:
-        """The URLs of their v3 documents, by the paths in the index."""
+        """Maps each path in the v3 index to the URL of the extension server's document."""
 
     async def v3(self, path: str, target: str) -> HttpResponse:
-        """The v3 document with this path in the index. ``target`` is the URL of the request."""
+        """Returns the v3 document for this index path. ``target`` is the request URL."""
 
     async def v2(self) -> Sequence[ForeignDocument]:
-        """The v2 documents of the servers that have one."""
+        """Returns the v2 documents of all extension servers that provide one."""
 
 
 class OpenAPIHandler:
@@ -38,10 +38,12 @@ class OpenAPIHandler:
         self._extensions = extensions
         self._making_v2 = asyncio.Lock()
         self._making_v3 = asyncio.Lock()
-        """A v3 document takes milliseconds, and doesn't wait for the v2 document, which can take seconds."""
+        """A separate lock, so that v3 documents (milliseconds to build) don't wait for the v2 document
+        (seconds).
+        """
 
     def serve(self, request: HttpRequest) -> HttpResponse | Later | None:
-        """The answer, or None for other paths. Raises ApiError 406."""
+        """Returns the response, or None if the path is not an OpenAPI path. Raises ApiError 406."""
         path = request.path.rstrip("/")
         if path == "/openapi/v2":
             return partial(self._v2, request)
@@ -83,7 +85,7 @@ class OpenAPIHandler:
 
 
 def _preferred(accept: str, offered: tuple[str, ...]) -> str:
-    """The client's preferred media type, by default the first one. Raises ApiError 406."""
+    """Returns the client's preferred media type, defaulting to the first offered. Raises ApiError 406."""
     if not accept:
         return offered[0]
     for clause in parse_accept(accept):

@@ -1,4 +1,5 @@
-"""The discovery documents by which others verify the tokens of service accounts (OpenID Connect Discovery 1.0).
+"""Serves the discovery documents that external systems use to verify service account tokens (OpenID Connect
+Discovery 1.0).
 
 Source of the semantics: pkg/serviceaccount/openidmetadata.go and pkg/routes/openidmetadata.go.
 """
@@ -17,7 +18,9 @@ _CACHED: Final = (("Cache-Control", "public, max-age=3600"),)
 
 
 class OpenIDMetadataHandler:
-    """``address`` returns the server's host and port, for clients that don't name them."""
+    """Serves the OIDC discovery document and JWKS. ``address`` returns the host and port to use if a request
+    has no Host header.
+    """
 
     def __init__(self, issuer: TokenIssuer, address: Callable[[], str]) -> None:
         self._issuer = issuer
@@ -26,7 +29,8 @@ class OpenIDMetadataHandler:
     def serve(self, request: HttpRequest) -> HttpResponse | None:
         own, path = self._issuer.keys, request.path.removesuffix("/")
         if path == CONFIGURATION:
-            # Pods and other programs reach the server at different addresses, and each at the one it has used.
+            # Clients reach the server at different addresses, so build the URL from the address that this
+            # client used.
             address = request.headers.get("Host") or self._address()
             document = {
                 "issuer": self._issuer.issuer,

@@ -1,4 +1,4 @@
-"""Query parameters, converted to the options of a verb, with upstream's errors.
+"""Parses query parameters into the options of a verb, with the same errors as upstream.
 
 Source of the semantics: k8s.io/apimachinery's conversion of query parameters and its validation of Get-,
 List-, Create-, Update-, Patch- and DeleteOptions. Unknown parameters are ignored. If a parameter is repeated,
@@ -27,7 +27,7 @@ from kube.client.interface import NO_OPTIONS, Options
 
 if TYPE_CHECKING:
     from kube.apiserver.registry import deletion
-else:  # a kubelet's server parses options too, and never deletes
+else:  # the kubelet server also parses options but never deletes
     deletion = OnDemand("kube.apiserver.registry.deletion")
 
 T = TypeVar("T", bound=Struct)
@@ -43,14 +43,18 @@ _INT64: Final = range(-(2**63), 2**63)
 
 
 def parse_options(verb: str, query: Query, features: Features = LATEST) -> Options:
-    """The options of a verb. The body of a delete may replace them. Raises ApiError 400 or 422."""
+    """Parses the query into the verb's options. A DELETE body may override them later. Raises ApiError 400 or
+    422.
+    """
     if not query:
         return NO_OPTIONS
     return _listing(verb, features)(query) if verb == "watch" else _PARSERS[verb](query)
 
 
 def complete_options(verb: str, options: Options, features: Features = LATEST) -> Options:
-    """The checks and defaults of ``parse_options``, for options that no query has carried. Raises ApiError 422."""
+    """Validates and defaults options like ``parse_options``, for options that did not come from a query
+    string. Raises ApiError 422.
+    """
     if verb in ("list", "deletecollection", "watch"):
         _refuse(
             "ListOptions",
@@ -64,7 +68,9 @@ def complete_options(verb: str, options: Options, features: Features = LATEST) -
 
 
 def _with_watch_defaults(options: Options) -> Options:
-    """A watch that starts with the existing objects is a streaming list. Only its bookmarks show that."""
+    """Treats a watch that starts with the existing objects as a streaming list. The only visible difference
+    is in its bookmarks.
+    """
     is_implied = options.send_initial_events is None and options.resource_version in (None, "", "0")
     if is_implied and options.allow_watch_bookmarks:
         return replace(options, send_initial_events=True, resource_version_match=NOT_OLDER_THAN)
@@ -72,7 +78,7 @@ def _with_watch_defaults(options: Options) -> Options:
 
 
 def parse_parameters(kind: type[T], query: Query) -> T:
-    """The options object of a log or of a connection. Raises ApiError 400."""
+    """Parses the query into the options object of a log, exec or similar request. Raises ApiError 400."""
     found = {
         field.name: _PARAMETERS[field.encode_name](query, field.encode_name)
         for field in fields(kind)
@@ -86,7 +92,7 @@ def _get(query: Query) -> Options:
 
 
 def _listing(verb: str, features: Features = LATEST) -> Callable[[Query], Options]:
-    """The parser for list, watch and deletecollection."""
+    """Returns the query parser for list, watch or deletecollection."""
 
     def parse(query: Query) -> Options:
         options = Options(
@@ -171,7 +177,8 @@ def _validate_watch(options: Options, field: Field) -> None:
 
 
 def _validate_write(manager: str, dry_run: tuple[str, ...], validation: str, field: Field) -> None:
-    if len(manager.encode()) > MAX_FIELD_MANAGER:  # each of the other errors would repeat the long name
+    # Skip the other checks, whose errors would repeat the long name.
+    if len(manager.encode()) > MAX_FIELD_MANAGER:
         field.child("fieldManager").too_long(MAX_FIELD_MANAGER)
     else:
         validate_field_manager(manager, field.child("fieldManager"))
@@ -257,11 +264,11 @@ _PARAMETERS: Final[Mapping[str, Callable[[Query, str], Any]]] = {
     "timestamps": _bool,
     "tty": _bool,
 }
-"""By parameter, for all kinds of options."""
+"""Maps each query parameter name to its parser, for all options types."""
 
 
 @memoize(256)
 def user_agent_manager(user_agent: str) -> str:
-    """The field manager of a write that names none: the user agent up to the first slash."""
+    """Returns the default field manager for a write: the user agent up to the first slash."""
     name = "".join(character for character in user_agent.partition("/")[0] if character.isprintable())
     return name.encode()[:MAX_FIELD_MANAGER].decode("utf-8", "ignore")

@@ -1,4 +1,4 @@
-"""The paths that belong to no resource: discovery, OpenAPI, health, metrics, the version, the index."""
+"""Serves the non-resource paths: discovery, OpenAPI, health, metrics, the version and the index."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from functools import cache
@@ -17,17 +17,17 @@ METRICS_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
 
 class DocumentHandler(Protocol):
-    """Serves the documents of some paths."""
+    """A handler for a group of non-resource paths."""
 
     def serve(self, request: HttpRequest) -> HttpResponse | Later | None:
-        """The answer, or None for other paths. Raises ApiError."""
+        """Returns the response, or None if the path belongs to another handler. Raises ApiError."""
         ...
 
     def paths(self) -> list[str]: ...
 
 
 class DocumentsOnDemand:
-    """Documents below `prefix`, whose handler is made for the first request."""
+    """Serves the paths below `prefix` with a handler that is created on first use."""
 
     def __init__(self, prefix: str, make: Callable[[], DocumentHandler]) -> None:
         self._prefix = prefix
@@ -41,7 +41,7 @@ class DocumentsOnDemand:
 
 
 class FixedDocuments:
-    """JSON texts by path."""
+    """Serves static JSON documents, keyed by path."""
 
     def __init__(self, texts: Mapping[str, bytes]) -> None:
         self._texts = texts
@@ -55,7 +55,7 @@ class FixedDocuments:
 
 
 class PathHandler:
-    """Answers GET. An unknown path gets 404 in plain text, as upstream's multiplexer answers."""
+    """Serves non-resource requests. An unknown path gets a plain-text 404, as from upstream's mux."""
 
     def __init__(
         self,
@@ -75,9 +75,9 @@ class PathHandler:
     async def serve(self, request: HttpRequest) -> HttpResponse:
         """Raises ApiError 405, 406."""
         if (health := await self._health.serve(request.path, request.query)) is not None:
-            return health  # for any method
+            return health  # health checks accept any HTTP method
         if self._zpages is not None and request.path in self._zpages.paths:
-            return self._zpages.serve(request, self._index())  # for any method too
+            return self._zpages.serve(request, self._index())  # z-pages accept any HTTP method
         answer = self._find(request)
         if answer is None:
             return not_found()
@@ -114,7 +114,7 @@ class PathHandler:
 
 
 def _indented(document: bytes) -> HttpResponse:
-    """The answer with a document that is no API object. Kubernetes indents these for all clients."""
+    """Returns an indented JSON response. Kubernetes indents non-API documents for all clients."""
     return HttpResponse(200, msgspec.json.format(document, indent=2))
 
 

@@ -1,7 +1,7 @@
-"""The resource, verb and names of a request, from its method, path and query.
+"""Derives a request's resource, verb and object name from its method, path and query.
 
 Source of the semantics: RequestInfo of k8s.io/apiserver/pkg/endpoints/request, and the page "Kubernetes API
-Concepts". Everything here is pure and reads only the resource table.
+Concepts". These functions do no I/O and read only the resource table.
 """
 
 from typing import Final
@@ -28,10 +28,10 @@ _NAMESPACE_SUBRESOURCES: Final = frozenset({"status", "finalize"})
 
 
 class RequestInfo(Struct, frozen=True, kw_only=True):
-    """`verb` is a resource's verb. If `resource` is empty, the path belongs to no resource, and `verb` is the
-    method in lower case.
+    """The parsed target of a request. `verb` is the API verb. For a non-resource request, `resource` is empty
+    and `verb` is the lowercase HTTP method.
 
-    `rest` is the part of the path behind the subresource.
+    `rest` holds the path segments after the subresource.
     """
 
     path: str
@@ -44,10 +44,12 @@ class RequestInfo(Struct, frozen=True, kw_only=True):
     subresource: str = ""
     name: str = ""
     selected_name: str = ""
-    """The only name that the field selector of a list or watch allows. Rules for named objects apply to it."""
+    """The name that a list or watch selects with `metadata.name=`. RBAC resourceNames are matched against
+    it.
+    """
     label_selector: str = ""
     field_selector: str = ""
-    """The selectors of a list, watch or deletecollection. Permissions may depend on them."""
+    """The field selector of a list, watch or deletecollection. Authorization may depend on both selectors."""
     rest: tuple[str, ...] = ()
 
     @property
@@ -56,14 +58,14 @@ class RequestInfo(Struct, frozen=True, kw_only=True):
 
 
 class Route(Struct, frozen=True):
-    """The rows of the resource and subresource that a path names."""
+    """The resource and subresource that a request path refers to."""
 
     resource: Resource
     subresource: Subresource | None = None
 
 
 def is_true(text: str) -> bool:
-    """Booleans in queries are true for every value except `0` and `false`, as upstream parses them."""
+    """Parses a boolean query parameter as upstream does: every value except `0` and `false` is true."""
     return text.lower() not in ("false", "0")
 
 
@@ -75,7 +77,7 @@ def request_info(method: str, path: str, query: Query = NO_QUERY) -> RequestInfo
 
 @memoize(1024)
 def _known_info(method: str, path: str) -> RequestInfo:
-    """Cached, because the paths of collections are used again and again."""
+    """Cached, because the same collection paths are requested repeatedly."""
     return _request_info(method, path, NO_QUERY)
 
 
@@ -89,7 +91,7 @@ def _request_info(method: str, path: str, query: Query) -> RequestInfo:
 
 
 def _resource_info(method: str, path: str, query: Query, group: str, parts: list[str]) -> RequestInfo:
-    """`parts` begin with the version."""
+    """Parses a resource path. `parts` holds its segments, starting with the API version."""
     version, *parts = parts
     verb = _VERBS.get(method, "")
     if parts[0] == "watch" and len(parts) > 1:  # the deprecated form /api/v1/watch/...
@@ -137,10 +139,10 @@ def _selected_name(field_selector: str) -> str:
 
 
 def find_route(info: RequestInfo, table: ResourceTable) -> Route:
-    """The resource that a request is for.
+    """Returns the resource and subresource that a request targets.
 
-    Raises ApiError: 404 with the message that kubectl expects for unknown paths, 405 for a verb that it does
-    not have. Upstream serves custom resources by a handler of its own, whose errors name the resource.
+    Raises ApiError 404 for an unknown path, with the message that kubectl expects, or 405 for an unsupported
+    verb. Errors for custom resources name the resource, as those of upstream's CRD handler do.
     """
     resource = table.get(info.group, info.version, info.resource)
     if resource is None or not _scope_fits(info, resource):
@@ -173,7 +175,9 @@ def _unsupported(info: RequestInfo, resource: Resource) -> ApiError:
 
 
 def _scope_fits(info: RequestInfo, resource: Resource) -> bool:
-    """Whether the path is valid for the resource: namespaced objects need a namespace, others must have none."""
+    """Returns whether the path matches the resource's scope: namespaced objects need a namespace, and
+    cluster-scoped objects must not have one.
+    """
     if resource.namespaced:
         return bool(info.namespace) or info.verb in ("list", "watch") or not (info.name or resource.is_custom)
     if resource.plural == "namespaces" and resource.group == "":
@@ -182,14 +186,18 @@ def _scope_fits(info: RequestInfo, resource: Resource) -> bool:
 
 
 def _has_path(info: RequestInfo, resource: Resource) -> bool:
-    """Whether any verb is served at the path. Reviews, for example, have no path for a single one."""
+    """Returns whether any verb is served at this path. For example, reviews have no path for a single
+    object.
+    """
     if info.name:
         return not _NAMED.isdisjoint(resource.verbs)
     return bool(info.namespace) or not resource.namespaced or "list" in resource.verbs
 
 
 def _names_fit(info: RequestInfo, resource: Resource) -> bool:
-    """Whether the path names an object exactly if the verb needs one."""
+    """Returns whether the path includes an object name when the verb requires one, and omits it for
+    create.
+    """
     if info.method == "HEAD":
         return resource.is_custom
     if info.verb == "create":

@@ -1,4 +1,4 @@
-"""HTTP requests for resources, converted to calls of the backend, and their results converted to answers.
+"""Translates HTTP requests for resources into backend calls, and their results into HTTP responses.
 
 Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers.
 """
@@ -36,7 +36,9 @@ from kube.client.interface import NO_OPTIONS, Options, Request
 
 _BODIES: Final = frozenset({"create", "update"})
 _SENT_AS_EVENT: Final = frozenset({410, 500, 504})
-"""Errors that the client gets as the watch's only event: old or future versions, errors of the store."""
+"""Status codes that are sent as a watch's only event: expired or future resource versions, and store
+errors.
+"""
 
 
 _WITHOUT_TABLE_OF_STATUS: Final = frozenset(
@@ -46,7 +48,9 @@ _WITHOUT_TABLE_OF_STATUS: Final = frozenset(
         "resourceclaims.resource.k8s.io",
     )
 )
-"""Clients that ask for a table of the status of these resources, or else for JSON, get JSON."""
+"""The status subresources of these resources have no Table form, so clients that also accept JSON get
+JSON.
+"""
 
 
 class ResourceHandler:
@@ -76,8 +80,8 @@ class ResourceHandler:
     async def handle(
         self, request: HttpRequest, info: RequestInfo, route: Route, user: UserInfo, warnings: list[str]
     ) -> Answer:
-        """Serve a request that has been authorized. `warnings` is filled for the client. Raises ApiError."""
-        if route.resource.deprecation:  # the client gets the warning even if its body can't be read
+        """Serves an already authorized request, appending client warnings to `warnings`. Raises ApiError."""
+        if route.resource.deprecation:  # warn even if the body turns out to be invalid
             warnings.append(route.resource.deprecation)
             if request.audit is not None:
                 request.audit.is_deprecated = True
@@ -144,9 +148,10 @@ class ResourceHandler:
         return patch
 
     async def _stored(self, info: RequestInfo, route: Route, user: UserInfo) -> bytes:
-        """The JSON of the object that an update replaces, if there is one. It may be beyond the limits for bodies.
+        """Returns the JSON of the object being updated, or b"" if it does not exist. It may already exceed
+        the body size limits.
 
-        The user needs no right to read it, because only its size is used.
+        The user needs no read permission, because only the object's size is used.
         """
         call = replace(_call(info, route, NO_OPTIONS, None), verb="get")
         try:
@@ -170,7 +175,7 @@ class ResourceHandler:
         form = negotiate(request.header("Accept"), streaming=True, protobuf=protobuf)
         include = include_object(request.query) if form.transform == "Table" else ""
         options = parse_options("watch", request.query, self._features)
-        # A bad version is refused at once, because later errors become events of the watch.
+        # Reject an invalid resourceVersion now, because later errors are sent as watch events.
         single_revision(options.resource_version or "")
         is_watch_list = bool(options.send_initial_events and options.allow_watch_bookmarks)
         may_compress = is_watch_list and not websocket and "WatchListCompression" in self._features
@@ -204,7 +209,7 @@ class ResourceHandler:
         return HttpStream(stream, content_type, websocket=websocket, headers=GZIP_HEADERS if gzipped else ())
 
     async def _with_delete_options(self, request: HttpRequest, options: Options) -> Options:
-        """The options of the body replace those of the query."""
+        """Reads DeleteOptions from the request body. If present, they replace the query's options."""
         data = await request.body()
         if not data:
             return options
@@ -214,7 +219,9 @@ class ResourceHandler:
         return replace(options, delete=delete, dry_run=bool(delete.dry_run))
 
     def _form(self, request: HttpRequest, route: Route) -> Representation:
-        """There are no tables of resources that can only be created, such as reviews and bindings."""
+        """Negotiates the response format. Create-only resources, such as reviews and bindings, have no Table
+        form.
+        """
         verbs = (route.subresource or route.resource).verbs
         tables = verbs != ("create",) and (
             route.subresource is None or route.resource.group_resource not in _WITHOUT_TABLE_OF_STATUS
@@ -226,7 +233,7 @@ class ResourceHandler:
 def _call(info: RequestInfo, route: Route, options: Options, body: Any) -> Request:
     namespace = info.namespace if route.resource.namespaced else ""
     return Request(
-        verb=info.verb,  # type: ignore[arg-type]  # find_route has seen that the resource has it
+        verb=info.verb,  # type: ignore[arg-type]  # find_route has validated the verb
         resource=route.resource,
         namespace=namespace,
         name=info.name or info.selected_name,
@@ -242,7 +249,7 @@ def _has_protobuf(resource: Resource) -> bool:
 
 
 def status_of(result: Result) -> int:
-    """The HTTP status of a successful answer."""
+    """Returns the HTTP status code for a successful result."""
     if isinstance(result, ListResult):
         return 200
     return 201 if result.created else 202 if result.accepted else 200

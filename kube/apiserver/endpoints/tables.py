@@ -28,11 +28,11 @@ _PRINTED_AS: Final[Mapping[type, type]] = {
     autoscaling_v1.HorizontalPodAutoscaler: autoscaling_v2.HorizontalPodAutoscaler,
     events_v1.Event: core_v1.Event,
 }
-"""Printers take objects of the storage version."""
+"""Maps API types to their storage version, which is what the table printers expect."""
 
 
 def include_object(query: Query) -> str:
-    """The additional content of table rows, Metadata by default. Raises ApiError 400."""
+    """Returns the `includeObject` query parameter, which defaults to Metadata. Raises ApiError 400."""
     wanted = first(query, "includeObject") or "Metadata"
     if wanted not in INCLUDE_OBJECT:
         why = f"includeObject: Invalid value: {quote(wanted)}: must be 'Metadata', 'Object', 'None', or empty"
@@ -41,10 +41,10 @@ def include_object(query: Query) -> str:
 
 
 class TableMaker:
-    """Makes the tables of one kind in one version of Table. `now` is wall seconds since the epoch."""
+    """Builds Table objects for one kind. The `now` parameters are Unix timestamps."""
 
     def __init__(self, printer: Printer, include: str, version: str) -> None:
-        """`include` is a value of `includeObject`, `version` that of meta.k8s.io."""
+        """`include` is the `includeObject` policy, and `version` is the meta.k8s.io API version."""
         self._printer = printer
         self._include = include
         self._api_version = f"{META_GROUP}/{version}"
@@ -54,12 +54,14 @@ class TableMaker:
         return Table(
             api_version=self._api_version,
             metadata=metadata,
-            # Later events of a watch have null instead of the columns.
+            # Watch events after the first have null column definitions.
             column_definitions=self._printer.columns if columns else cast("Any", None),
         )
 
     def of_nothing(self, metadata: ListMeta) -> Table:
-        """The table of an empty list. For kinds without columns of their own, upstream has null instead of the rows."""
+        """Returns the Table for an empty list. As upstream, `rows` is null for kinds that only have the
+        default columns.
+        """
         table = self.head(metadata)
         return replace(table, rows=cast("Any", None)) if self._printer is DEFAULT else table
 
@@ -82,7 +84,7 @@ class TableMaker:
         return Raw(encode(partial_metadata(obj, self._api_version)))
 
     def of_object(self, obj: Any, encoded: bytes | None, now: float, *, columns: bool = True) -> Table:
-        """A table of one row; its resourceVersion is the object's."""
+        """Returns a single-row Table with the object's resourceVersion."""
         head = self.head(ListMeta(resource_version=obj.metadata.resource_version), columns=columns)
         return replace(head, rows=(self.row(obj, encoded, now),))
 
@@ -92,12 +94,14 @@ def printer_of_list(printer: Printer, entries: Iterable[Entry]) -> Printer:
 
 
 async def in_order_of_rows(printer: Printer, result: ListResult) -> ListResult:
-    """A list in the order of its table. Reading the objects of a long list takes several turns of the event loop."""
+    """Sorts a list into the printer's row order. A long list is processed over several event loop
+    iterations.
+    """
     order = printer.order
     if order is None:
         return result
     entries, keys = result.entries, []
-    async for batch in batches(entries, cost=5):  # they may have to be decoded
+    async for batch in batches(entries, cost=5):  # entries may need to be decoded
         keys += [order(entry.object) for entry in batch]
     positions = sorted(range(len(entries)), key=keys.__getitem__)
     return replace(result, entries=[entries[at] for at in positions])

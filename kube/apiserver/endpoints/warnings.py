@@ -1,8 +1,8 @@
-"""Warnings for the client as header fields.
+"""Encodes client warnings as HTTP Warning headers.
 
-Source of the semantics: KEP-1693 and k8s.io/apiserver/pkg/endpoints/filters/warning.go. Each text is sent
-once, as `299 - "text"`. If all texts together exceed 4,096 characters, each is cut to 256, and the rest above
-4,096 is dropped.
+Source of the semantics: KEP-1693 and k8s.io/apiserver/pkg/endpoints/filters/warning.go. Each warning is sent
+once, as `299 - "text"`. If the warnings total more than 4,096 characters, each is truncated to 256, and those
+beyond the 4,096 limit are dropped.
 """
 
 import re
@@ -31,5 +31,5 @@ def warning_headers(texts: Iterable[str]) -> list[tuple[str, str]]:
 
 
 def _is_sendable(text: str) -> bool:
-    """Whether a header can have the text. Upstream drops texts with control characters."""
+    """Returns whether a warning can be sent in a header. Like upstream, this rejects control characters."""
     return text != "" and _CONTROL.search(text) is None

@@ -1,9 +1,9 @@
-"""Watch streams over HTTP. Streams share the encoded frames of events, and write once in each round.
+"""Watch streams over HTTP. Streams share encoded event frames, and each stream writes once per flush round.
 
-Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers/watch.go. A frame is encoded when the first
-stream writes it, once for each event and representation. A stream whose client does not read keeps only
-references to shared events, and is closed when they are too many or too large. `kube.apiserver.backend.watch` ends
-watches after their time.
+Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers/watch.go. Each event is encoded once per
+representation, when the first stream writes it. A stream with a slow client only queues references to shared
+events, and is closed when they exceed a count or size limit. Watch timeouts are handled in
+`kube.apiserver.backend.watch`.
 """
 
 import asyncio
@@ -33,15 +33,15 @@ from kube.base.metrics import Counter
 from kube.client.interface import Request, WatchHandle
 
 MAX_PENDING: Final = 10_000
-"""The most events that wait for a slow client, not counting the initial state."""
+"""The maximum number of events queued for a slow client, not counting the initial state."""
 _LOG: Final = get_logger(__name__)
 _WRITE: Final = 256 * 1024
-"""Bytes of one write. The rest follows in the next turn of the event loop."""
+"""The maximum bytes per write. Remaining events are written in a later event loop iteration."""
 _TURN_SECONDS: Final = 0.001
 _TURN_SECONDS_PER_EVENT: Final = 0.00002
-"""Additional time for each waiting event, so that streams with many events can catch up."""
+"""Extra time budget per queued event, so that streams with a large backlog can catch up."""
 _CHEAP_SECONDS: Final = 0.001
-"""A shorter round needs no pause."""
+"""A flush round shorter than this is not followed by a pause."""
 _MAX_REST_SECONDS: Final = 0.02
 
 
@@ -51,7 +51,7 @@ class _Event(Struct, frozen=True):
 
 
 class _Write(Struct, frozen=True):
-    """Some events, and the messages that a stream sends for them in one turn."""
+    """A batch of events and the encoded messages that a stream sends for them in one write."""
 
     events: list[StoredEvent]
     messages: Sequence[bytes]
@@ -87,10 +87,10 @@ def _protobuf_line(type_: str, body: bytes) -> bytes:
 
 
 class Frames:
-    """Makes the frames of one watch, in its representation and transport.
+    """Encodes the frames of one watch for its representation and transport.
 
-    Other streams of the same representation share the frames. Only the first Table of a stream is its own,
-    because it has the column definitions.
+    Frames are shared between streams with the same representation. The exception is a stream's first Table,
+    which carries the column definitions.
     """
 
     def __init__(
@@ -104,11 +104,11 @@ class Frames:
         gzipped: bool = False,
         tracer: Tracer | None = None,
     ) -> None:
-        """`resource` is the row of the objects. `now` is read for the ages in tables.
+        """`resource` is the watched resource. `now` is used to compute the ages shown in Tables.
 
-        `chunked` frames are parts of one body and may be written together. Otherwise each frame is a message.
-        `gzipped` frames become a chunk only when they are packed for a write. With a `tracer`, each event in
-        plain JSON names its trace, for a component of another process.
+        `chunked` frames are parts of one HTTP body and may be written together; otherwise each frame is a
+        WebSocket message. `gzipped` frames are compressed and chunked per write. With a `tracer`, each plain
+        JSON event carries its trace context, for components in other processes.
         """
         self._chunked = chunked
         self._gzipped = gzipped
@@ -133,10 +133,12 @@ class Frames:
             kind, self._make = "plain", _plain_chunk if wrapped else _plain_line
         self._key = intern(f"{kind} {wrapped}")
         self.shared = self._key if chunked and not self._first else None
-        """The key of streams that write the same frames for the same events; None if there are none."""
+        """A key common to all streams that write identical frames for the same events, or None if writes
+        cannot be shared.
+        """
 
     def write_of(self, events: list[StoredEvent]) -> _Write:
-        """The write with as many of the first events as fit into it, and at least one."""
+        """Encodes as many leading events as fit in one write, but at least one."""
         frames: list[bytes] = []
         size = 0
         for event in events:
@@ -157,7 +159,7 @@ class Frames:
         return self._pack(self._wrap(self._line("ERROR", encode(error.to_status()))))
 
     def _pack(self, frames: bytes) -> bytes:
-        """The joined frames of one write, as they are sent."""
+        """Compresses and chunks the frames of one write if the stream is gzipped."""
         return chunk(gzip_member(frames)) if self._gzipped else frames
 
     def _table(self, event: StoredEvent) -> bytes:
@@ -172,46 +174,48 @@ class Frames:
 
 
 class Flusher:
-    """Schedules the writes of all streams, so that other work gets its turns too.
+    """Schedules the writes of all watch streams so that they do not starve other tasks.
 
-    As long as writing is cheap, streams write in the next turn of the event loop. If many streams have
-    events, each turn writes as many as its time allows. If further events arrive during such a round, a pause
-    follows that is as long as the round took. The next round has the events of both in one write per stream, so
-    the cost per event falls with the load.
+    Under light load, streams write in the next event loop iteration. If many streams have events, a round
+    spans several iterations, each with a time budget. If more events arrive during a round, it is followed by
+    a pause as long as the round took. The next round sends everything that accumulated in one write per
+    stream, so the cost per event falls as load rises.
     """
 
     def __init__(self, *, watches_first: bool = False) -> None:
         self._watches_first = watches_first
         self._due: deque[WatchStream] = deque()
-        """The streams of this round."""
+        """The streams still to be flushed in the current round."""
         self._next: list[WatchStream] = []
-        """The streams of the next round, after the pause."""
+        """The streams to flush in the next round."""
         self._scheduled = False
         self._spent = 0.0
         self._last: dict[str, _Write] = {}
-        """The last write of this round, by the common key of the streams that could use it."""
+        """Caches the latest write of this round for each `Frames.shared` key, so that identical streams can
+        reuse it.
+        """
 
     def schedule(self, stream: "WatchStream") -> None:
-        """Write the stream's events soon."""
+        """Queues the stream for the next flush round."""
         self._next.append(stream)
         if not self._scheduled:
             self._scheduled = True
             asyncio.get_running_loop().call_soon(self._begin)
 
     def goes_before_response(self, call: Request) -> bool:
-        """Whether waiting events must be flushed before this request gets its response.
+        """Returns whether pending watch events must be flushed before responding to this request.
 
-        Operators such as Kueue ignore an object whose namespace their cache lacks. So the event of a new
-        namespace must not wait for a round that also has the events of its first objects.
+        Operators such as Kueue ignore objects whose namespace is not in their cache yet. A new Namespace's
+        event must therefore be sent before the events of its first objects, not in the same round.
         """
         return self._watches_first or (call.verb == "create" and call.resource.kind == "Namespace")
 
     async def flush(self) -> None:
-        """Put the events that wait for a round on their sockets now, as far as the clients accept them."""
+        """Writes all pending events to their sockets immediately, as far as the clients can accept them."""
         if streams := dict.fromkeys((*self._due, *self._next)):
             for stream in streams:
                 stream.flush()
-            await asyncio.sleep(0)  # uvloop sends at the end of a turn, in no fixed order of sockets
+            await asyncio.sleep(0)  # uvloop sends at the end of an iteration, in arbitrary socket order
 
     def _begin(self) -> None:
         self._due.extend(self._next)
@@ -221,12 +225,12 @@ class Flusher:
 
     def _turn(self) -> None:
         due = self._due
-        begin = now = perf_counter()  # the loop's own time does not advance within a turn
+        begin = now = perf_counter()  # loop.time() does not advance within an iteration
         until = begin + _TURN_SECONDS + due[0].waiting * _TURN_SECONDS_PER_EVENT
         while due:
             try:
                 due.popleft().flush()
-            except Exception as error:  # noqa: BLE001  # other streams must go on
+            except Exception as error:  # noqa: BLE001  # other streams must continue
                 _LOG.error("watch stream could not be written", exc_info=error)
             now = perf_counter()
             if now >= until:
@@ -244,7 +248,9 @@ class Flusher:
             self._scheduled = False
 
     def next_write(self, frames: Frames, events: list[StoredEvent]) -> _Write:
-        """The write that begins with these events. Equal streams that follow each other share it."""
+        """Returns the next write for these events. Consecutive streams with the same format and events share
+        it.
+        """
         key = frames.shared
         if key is None:
             return frames.write_of(events)
@@ -255,14 +261,14 @@ class Flusher:
 
 
 class WatchStream:
-    """One watch and its client: the sink of the watch, and the source of the HTTP stream.
+    """Connects one watch to its client. It is both the watch's event sink and the HTTP stream's source.
 
-    Events that arrive before the stream is open wait. If the client disconnects or the server stops, the
-    watch is cancelled. If the watch ends, the stream ends too, after the error if there is one.
+    Events that arrive before the stream opens are queued. The watch is cancelled if the client disconnects or
+    the server stops. When the watch closes, the stream sends its error, if any, and closes too.
     """
 
     def __init__(self, frames: Frames, flusher: Flusher, sent: Counter) -> None:
-        """``sent`` counts the events."""
+        """``sent`` is the metric that counts sent events."""
         self._sent = sent
         self._frames = frames
         self._flusher = flusher
@@ -279,20 +285,22 @@ class WatchStream:
 
     @property
     def waiting(self) -> int:
-        """Events that are not written yet."""
+        """The number of events not yet written."""
         return len(self._pending)
 
     def started(self, handle: WatchHandle) -> None:
-        """Called when the initial state is delivered. Events after it count for the limit."""
+        """Called once the initial state has been delivered. Only later events count toward the queue
+        limit.
+        """
         self._live = True
         self._initial = len(self._pending)
         if not self._ended:
             self._handle = handle
 
-    # -- the sink
+    # -- watch sink
 
     def deliver(self, events: Sequence[StoredEvent]) -> bool:
-        waiting = len(self._pending)  # for their turn, or for a client that does not read
+        waiting = len(self._pending)  # queued for a flush round or for a slow client
         self._pending.extend(events)
         if self._live and (
             len(self._pending) - self._initial > MAX_PENDING or self._limit.is_exceeded(waiting, events)
@@ -309,7 +317,7 @@ class WatchStream:
         self._error = error
         self._schedule()
 
-    # -- the source
+    # -- HTTP stream source
 
     def opened(self, writer: StreamWriter, finish: Callable[[], None]) -> None:
         self._writer = writer
@@ -328,7 +336,9 @@ class WatchStream:
             self._handle = None
 
     def _overrun(self) -> None:
-        """Close the connection of a client that does not read. It will resume from its last version."""
+        """Disconnects a client that has fallen too far behind. It will resume from its last
+        resourceVersion.
+        """
         self._pending.clear()
         self._ended = True
         self._handle = None
@@ -342,7 +352,7 @@ class WatchStream:
             self._flusher.schedule(self)
 
     def flush(self) -> None:
-        """Write the new events, as far as the client accepts them."""
+        """Writes pending events, as far as the client can accept them."""
         self._scheduled = False
         writer, pending = self._writer, self._pending
         if writer is None or writer.congested:
@@ -357,7 +367,7 @@ class WatchStream:
                 self._sent.value += count
                 for message in write.messages:
                     writer.write(message)
-        except Exception as error:  # noqa: BLE001  # without this the stream would stay open and silent
+        except Exception as error:  # noqa: BLE001  # otherwise the stream would stay open but silent
             _LOG.error("watch event could not be encoded", exc_info=error)
             self.lost()
             writer.abort()

@@ -1,4 +1,5 @@
-"""The pages `/statusz` and `/flagz`: text for people, or objects for clients that name their kind.
+"""The `/statusz` and `/flagz` pages, served as plain text or, if the Accept header names their kind, as API
+objects.
 
 Source of the semantics: k8s.io/apiserver/pkg/server/statusz and flagz (KEP-4827, KEP-4828).
 """
@@ -44,7 +45,9 @@ class ZPages:
         self._started = clock.now()
 
     def serve(self, request: HttpRequest, paths: Iterable[str]) -> HttpResponse:
-        """The page of one of ``KINDS``. ``paths`` are all that the server has. Raises ApiError 406."""
+        """Serves one of the pages in ``KINDS``. ``paths`` lists all of the server's paths. Raises ApiError
+        406.
+        """
         name, kind = request.path[1:], KINDS[request.path]
         wanted = _negotiate(request.header("Accept"), kind)
         fields, lines = self._status(paths) if kind == "Statusz" else self._settings()
@@ -60,12 +63,12 @@ class ZPages:
         return answer
 
     def _settings(self) -> tuple[dict[str, Any], list[str]]:
-        """The fields of the object, and the lines of the text."""
+        """Returns the `/flagz` content as object fields and as text lines."""
         flags = dict(sorted(self._flags().items()))
         return {"flags": flags}, [f"{name}={value}" for name, value in flags.items()]
 
     def _status(self, paths: Iterable[str]) -> tuple[dict[str, Any], list[str]]:
-        """The fields of the object, and the lines of the text."""
+        """Returns the `/statusz` content as object fields and as text lines."""
         up = max(0, int(self._clock.now() - self._started))
         started = datetime.fromtimestamp(self._started, UTC)
         folders = sorted(f"/{name}" for name in {path.split("/")[1] for path in paths} - _NOT_FOR_DEBUGGING)
@@ -89,7 +92,7 @@ class ZPages:
 
 
 def _negotiate(accept: str, kind: str) -> tuple[Representation, str] | None:
-    """The format and the version of the object, or None for text. Raises ApiError 406."""
+    """Returns the requested format and API version, or None for plain text. Raises ApiError 406."""
     for clause in parse_accept(accept.strip() or _TEXT):
         given = dict(clause.parameters)
         group, version, wanted = (given.get(name, "") for name in ("g", "v", "as"))

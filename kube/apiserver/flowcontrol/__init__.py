@@ -1,6 +1,6 @@
-"""Priority and fairness: which requests run first when there are too many for the server.
+"""API Priority and Fairness: decides which requests run first when the server is overloaded.
 
-A FlowSchema sorts each request into a priority level, which has a share of the server's seats. Source of the
-semantics: KEP-1040 and k8s.io/apiserver/pkg/util/flowcontrol. Upstream lends unused seats for ten seconds at a time;
-here a level borrows a seat when it needs one.
+A FlowSchema assigns each request to a priority level, which has a share of the server's seats. Source of the
+semantics: KEP-1040 and k8s.io/apiserver/pkg/util/flowcontrol. Upstream lends unused seats for ten seconds at
+a time; here a level borrows a seat whenever it needs one.
 """

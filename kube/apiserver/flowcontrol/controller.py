@@ -1,9 +1,10 @@
-"""Gives each HTTP request a seat of its priority level, lets it wait for one, or rejects it.
+"""Admits, queues or rejects each HTTP request according to the free seats of its priority level.
 
-The configuration comes from the server's watch caches, and is read again when they have changed.
+The configuration is read from the server's watch caches and reloaded when they change.
 
-Seats alone would not notice an overloaded processor, because a GET gives its seat back before the next request begins. So
-a level also has a limit of work in each turn of the event loop. Requests beyond it wait in the same queues.
+Seats alone cannot detect CPU overload, because a GET releases its seat before the next request starts. Each
+level therefore also has a work limit per event loop iteration. Requests over that limit wait in the same
+queues.
 """
 
 import asyncio
@@ -31,24 +32,28 @@ from kube.client.typed import TypedClient
 T = TypeVar("T")
 
 STEPS_PER_TURN: Final = 64
-"""The most requests of one level that begin in a turn of the event loop, together with the pieces of its long answers."""
+"""The maximum work per priority level in one event loop iteration: requests started plus response chunks
+sent.
+"""
 WAIT_SECONDS: Final = 15.0
-"""The most seconds in a queue: a quarter of a request's time."""
+"""The maximum time a request may wait in a queue: a quarter of the request timeout."""
 OVERLOAD_WAIT_SECONDS: Final = 0.5
-"""The same in an overload, so that little work is left when it ends."""
+"""The maximum queue wait during overload. It is short so that little backlog remains when the overload
+ends.
+"""
 BURST_SECONDS: Final = 2.0
-"""A level is overloaded if its requests still have to wait after this much processor time. Requests that wait for a slow
-webhook take hardly any.
+"""A level is overloaded if its requests are still being queued after this much CPU time. Waiting for a slow
+webhook uses almost no CPU time.
 """
 _CALM_SECONDS: Final = 1.0
-"""A burst or an overload is over when no request has joined a queue for this long."""
+"""A burst or overload ends when no request has been queued for this long."""
 _MANAGER: Final = "api-priority-and-fairness-config-consumer-v1"
 _MAX_FLOWS: Final = 1024
-"""The most kinds of requests whose flow is cached."""
+"""The size of the cache that maps request digests to flows."""
 
 
 class Flow:
-    """The requests that a schema doesn't tell apart."""
+    """The requests that match the same FlowSchema and have the same distinguisher."""
 
     __slots__ = ("headers", "key", "level", "metrics", "schema")
 
@@ -61,11 +66,13 @@ class Flow:
             ("X-Kubernetes-PF-FlowSchema-UID", schema.metadata.uid),
             ("X-Kubernetes-PF-PriorityLevel-UID", level.uid),
         )
-        """Headers of every answer. They have uids, because names may reveal how important a client is."""
+        """Headers added to every response. They carry UIDs, because names could reveal a client's
+        priority.
+        """
 
 
 class RejectedError(Exception):
-    """There is no seat for the request."""
+    """The request was rejected because no seat was available."""
 
 
 class FlowController:
@@ -80,7 +87,7 @@ class FlowController:
         metrics: Metrics,
         seats: int = SERVER_SEATS,
     ) -> None:
-        """`client` writes the conditions of schemas, in the background."""
+        """`client` is used to write FlowSchema conditions in the background."""
         self._levels = levels
         self._schemas = schemas
         self._client = client
@@ -106,7 +113,7 @@ class FlowController:
         return flow
 
     def _classify(self, request: Digest) -> Flow:
-        last = self._order[-1]  # catch-all, unless an administrator has put others behind it
+        last = self._order[-1]  # catch-all, unless an administrator has added schemas that sort after it
         schema = next((schema for schema in self._order if matches(schema, request)), last)
         method = schema.spec.distinguisher_method
         by = "" if method is None else request.user if method.type == "ByUser" else request.namespace
@@ -123,7 +130,9 @@ class FlowController:
             self._tasks.start(self._write(changed), name="flow schema conditions")
 
     async def _write(self, schemas: Sequence[FlowSchema]) -> None:
-        """Write the new conditions. After a conflict, the changed schema will be read again."""
+        """Writes the updated FlowSchema conditions. After a conflict, the changed schema triggers another
+        reload.
+        """
         for schema in schemas:
             try:
                 await self._client.update_status(schema, field_manager=_MANAGER)
@@ -131,7 +140,8 @@ class FlowController:
                 self._log.debug("condition not written", schema=schema.metadata.name, error=error.message)
 
     async def enter(self, flow: Flow) -> Waiter | None:
-        """Wait for a seat, which `leave` gives back. Returns the place in the queue if the request had to wait.
+        """Waits for a seat, which must be released with ``leave``. Returns the queue entry if the request had
+        to wait.
 
         Raises RejectedError.
         """
@@ -147,7 +157,9 @@ class FlowController:
         return waiter
 
     def counted(self, flow: Flow, pieces: Iterator[T]) -> Iterator[T]:
-        """The pieces of a long answer. They count as work of the level, but hold no seat, because a client may stop reading."""
+        """Yields the chunks of a long response, counting each toward the level's work limit. They hold no
+        seat, because a client may stop reading.
+        """
         for piece in pieces:
             if not flow.level.exempt:
                 flow.level.pieces += 1
@@ -165,7 +177,7 @@ class FlowController:
             self._schedule_turn()
 
     def leave(self, flow: Flow, waiter: Waiter | None, seconds: float) -> None:
-        """The request has ended after so many seconds."""
+        """Releases the seat of a request that ran for ``seconds``."""
         if waiter is not None:
             waiter.took(seconds)
         flow.metrics.seconds.recent.append(seconds)
@@ -185,7 +197,7 @@ class FlowController:
             async with asyncio.timeout(_patience(level, began)):
                 await waiter.future
         except TimeoutError:
-            if waiter.future.cancelled():  # otherwise the seat came in the same turn
+            if waiter.future.cancelled():  # otherwise a seat was granted in the same iteration
                 level.queue.remove(waiter)
                 raise self._rejection(flow, "time-out") from None
         except BaseException:
@@ -205,7 +217,7 @@ class FlowController:
 
 
 def _patience(level: Level, now: float) -> float:
-    """Note that a request joins a queue of the level, and return the seconds for which it may wait."""
+    """Records that a request is being queued at this level, and returns its wait timeout in seconds."""
     used = time.process_time()
     if now - level.last_wait > _CALM_SECONDS:
         level.crowded_since = used

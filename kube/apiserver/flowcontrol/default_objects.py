@@ -11,7 +11,7 @@ from kube.api.types import flowcontrol_v1 as v1
 from kube.apimachinery.meta.v1 import ObjectMeta
 
 _AUTO_UPDATE: Final = "apf.kubernetes.io/autoupdate-spec"
-"""Objects with this annotation get the defaults of a newer release."""
+"""Objects with this annotation are updated to the defaults of newer releases."""
 
 _MANDATORY: Final = ("exempt", "catch-all")
 
@@ -24,8 +24,8 @@ _LEVELS: Final = {
     "global-default": (20, 50, (128, 6, 50)),
     "catch-all": (5, 0, None),
 }
-"""By name: the shares, the lendable per cent, and the number of queues, the hand size and the queue's length. Without
-queues, requests are rejected.
+"""Maps each level's name to (shares, lendable percent, (queues, hand size, queue length limit)). A level
+without queues rejects excess requests.
 """
 
 _EVERYBODY: Final = ("group:system:unauthenticated", "group:system:authenticated")
@@ -49,13 +49,13 @@ _SCHEMAS: Final = (
     ("global-default", "global-default", 9900, "ByUser", _EVERYBODY, (_ALL,), "*"),
     ("catch-all", "catch-all", 10000, "ByUser", _EVERYBODY, (_ALL,), "*"),
 )  # fmt: skip
-"""Name, priority level, precedence, distinguisher, subjects, rules for resources (verbs, group, resources, whether
-cluster-scoped ones are included), and other paths.
+"""Each entry is (name, priority level, precedence, distinguisher, subjects, resource rules, non-resource
+URLs). A resource rule is (verbs, group, resources, cluster scope).
 """
 
 
 def default_objects() -> Iterator[v1.PriorityLevelConfiguration | v1.FlowSchema]:
-    """The objects with their defaults, priority levels first."""
+    """Yields the default priority levels, then the default flow schemas."""
     exempt = v1.ExemptPriorityLevelConfiguration(nominal_concurrency_shares=0, lendable_percent=0)
     spec = v1.PriorityLevelConfigurationSpec(type="Exempt", exempt=exempt)
     yield v1.PriorityLevelConfiguration(metadata=_metadata("exempt"), spec=spec)
@@ -81,13 +81,15 @@ def _mandatory(kind: type) -> tuple[Any, ...]:
 
 
 def with_mandatory(objects: Sequence[Any], kind: type) -> list[Any]:
-    """The objects with the two that must exist, because someone may have deleted them."""
+    """Returns the objects plus the mandatory `exempt` and `catch-all` objects, in case those were deleted."""
     names = {obj.metadata.name for obj in objects}
     return [*objects, *(obj for obj in _mandatory(kind) if obj.metadata.name not in names)]
 
 
 def merged(existing: Any, wanted: Any) -> Any:
-    """The existing object with the default spec, or None if it stays. Administrators may change all but two."""
+    """Returns the existing object with its spec reset to the default, or None if no update is needed. Only
+    mandatory and auto-updated objects are reset.
+    """
     is_ours = (
         existing.metadata.name in _MANDATORY or existing.metadata.annotations.get(_AUTO_UPDATE) == "true"
     )

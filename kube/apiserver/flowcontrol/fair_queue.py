@@ -1,8 +1,8 @@
-"""The requests of one priority level that wait for a seat, in queues that get equal time.
+"""Fair queuing for the requests of one priority level that are waiting for a seat.
 
-Each flow has a few of the queues, its hand, and a request goes into the shortest of them. So a flow with many requests
-delays only the few flows that have the same hand. Start-time fair queuing serves the queues: first the one that has
-received the least service.
+Shuffle sharding gives each flow a few queues (its hand), and a request joins the shortest of them. A busy
+flow therefore delays only the few flows with the same hand. Queues are served by start-time fair queuing: the
+queue that has received the least service goes first.
 """
 
 import asyncio
@@ -11,7 +11,7 @@ from hashlib import sha256
 from typing import Final
 
 _ASSUMED_SECONDS: Final = 0.003
-"""The time of a request that has not ended."""
+"""The estimated duration of a request that has not finished yet."""
 
 
 class _Queue:
@@ -20,7 +20,9 @@ class _Queue:
     def __init__(self, service: float) -> None:
         self.requests: deque[Waiter] = deque()
         self.service = service
-        """Seconds of service so far. A new queue begins with those of the queue that was served last."""
+        """The service time received so far, in seconds. A new queue starts from the value of the last queue
+        served.
+        """
 
 
 class Waiter:
@@ -33,20 +35,20 @@ class Waiter:
         self.queue = queue
 
     def took(self, seconds: float) -> None:
-        """Count the real time of the request instead of the assumed one."""
+        """Replaces the request's estimated duration with its actual duration in the queue's service time."""
         self.queue.service += seconds - _ASSUMED_SECONDS
 
 
 class FairQueue:
     def __init__(self, queues: int = 1, hand: int = 1, length: int = 0) -> None:
         self.shape = (queues, hand, length)
-        """The number of queues, the number of those that one flow uses, and the most requests in a queue."""
+        """(number of queues, hand size, queue length limit)."""
         self.waiting = 0
         self._queues: dict[int, _Queue] = {}
         self._served = 0.0
 
     def add(self, flow: str) -> Waiter | None:
-        """A place in the flow's shortest queue; None if that is full."""
+        """Adds a request to the flow's shortest queue. Returns None if that queue is full."""
         queues, hand, length = self.shape
         lengths = {number: self._length(number) for number in deal(flow, queues, hand)}
         number = min(lengths, key=lengths.__getitem__)
@@ -63,7 +65,7 @@ class FairQueue:
         return 0 if queue is None else len(queue.requests)
 
     def next(self) -> Waiter:
-        """Take out the request that gets the next seat. There must be one."""
+        """Removes and returns the request that gets the next seat. At least one request must be waiting."""
         queue = min(self._queues.values(), key=lambda queue: queue.service)
         waiter = queue.requests[0]
         self._served = queue.service
@@ -72,7 +74,7 @@ class FairQueue:
         return waiter
 
     def remove(self, waiter: Waiter) -> None:
-        """Take out a request, if it is still there."""
+        """Removes a request if it is still queued."""
         if waiter not in waiter.queue.requests:
             return
         waiter.queue.requests.remove(waiter)
@@ -82,7 +84,7 @@ class FairQueue:
 
 
 def deal(flow: str, queues: int, hand: int) -> list[int]:
-    """The queues of a flow, which its hash chooses."""
+    """Returns the queue numbers assigned to a flow by shuffle sharding on its hash."""
     chance = int.from_bytes(sha256(flow.encode()).digest()[:8], "little")
     deck = list(range(queues))
     found = []

@@ -1,4 +1,4 @@
-"""Whether a flow schema applies to a request."""
+"""Matches requests against FlowSchemas."""
 
 from collections.abc import Sequence
 
@@ -8,8 +8,8 @@ from kube.api.types.flowcontrol_v1 import FlowSchema, NonResourcePolicyRule, Res
 
 
 class Digest(Struct, frozen=True, order=False):
-    """What flow schemas match of a request. `resource` includes the subresource. `path` is set only if the request
-    is for no resource.
+    """The request attributes that FlowSchemas match on. `resource` includes the subresource. `path` is only
+    set for non-resource requests.
     """
 
     user: str

@@ -1,11 +1,11 @@
-"""The limits on concurrent requests of a server without priority and fairness (upstream's WithMaxInFlightLimit)."""
+"""Limits concurrent requests when priority and fairness is disabled (upstream's WithMaxInFlightLimit)."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 
 class MaxInFlight:
-    """A limit of 0 means none."""
+    """Counts in-flight read and write requests. A limit of 0 means unlimited."""
 
     def __init__(self, reads: int, writes: int) -> None:
         self._limits = (reads, writes)

@@ -1,6 +1,6 @@
-"""Upstream's metrics of priority and fairness (k8s.io/apiserver/pkg/util/flowcontrol/metrics).
+"""The priority and fairness metrics defined upstream in k8s.io/apiserver/pkg/util/flowcontrol/metrics.
 
-Each request has one seat, so numbers of seats are numbers of requests.
+Every request takes exactly one seat, so seat counts equal request counts.
 """
 
 from collections.abc import Callable, Mapping
@@ -35,16 +35,16 @@ class SchemaMetrics(Struct, frozen=True):
 
     dispatched: Counter
     seconds: Histogram
-    """From the start to the end of a request."""
+    """The execution time of requests."""
     waits: Histogram
     """Seconds until a request gets a seat."""
     waiting: Gauge
     lengths: Histogram
-    """Of queues, with the new request."""
+    """The queue length after each request is enqueued."""
 
 
 class FlowMetrics:
-    """``levels`` returns the present priority levels by name."""
+    """The priority and fairness metrics. ``levels`` returns the current priority levels by name."""
 
     def __init__(self, metrics: Metrics, levels: Callable[[], Mapping[str, Level]]) -> None:
         prefix = "apiserver_flowcontrol"
@@ -98,7 +98,7 @@ class FlowMetrics:
         self._rejected.child(level, schema, reason).inc()
 
     def _executing(self) -> Reading:
-        """Requests that have begun and not ended."""
+        """Returns the number of requests currently executing, per level and schema."""
         return [
             (labels, begun.value - self._seconds.child(*labels, "regular").count)
             for labels, begun in self._dispatched.children()

@@ -1,4 +1,4 @@
-"""The order in which flow schemas are tried, and their condition Dangling, which shows if their level is missing."""
+"""Orders FlowSchemas and maintains their Dangling condition, which reports a missing priority level."""
 
 from collections.abc import Collection, Iterable, Iterator
 
@@ -13,7 +13,7 @@ def level_of(schema: FlowSchema) -> str:
 
 
 def in_order(schemas: Iterable[FlowSchema], levels: Collection[str]) -> list[FlowSchema]:
-    """Schemas whose level exists, by precedence."""
+    """Returns the schemas whose priority level exists, sorted by matching precedence."""
     valid = (schema for schema in schemas if level_of(schema) in levels)
     return sorted(valid, key=lambda schema: (schema.spec.matching_precedence, schema.metadata.name))
 
@@ -21,7 +21,7 @@ def in_order(schemas: Iterable[FlowSchema], levels: Collection[str]) -> list[Flo
 def with_conditions(
     schemas: Iterable[FlowSchema], levels: Collection[str], now: Time
 ) -> Iterator[FlowSchema]:
-    """The schemas whose condition Dangling has to change, with the new condition."""
+    """Yields an updated copy of each schema whose Dangling condition needs to change."""
     for schema in schemas:
         level = level_of(schema)
         exists = level in levels

@@ -14,7 +14,9 @@ SERVER_SEATS: Final = DEFAULT_TUNING.seats
 
 
 class Limits(Struct, frozen=True):
-    """The seats of one level: its own, those that no other level can borrow, and the most that it can have."""
+    """A priority level's seat limits: its nominal share, the seats it never lends (`lower`), and its maximum
+    with borrowing (`upper`).
+    """
 
     nominal: int
     lower: int
@@ -22,7 +24,7 @@ class Limits(Struct, frozen=True):
 
 
 def limits(levels: Iterable[PriorityLevelConfiguration], seats: int = SERVER_SEATS) -> dict[str, Limits]:
-    """The limits of all levels by name, from their shares of the server's seats."""
+    """Computes each level's limits from its share of the server's seats, keyed by level name."""
     parts = {level.metadata.name: level.spec.limited or level.spec.exempt for level in levels}
     shares = {name: (part and part.nominal_concurrency_shares) or 0 for name, part in parts.items()}
     total = sum(shares.values()) or 1
@@ -41,7 +43,7 @@ def _per_cent(seats: int, part: int) -> int:
 
 
 class Level:
-    """A priority level with its requests."""
+    """The runtime state of a priority level."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -50,34 +52,38 @@ class Level:
         self.limits = Limits(0, 0, 0)
         self.in_use = 0
         self.rejects = False
-        """Whether requests that find no seat are rejected at once."""
+        """Whether requests are rejected instead of queued when no seat is free."""
         self.queue = FairQueue()
         self.steps = 0
-        """The work of this turn of the event loop: requests that have begun, and long answers that are being sent."""
+        """The work counted in this event loop iteration: requests started, plus chunks of long responses."""
         self.pieces = 0
-        """The pieces of long answers in this turn. They count as steps of the next one."""
+        """The response chunks sent in this iteration. They count toward `steps` in the next iteration."""
         self.last_wait = -math.inf
         """The monotonic time at which a request last had to wait."""
         self.crowded_since = 0.0
-        """The processor time since which requests have had to wait again and again."""
+        """The process CPU time at which the current period of continuous queuing began."""
 
 
 class Seats:
-    """Distributes the seats. Each level always has its lower limit, and may borrow what others leave."""
+    """Allocates seats to priority levels. Each level is guaranteed its lower limit and may borrow unused
+    seats.
+    """
 
     def __init__(self, steps_per_turn: float = math.inf, seats: int = SERVER_SEATS) -> None:
-        """After so many steps, the requests of a level wait for `next_turn`, even if there are seats."""
+        """After `steps_per_turn` steps, a level's requests wait for ``next_turn`` even if seats are free."""
         self._steps_per_turn = steps_per_turn
         self._seats = seats
         self._levels: dict[str, Level] = {}
         self._size = 0
         self._committed = 0
-        """The sum over all levels of the larger of their lower limit and their seats in use."""
+        """The sum of max(lower limit, seats in use) over all levels."""
         self._is_crowded = False
         """Whether a request may be waiting."""
 
     def configure(self, configs: Iterable[PriorityLevelConfiguration]) -> Mapping[str, Level]:
-        """The levels by name. Requests that run or wait keep their places, even if their level was deleted."""
+        """Applies the configurations and returns the levels by name. Running and queued requests are kept,
+        even if their level was deleted.
+        """
         configs = tuple(configs)
         found = limits(configs, self._seats)
         for config in configs:
@@ -98,19 +104,21 @@ class Seats:
         return {name: self._levels[name] for name in found}
 
     def take(self, level: Level) -> bool:
-        """Take a seat, if no request of the level waits for one."""
+        """Takes a seat if one is free and no request of this level is queued. Returns whether it
+        succeeded.
+        """
         if level.queue.waiting or not self._has_room(level):
             return False
         self._occupy(level)
         return True
 
     def wait(self, level: Level, flow: str) -> Waiter | None:
-        """A place in a queue of the level; None if that is full."""
+        """Queues a request at this level. Returns None if the queue is full."""
         self._is_crowded = True
         return level.queue.add(flow)
 
     def release(self, level: Level) -> None:
-        """Give back a seat. Another request may get it at once."""
+        """Releases a seat, which may immediately be given to a queued request."""
         level.in_use -= 1
         if level.in_use >= level.limits.lower:
             self._committed -= 1
@@ -118,7 +126,9 @@ class Seats:
             self._dispatch()
 
     def next_turn(self) -> bool:
-        """Begin a turn of the event loop. Returns whether it has steps already."""
+        """Resets the work counters for a new event loop iteration. Returns whether any level already has work
+        counted in it.
+        """
         for level in self._levels.values():
             level.steps, level.pieces = level.pieces, 0
         if self._is_crowded:
@@ -142,7 +152,7 @@ class Seats:
         for level in self._levels.values():
             while level.queue.waiting and self._has_room(level):
                 waiter: Waiter = level.queue.next()
-                if not waiter.future.cancelled():  # its time may have run out in this turn
+                if not waiter.future.cancelled():  # the request may have just timed out
                     self._occupy(level)
                     waiter.future.set_result(None)
         self._is_crowded = any(level.queue.waiting for level in self._levels.values())

@@ -1,1 +1,3 @@
-"""The HTTP server: connections, requests, answers and streams. `kube.apiserver.endpoints` interprets the requests."""
+"""The HTTP server: connections, requests, responses and streams. Requests are interpreted by
+`kube.apiserver.endpoints`.
+"""

@@ -1,4 +1,4 @@
-"""Where the clients on other hosts, and in other networks of this host, find a server."""
+"""Determines the address that a server advertises to other hosts and to other networks on this host."""
 
 import socket
 from collections.abc import Awaitable, Callable
@@ -8,13 +8,13 @@ from typing import Final
 from msgspec import Struct
 
 NOWHERE: Final = "192.0.2.1"
-"""An address of TEST-NET-1 (RFC 5737), for a server that other hosts cannot reach: endpoints must not have
+"""A TEST-NET-1 placeholder (RFC 5737) for a server that other hosts cannot reach. Endpoints may not contain
 loopback addresses.
 """
 
 
 def advertised(host: str) -> str:
-    """`host` if it is a reachable address, else the address of the interface with the default route.
+    """Returns `host` if it is a routable IP address, otherwise the address of the default route's interface.
 
     This is upstream's ResolveBindAddress. The probe sends no packet.
     """
@@ -34,12 +34,14 @@ def advertised(host: str) -> str:
 
 
 class Entrance(Struct, frozen=True):
-    """Open ports in another network, whose clients find the server at this address."""
+    """Listening sockets in another network, and the IP address at which that network's clients reach the
+    server.
+    """
 
     sockets: tuple[socket.socket, ...]
     ip: str
     dial: Callable[[str, int], Awaitable[socket.socket | None]] | None = None
-    """Connects to an address and a port in that network. It returns None if the address is not in the network."""
+    """Connects to an address and port in that network. Returns None if the address is outside the network."""
 
     @property
     def port(self) -> int:

@@ -1,7 +1,7 @@
-"""Compresses long answers with gzip for clients that accept it.
+"""Compresses large responses with gzip for clients that accept it.
 
-As upstream, from 128 KB on and at the fastest level. An answer is compressed in pieces, so that other tasks
-can run in between.
+As upstream, compression starts at 128 KB and uses the fastest level. Responses are compressed in chunks, so
+that other tasks can run in between.
 """
 
 import re
@@ -34,15 +34,17 @@ def pieces_of(body: bytes) -> Iterator[bytes]:
 
 
 def gzip_member(data: bytes) -> bytes:
-    """One write of a stream as a complete gzip member, so that an idle stream needs no compressor.
+    """Encodes one stream write as a complete gzip member, so that an idle stream needs no compressor state.
 
-    Short data is stored uncompressed, and so is a large object, which would hold up the event loop.
+    Small writes are stored uncompressed. So are very large writes, because compressing them would block the
+    event loop.
     """
     packer = zlib.compressobj(_LEVEL if THRESHOLD < len(data) <= 2 * _PIECE else 0, zlib.DEFLATED, _GZIP)
-    # Go's reader holds back the data of a final block until the next member begins, so that block must be empty.
+    # Go's reader withholds a final block's data until the next member begins, so the final block must be
+    # empty.
     return packer.compress(data) + packer.flush(zlib.Z_SYNC_FLUSH) + packer.flush()
 
 
 def compressor() -> "_Compress":
-    """Compresses the pieces of one answer."""
+    """Returns a new gzip compressor for one response."""
     return zlib.compressobj(_LEVEL, zlib.DEFLATED, _GZIP)

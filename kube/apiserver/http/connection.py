@@ -1,7 +1,7 @@
-"""A client's connection: httptools parses the requests, and one task answers them in order.
+"""A client connection: httptools parses the requests, and one task responds to them in order.
 
-The handler of a request starts when the head is complete, so that a forbidden request is refused before its
-body is read.
+A request's handler starts as soon as the headers are complete, so that a forbidden request is rejected before
+its body is read.
 """
 
 import asyncio
@@ -37,21 +37,21 @@ from kube.base.offload import offload
 from kube.base.tasks import TaskOwner
 
 IDLE_SECONDS: Final = 90.0
-"""The number of seconds without data after which a connection is closed, unless a request is being handled
-(upstream's IdleTimeout).
+"""A connection is closed after this long without data, unless a request is being handled (upstream's
+IdleTimeout).
 """
 HEAD_SECONDS: Final = 32.0
-"""The number of seconds in which the rest of a request's head has to arrive (upstream's ReadHeaderTimeout)."""
+"""The timeout for receiving the rest of a request's headers (upstream's ReadHeaderTimeout)."""
 _MAX_HEAD: Final = 1024 * 1024 + 4096
-"""The maximum size of a request's head, as in Go's server."""
+"""The maximum size of the request line and headers, as in Go's server."""
 _SLICE: Final = 96 * 1024
-"""The most bytes that the transport gets at once, because the TLS buffer of a connection keeps the size of its largest
-write. Slices of 32 KB slow down a burst to 1,000 watchers.
+"""The maximum bytes per transport write, because a connection's TLS buffer stays as large as its largest
+write. A limit of 32 KB slows down bursts to 1,000 watchers.
 """
 _ASCII: Final = bytes(range(128))
 _LINGER_SECONDS: Final = 0.5
-"""The number of seconds for which a client can continue to send after its last answer. Closing a connection
-with unread data would discard that answer.
+"""How long to keep reading after the last response. Closing a socket with unread data would discard that
+response.
 """
 
 
@@ -67,7 +67,9 @@ class Shared:
 
 
 class Connection(asyncio.Protocol):
-    """The protocol of one connection, which is also the writer of its stream."""
+    """The asyncio protocol for one HTTP connection. It also acts as the StreamWriter for streaming
+    responses.
+    """
 
     def __init__(self, shared: Shared, loop: asyncio.AbstractEventLoop) -> None:
         self.shared = shared
@@ -77,32 +79,34 @@ class Connection(asyncio.Protocol):
         self._certificate: bytes | None = None
         self._remote = ""
         self._parser: HttpRequestParser | None = HttpRequestParser(self)
-        """None when no more requests are read."""
+        """None once no more requests will be read from the connection."""
         self._head_size = 0
-        """The size so far of a head that arrives in several pieces."""
+        """The bytes received so far of request headers that span several reads."""
         self._head_timer: asyncio.TimerHandle | None = None
-        """Closes the connection if the rest of such a head doesn't arrive."""
+        """Closes the connection if the rest of the request headers does not arrive in time."""
         self._target = b""
         self._headers: list[tuple[str, str]] = []
         self._originals: dict[tuple[str, str], bytes] = {}
         self._repeat = b""
-        """The head of a request for an upgrade that is not supported. It is parsed again without the field
-        Upgrade, as an ordinary request.
+        """The headers of a request for an unsupported upgrade, without `Upgrade`. They are parsed again as an
+        ordinary request.
         """
         self._old: bool | None = None
-        """Whether the client uses HTTP/1.0, which has no chunks; its connection is closed after one request."""
+        """Whether the client uses HTTP/1.0, which has no chunked encoding. Such a connection is closed after
+        one request.
+        """
         self._arriving: HttpRequest | None = None
         """The request whose body is being received."""
         self._requests: deque[HttpRequest] = deque()
-        """The requests that wait for the handler."""
+        """The requests waiting for the handler."""
         self._handled: HttpRequest | None = None
-        """The last request that the handler got."""
+        """The request most recently passed to the handler."""
         self._waiter: asyncio.Future[None] | None = None
-        """Exists while the connection waits for a request."""
+        """Set while the worker is idle, waiting for the next request."""
         self._paused = False
-        """Whether reading is paused because the client sends requests faster than they are answered."""
+        """Whether reading is paused because the client pipelines requests faster than they are handled."""
         self._is_sending = False
-        """Whether the client could still be sending when its last answer is written."""
+        """Whether the client may still be sending data when its last response is written."""
         self._heard = 0.0
         self._idle: asyncio.TimerHandle | None = None
         self.worker: asyncio.Task[None]
@@ -116,7 +120,7 @@ class Connection(asyncio.Protocol):
 
     @property
     def socket(self) -> Any:
-        """None after the connection has closed."""
+        """The underlying socket, or None after the connection has closed."""
         return None if self._transport is None else self._transport.get_extra_info("socket")
 
     # -- called by the transport
@@ -158,8 +162,8 @@ class Connection(asyncio.Protocol):
             self._head_timer = self._loop.call_later(HEAD_SECONDS, self.close)
 
     def eof_received(self) -> bool | None:
-        """If the client stops sending in the middle of a body, it still gets an answer, unless it uses TLS,
-        which allows none.
+        """Keeps a half-closed connection open so that a request with a truncated body still gets a response.
+        TLS does not support this.
         """
         if self._successor is not None:
             return self._successor.eof_received()
@@ -213,7 +217,7 @@ class Connection(asyncio.Protocol):
         self._target += part
 
     def on_header(self, name: bytes, value: bytes) -> None:
-        if self._arriving is not None:  # a trailer of a chunked body, which is no header of the next request
+        if self._arriving is not None:  # ignore trailers, which must not leak into the next request's headers
             return
         try:
             self._headers.append((name.decode(), value.decode()))
@@ -270,14 +274,14 @@ class Connection(asyncio.Protocol):
                 self._parser = None
             self._arriving = None
 
-    # -- the queue of requests
+    # -- request queue
 
     def _wake(self) -> None:
         if self._waiter is not None and not self._waiter.done():
             self._waiter.set_result(None)
 
     async def _next(self) -> HttpRequest | None:
-        """The next request, or None after the last one."""
+        """Waits for the next request. Returns None when there will be no more."""
         while not self._requests:
             if self._parser is None:
                 return None
@@ -298,7 +302,9 @@ class Connection(asyncio.Protocol):
         self._wake()
 
     def _refuse(self, status: HTTPStatus) -> None:
-        """Answer bytes that are not a valid request. If another answer is due, it is the last one instead."""
+        """Sends an error for a malformed request. If an earlier response is still pending, the connection
+        just closes after that response.
+        """
         if self._parser is None:
             return
         is_idle = (self._waiter is not None or self._handled is None) and not self._requests
@@ -309,7 +315,7 @@ class Connection(asyncio.Protocol):
             self.write(self._head(text(status, line), len(line)) + line.encode())
 
     async def _work(self) -> None:
-        """Answer the requests in order, then close the connection."""
+        """Handles the requests in order, then closes the connection."""
         try:
             while (request := await self._next()) is not None:
                 self._handled = request
@@ -334,7 +340,7 @@ class Connection(asyncio.Protocol):
                 self._transport.close()
 
     async def _linger(self) -> None:
-        """Give a client that is still sending time to read its answer."""
+        """Gives a client that is still sending some time to read its response."""
         self._arriving = None
         transport = self._transport
         if transport is not None and not transport.is_closing() and transport.can_write_eof():
@@ -344,7 +350,7 @@ class Connection(asyncio.Protocol):
             async with asyncio.timeout(_LINGER_SECONDS):
                 await self.ended.wait()
 
-    # -- answers
+    # -- responses
 
     async def _answer(self, request: HttpRequest, answer: Answer) -> None:
         old = self._old
@@ -383,7 +389,7 @@ class Connection(asyncio.Protocol):
                 await self._drained.wait()
             return
         self.write(head)
-        for part in pieces_of(body):  # encrypting all of a long body takes too long
+        for part in pieces_of(body):  # encrypting a large body in one call would block the event loop
             self.write(part)
             await asyncio.sleep(0)
             await self._drained.wait()
@@ -399,7 +405,7 @@ class Connection(asyncio.Protocol):
         )
 
     async def _send_pieces(self, answer: HttpResponse, pieces: Iterator[Piece], *, gzipped: bool) -> None:
-        """Send a long body piece by piece. Other tasks run in between."""
+        """Sends a long body with chunked encoding, letting other tasks run between chunks."""
         packer = compressor() if gzipped else None
         if gzipped:
             answer.headers += (("Content-Encoding", "gzip"), ("Vary", "Accept-Encoding"))
@@ -421,7 +427,9 @@ class Connection(asyncio.Protocol):
     async def _relay(
         self, request: HttpRequest, answer: HttpResponse, pieces: AsyncGenerator[bytes, None]
     ) -> None:
-        """Send pieces as they come. If the source breaks off, so does the connection, and the other way around."""
+        """Streams chunks as they are produced. If the source fails the connection is aborted, and if the
+        client disconnects the source is closed.
+        """
         async with contextlib.aclosing(pieces):
             if self._transport is None:
                 return
@@ -445,7 +453,7 @@ class Connection(asyncio.Protocol):
 
     @contextlib.contextmanager
     def working(self) -> Iterator[None]:
-        """The block's task is cancelled when the client disconnects or the server stops."""
+        """Within this block, the current task is cancelled if the client disconnects or the server stops."""
         task = asyncio.current_task()
         assert task is not None
         self.open_stream(_Work(task), self, lambda: None)
@@ -455,7 +463,7 @@ class Connection(asyncio.Protocol):
             self._finish_stream()
 
     async def _send_stream(self, request: HttpRequest, answer: HttpStream) -> None:
-        """Keep the answer open until the source or the server ends the stream."""
+        """Keeps the response open until its source or the server closes the stream."""
         if answer.websocket:
             from kube.apiserver.http.websocket import carry  # noqa: PLC0415  # aiohttp takes 0.1 s to import
 
@@ -471,7 +479,7 @@ class Connection(asyncio.Protocol):
         self.write(LAST_CHUNK)
 
     def open_stream(self, stream: Stream, writer: StreamWriter, ended: Callable[[], None]) -> None:
-        """Start a stream. `ended` is called when the source has finished it or the server has ended it."""
+        """Starts a stream. `ended` is called when the source finishes it or the server closes it."""
         self._stream, self._stream_ended = stream, ended
         stream.opened(writer, self._finish_stream)
 
@@ -482,7 +490,7 @@ class Connection(asyncio.Protocol):
             ended()
 
     def end_stream(self) -> None:
-        """End the stream, if there is one, and tell its source."""
+        """Closes the current stream, if any, and notifies its source."""
         stream, self._stream = self._stream, None
         if stream is not None:
             stream.lost()
@@ -502,23 +510,26 @@ class Connection(asyncio.Protocol):
         if self._transport is not None:
             self._transport.abort()
 
-    # -- called by the server and by handlers of upgrades
+    # -- called by the server and by upgrade handlers
 
     def close(self) -> None:
-        """Close the connection after everything is sent."""
+        """Closes the connection after all buffered data has been sent."""
         if self._transport is not None:
             self._transport.close()
 
     def finish(self) -> None:
-        """End the stream, and close the connection after the requests that have arrived are answered."""
+        """Closes the current stream, and closes the connection once the requests already received have been
+        handled.
+        """
         self.end_stream()
         self._read_no_more()
 
     async def hand_over(self, successor: asyncio.Protocol, data: bytes = b"") -> None:
-        """Pass all further data to another protocol, beginning with `data`. Returns when the connection is
+        """Hands the connection to another protocol, starting with `data`. Returns when the connection is
         closed.
 
-        All upgrades use this method. A protocol other than WebSocket first has to write the answer 101.
+        All upgrades use this method. Protocols other than WebSocket must first write the 101 response
+        themselves.
         """
         if self._transport is not None:
             self._parser, self._successor = None, successor
@@ -530,7 +541,7 @@ class Connection(asyncio.Protocol):
 
 
 class _Work:
-    """A stream that a task writes, and that ends with the task."""
+    """A Stream that cancels a task when the client disconnects or the server stops."""
 
     def __init__(self, task: "asyncio.Task[Any]") -> None:
         self._task = task
@@ -552,7 +563,7 @@ async def _made(piece: Piece) -> bytes:
 
 
 async def _begun(pieces: Iterator[Piece]) -> tuple[bytes, Iterator[Piece] | None]:
-    """The whole body if it has only one piece, or else all its pieces."""
+    """Returns (body, None) if the body is a single chunk, otherwise (b"", an iterator over all chunks)."""
     first = b""
     for piece in pieces:
         if first := await _made(piece):

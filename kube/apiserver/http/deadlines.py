@@ -1,6 +1,6 @@
-"""The deadline that all writing requests have in common.
+"""A shared timeout for all write requests, enforced by a single timer.
 
-A timer for each request would cost more than most of its handling, because nearly all timers are cancelled.
+A timer per request would cost more than most of the request's handling, and nearly all would be cancelled.
 """
 
 import asyncio
@@ -10,18 +10,18 @@ from types import TracebackType
 from typing import Any, Final
 
 SWEEP_SECONDS: Final = 1.0
-"""The interval of the checks. A request can exceed its deadline by this."""
+"""The interval between deadline checks. A request can overrun its deadline by this much."""
 
 
 class Deadline:
-    """``with deadline:`` raises TimeoutError if the block takes longer than ``seconds``. A task can enter it once at
-    a time.
+    """``with deadline:`` raises TimeoutError if the block takes longer than ``seconds``. It is not reentrant
+    within a task.
     """
 
     def __init__(self, seconds: float) -> None:
         self._seconds = seconds
         self._ends: dict[asyncio.Task[Any] | None, float] = {}
-        """The tasks in the block, in the order of the times at which they have to end."""
+        """Maps each task inside the block to its deadline, earliest first."""
         self._timer: asyncio.TimerHandle | None = None
 
     def __enter__(self) -> None:
@@ -32,7 +32,7 @@ class Deadline:
 
     @contextmanager
     def suspended(self) -> Iterator[None]:
-        """The current task has no deadline in this block. If it had one, its time starts again afterwards."""
+        """Suspends the current task's deadline within the block. The full timeout restarts afterwards."""
         had_deadline = self._ends.pop(asyncio.current_task(), None) is not None
         try:
             yield

@@ -1,6 +1,6 @@
-"""Passes requests on to other servers: pods, services, extension servers.
+"""Proxies requests to other servers: pods, services and extension servers.
 
-Requests may have any method, and answers may be streams or upgrades. Each request has a connection of its own, which
+Any method is supported, as are streaming responses and upgrades. Each request uses its own connection, which
 is closed when the client disconnects.
 """
 
@@ -32,23 +32,24 @@ _OF_THE_CONNECTION: Final = frozenset(
 )
 _CREDENTIALS: Final = frozenset(("authorization", "cookie"))
 _NAMES_OF_USERS: Final = ("x-remote-", "impersonate-")
-"""Extension servers trust these fields, so they must not come from the client."""
+"""Extension servers trust headers with these prefixes, so they must not come from the client."""
 _OWN: Final = frozenset(("date", "server", "content-type"))
-"""The client gets these from the API server itself, or in another way."""
+"""Response headers that are not copied, because the API server sets them itself."""
 _BODILESS: Final = (204, 304)
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 Open = Callable[[], Awaitable[Streams]]
-"""Connects to the other server. Its exceptions go to the caller of `forward`."""
+"""Connects to the backend server. Exceptions propagate to the caller of `forward`."""
 
 
 async def forward(
     request: HttpRequest, open_: Open, path: str, headers: Iterable[tuple[str, str]] = ()
 ) -> Answer:
-    """The other server's answer. `path` may have a query, and `headers` replace those of the client.
+    """Proxies a request and returns the backend's response. `path` may include a query, and `headers`
+    override the client's.
 
-    The client's credentials are not passed on. Raises ApiError 413 for a large body and 500 for an upgrade that the
-    server ignores, ConnectionError if the server gives no answer, and what `open_` raises.
+    The client's credentials are not forwarded. Raises ApiError 413 if the body is too large, ApiError 500 if
+    the backend ignores an upgrade, ConnectionError if it does not respond, and any error from `open_`.
     """
     body = await request.body()
     with request.ending_with_client():
@@ -70,7 +71,7 @@ async def forward(
     dropped = _OF_THE_CONNECTION | _OWN
     fields = [(name, value) for name, value in received.headers if name.lower() not in dropped]
     pieces = _pieces(reader, writer, received)
-    await anext(pieces)  # only a generator that has begun closes its connection
+    await anext(pieces)  # start the generator, or closing it would not close the connection
     if received.status in _BODILESS or 0 <= received.length <= THRESHOLD:
         with request.ending_with_client():
             return HttpResponse(received.status, b"".join([piece async for piece in pieces]), kind, fields)
@@ -87,7 +88,7 @@ def _head(request: HttpRequest, path: str, length: int, own: list[tuple[str, str
     ]
     fields += own
     if "host" not in replaced and "Host" not in request.headers:
-        fields.append(("Host", "localhost"))  # HTTP/1.1 needs one, and a client of HTTP/1.0 may have none
+        fields.append(("Host", "localhost"))  # required by HTTP/1.1, but HTTP/1.0 clients may omit it
     if request.upgrade:
         fields += [("Connection", "Upgrade"), ("Upgrade", request.header("Upgrade"))]
     else:
@@ -95,13 +96,13 @@ def _head(request: HttpRequest, path: str, length: int, own: list[tuple[str, str
     if length or request.method not in ("GET", "HEAD", "OPTIONS"):
         fields.append(("Content-Length", str(length)))
     for name, value in own:
-        if "\n" in value or "\r" in value:  # the rest of a user's name would become a header of its own
+        if "\n" in value or "\r" in value:  # prevent header injection through a username
             raise ConnectionError(f'net/http: invalid header field value for "{name}"')
     return forwarded_head(request, path, fields)
 
 
 class _Received:
-    """The answer, as far as it has arrived."""
+    """Incrementally parses the backend's response."""
 
     def __init__(self, *, is_head: bool) -> None:
         self.status = 0
@@ -111,7 +112,7 @@ class _Received:
         self.length = -1
         """The size of the body, or -1 if it is unknown."""
         self.rest = b""
-        """The first bytes of another protocol."""
+        """The bytes received after an upgrade, which belong to the new protocol."""
         self.pieces: list[bytes] = []
         self._is_head = is_head
         self._parser = HttpResponseParser(self)
@@ -162,7 +163,7 @@ class _Received:
 async def _pieces(
     reader: asyncio.StreamReader, writer: asyncio.StreamWriter, received: _Received
 ) -> AsyncGenerator[bytes, None]:
-    """An empty piece, then the body as it arrives. Raises ConnectionError if it breaks off."""
+    """Yields an empty chunk, then the body as it arrives. Raises ConnectionError if the body is truncated."""
     try:
         yield b""
         while True:

@@ -1,4 +1,4 @@
-"""Encodes HTTP/1.1 (RFC 9112): heads of answers, chunks of bodies, and heads of requests for another parser."""
+"""Encodes HTTP/1.1 (RFC 9112) response headers, body chunks and forwarded request headers."""
 
 from collections.abc import Collection, Iterable
 from email.utils import formatdate
@@ -27,10 +27,11 @@ def response_head(
     close: bool,
     now: float,
 ) -> bytes:
-    """`length`: the size of the body, or None for a chunked body. `now`: wall time, for the field Date.
+    """Encodes the status line and headers. `length` is the body size, or None for chunked encoding. `now` is
+    the Unix time for the Date header.
 
-    Raises ValueError for a field with a line break, which would let users' text add fields. The headers of
-    a proxied response may have bytes that are not UTF-8, as surrogates.
+    Raises ValueError if a header contains a line break, which would allow header injection. Proxied headers
+    may contain non-UTF-8 bytes as surrogate escapes.
     """
     fields = "".join([f"{name}: {value}\r\n" for name, value in headers])
     if not fields.count("\n") == fields.count("\r") == len(headers):
@@ -60,13 +61,15 @@ def _date(second: int) -> bytes:
 
 
 def request_head(request: HttpRequest, *, without: str) -> bytes:
-    """The head of a request, except the field `without` (in lower case)."""
+    """Encodes the request line and headers, omitting the header whose lowercase name is `without`."""
     fields = [field for field in request.headers.items() if field[0].lower() != without]
     return forwarded_head(request, request.target, fields)
 
 
 def forwarded_head(request: HttpRequest, target: str, fields: Iterable[tuple[str, str]]) -> bytes:
-    """The head of a request with another target and other headers. The client's own headers keep their bytes."""
+    """Encodes a request with a new target and headers. Non-UTF-8 values from the client keep their original
+    bytes.
+    """
     lines = [
         b"%b: %b\r\n" % (name.encode(), request.originals.get((name, value)) or value.encode())
         for name, value in fields

@@ -1,4 +1,4 @@
-"""Requests and answers, as handlers see them."""
+"""The HTTP request and response types used by handlers."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
@@ -19,28 +19,32 @@ from kube.base.tasks import TaskOwner
 from kube.client.errors import ConnectionFailedError
 
 MAX_TARGET: Final = 256 * 1024
-"""The most bytes of a path with its query. kubectl gets a selector as an argument, which has at most half as many."""
+"""The maximum size of a path plus query, in bytes. It is twice the longest selector that can be passed to
+kubectl as an argument.
+"""
 
 _SHORT_TARGET: Final = 8 * 1024
-"""The longest path with its query that is decoded on the event loop."""
+"""Request targets longer than this are decoded off the event loop."""
 
 MAX_PARAMETERS: Final = 10_000
-"""Go's limit of the parameters in a query."""
+"""The maximum number of query parameters, as in Go."""
 
 Query = Mapping[str, Sequence[str]]
-"""All parameters with their values, in order, including empty values."""
+"""Maps each query parameter to its values in order, including empty values."""
 
 NO_QUERY: Final[Query] = {}
 
 Piece = bytes | Callable[[], bytes]
-"""A piece of a long body, or a function that makes it. The function may be called twice (see `offload`)."""
+"""A chunk of a long body, or a function that produces it. The function may be called twice (see
+`offload`).
+"""
 
 JSON: Final = "application/json"
 TEXT: Final = "text/plain; charset=utf-8"
 
 
 def split_target(raw: str) -> tuple[str, Query]:
-    """The decoded path and the parameters of a request line's target."""
+    """Splits a request target into its decoded path and query parameters."""
     spend(5 * len(raw))
     path, mark, query = raw.partition("?")
     if "%" in path:
@@ -49,7 +53,7 @@ def split_target(raw: str) -> tuple[str, Query]:
 
 
 def parse_query(query: str) -> Query:
-    """Upstream ignores a query with too many parameters, and so does this."""
+    """Parses a query string. As upstream, a query with too many parameters is ignored entirely."""
     if query.count("&") >= MAX_PARAMETERS:
         return NO_QUERY
     found: dict[str, list[str]] = {}
@@ -59,24 +63,27 @@ def parse_query(query: str) -> Query:
 
 
 def first(query: Query, key: str) -> str:
-    """The first value, or an empty string."""
+    """Returns the first value of a query parameter, or ""."""
     values = query.get(key)
     return values[0] if values else ""
 
 
 class ConnectionDroppedError(ConnectionFailedError):
-    """The server closes the connection without an answer. Callers in this process get the error itself."""
+    """Makes the server close the connection without responding. In-process callers receive the exception
+    itself.
+    """
 
 
 class HttpRequest:
-    """A request. Its handler starts when the head is complete; the body may still be arriving.
+    """An HTTP request. Its handler starts once the headers are complete, while the body may still be
+    arriving.
 
-    Its strings have no surrogates, so they can be logged, stored and encoded. Bytes that are not UTF-8 are
-    percent-encoded in the target, and are U+FFFD in the path, the query and the headers, as in Go's JSON.
+    Its strings contain no surrogates, so they are safe to log, store and encode. Non-UTF-8 bytes are
+    percent-encoded in the target, and replaced with U+FFFD in the path, query and headers, as in Go's JSON.
     """
 
     originals: Mapping[tuple[str, str], bytes] = MappingProxyType({})
-    """The values as they were sent, by name and value of the headers that are not UTF-8."""
+    """Maps the decoded (name, value) of each non-UTF-8 header to its original bytes."""
 
     def __init__(
         self,
@@ -89,10 +96,10 @@ class HttpRequest:
         upgrade: str = "",
         invite: Callable[[], None] | None = None,
     ) -> None:
-        """`certificate`: the client's verified certificate (DER). `upgrade`: the requested protocol in lower
-        case, or empty.
+        """`certificate` is the client's verified certificate in DER format. `upgrade` is the requested
+        protocol in lowercase, or "".
 
-        `invite` asks for the body if the client waits for that (`Expect: 100-continue`).
+        `invite` sends `100 Continue` if the client is waiting for it (`Expect: 100-continue`).
         """
         self.method = method
         self.target = target
@@ -108,24 +115,24 @@ class HttpRequest:
         self.broken = False
         self.is_authenticated = False
         self.audit: Any = None
-        """The request's record in the audit log, if it has one."""
+        """The request's audit record, or None if it is not audited."""
         self.observation: Any = None
-        """What the backend reports about the request to the audit log and the metrics."""
+        """Collects the annotations and timings that the backend reports for auditing and metrics."""
         self.served = False
-        """Whether the request has reached its resource. Metrics count only such requests."""
+        """Whether the request reached its handler. Only such requests are counted in metrics."""
         self._invite = invite
         self._pieces: list[bytes] = []
         self._size = 0
         self._waiter: asyncio.Future[None] | None = None
         self.ended: list[Callable[[], None]] = []
-        """Called when the answer is sent, or its stream has ended."""
+        """Callbacks to run when the response has been sent or its stream has closed."""
         self.ends_with_client = False
         """Whether the handler is cancelled when the client disconnects."""
 
     @contextmanager
     def ending_with_client(self) -> Iterator[None]:
-        """The handler waits for another server in this block, whose answer is useless after the client has
-        disconnected.
+        """Cancels the handler if the client disconnects during this block. Use it while waiting for another
+        server's response.
         """
         self.ends_with_client = True
         try:
@@ -134,7 +141,7 @@ class HttpRequest:
             self.ends_with_client = False
 
     async def read_target(self) -> None:
-        """Sets the path and the query of a request whose target is long."""
+        """Decodes a long request target off the event loop, setting `path` and `query`."""
         if len(self.target) > _SHORT_TARGET:
             self.path, self.query = await offload(partial(split_target, self.target))
 
@@ -158,7 +165,9 @@ class HttpRequest:
             self._waiter.set_result(None)
 
     async def body(self) -> bytes:
-        """The whole body. Raises ApiError 413 if it is too long, and 400 if it ended early."""
+        """Waits for and returns the whole body. Raises ApiError 413 if it is too large, or 400 if it was
+        truncated.
+        """
         if not self.complete and self._size <= MAX_BYTES:
             if self._invite is not None:
                 self._invite()
@@ -172,15 +181,16 @@ class HttpRequest:
 
 
 class HttpResponse:
-    """An answer. If the body is an iterator, its pieces are sent as they are made.
+    """An HTTP response. If the body is an iterator, its chunks are sent as they are produced.
 
-    An asynchronous generator may take any time. It is closed when the client disconnects, and raises
-    ConnectionError if it can't go on.
+    An async generator body may run indefinitely. It is closed when the client disconnects, and may raise
+    ConnectionError to abort the response.
 
-    The content type is empty if there is no body: a client that receives 304 would otherwise take it for the
-    type of the document that it has.
+    Leave the content type empty if there is no body. Otherwise a client that receives a 304 would apply it to
+    its cached document.
 
-    ``document`` is the API object in the body, for the audit log, which has it in JSON whatever the body's format is.
+    ``document`` is the API object in the body. The audit log records it as JSON regardless of the body's
+    format.
     """
 
     __slots__ = ("body", "content_type", "document", "headers", "status")
@@ -202,7 +212,7 @@ class HttpResponse:
 
 
 Later = Callable[[], Awaitable[HttpResponse]]
-"""Makes an answer that takes long."""
+"""Produces a response that is slow to build."""
 
 
 class StreamWriter(Protocol):
@@ -214,7 +224,9 @@ class StreamWriter(Protocol):
 
     @property
     def congested(self) -> bool:
-        """Whether earlier frames are still waiting to be sent. `Stream.resumed` is called when they have been."""
+        """Whether earlier frames are still waiting to be sent. `Stream.resumed` is called once they have
+        drained.
+        """
         ...
 
     def abort(self) -> None:
@@ -226,20 +238,20 @@ class Stream(Protocol):
     """The source of a stream: it writes from `opened` until `lost`, or until it calls `finish`."""
 
     def opened(self, writer: StreamWriter, finish: Callable[[], None]) -> None:
-        """The head of the answer is sent. `finish` ends the stream normally."""
+        """Called once the response headers are sent. Calling `finish` closes the stream normally."""
         ...
 
     def resumed(self) -> None:
-        """The writer is no longer congested."""
+        """Called when the writer is no longer congested."""
         ...
 
     def lost(self) -> None:
-        """The client has disconnected or the server stops. This is the last call."""
+        """Called when the client disconnects or the server stops. No further calls follow."""
         ...
 
 
 class HttpStream:
-    """An answer that stays open: a watch. Over a WebSocket, each frame is one text message."""
+    """A response that stays open, such as a watch. Over a WebSocket, each frame is one text message."""
 
     __slots__ = ("content_type", "headers", "stream", "websocket")
     status: ClassVar = 200
@@ -259,7 +271,9 @@ class HttpStream:
 
 
 class Upgradable(Protocol):
-    """What the protocols that follow an upgrade need of ``connection.Connection``, which describes the methods."""
+    """The subset of ``connection.Connection`` that upgraded protocols use. See that class for the method
+    docs.
+    """
 
     tasks: TaskOwner
 
@@ -272,8 +286,8 @@ class Upgradable(Protocol):
 
 
 class HttpUpgrade:
-    """An answer that changes the protocol of the connection. ``run`` has the connection until it ends, and writes
-    the answer 101 with these headers.
+    """A response that switches protocols. ``run`` writes the 101 response with ``headers`` and owns the
+    connection until it closes.
     """
 
     __slots__ = ("headers", "run")

@@ -1,4 +1,4 @@
-"""The server's side of TLS."""
+"""Server-side TLS configuration."""
 
 import ssl
 from collections.abc import Callable
@@ -12,17 +12,19 @@ if TYPE_CHECKING:
     from kube.apiserver.pki import KeyPair
 
 CHECK_SECONDS: Final = 10.0
-"""How often a server looks at its certificate. One long sleep would miss that the clock was set or the host suspended."""
+"""How often the server checks its certificate. A single long sleep would miss clock changes and host
+suspends.
+"""
 _NO_CHECK_TIME: Final = 0x200000
-"""OpenSSL's X509_V_FLAG_NO_CHECK_TIME, for which Python has no name."""
+"""OpenSSL's X509_V_FLAG_NO_CHECK_TIME, which Python's ssl module does not expose."""
 
 
 def server_context(pair: "KeyPair | None", client_authority: bytes) -> ssl.SSLContext:
-    """A context with the certificate `pair`. It verifies the certificates of clients against the authority
-    (PEM).
+    """Creates a TLS context that serves the certificate `pair` and verifies client certificates against the
+    given PEM CA bundle.
 
-    Clients without a certificate can connect too: authorization decides what they may do. If the server's own
-    certificate is not there yet, handshakes fail until the caller loads it into the context.
+    Clients without a certificate may also connect, and authorization decides what they can do. If `pair` is
+    None, handshakes fail until the caller loads a certificate into the context.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
@@ -38,8 +40,9 @@ def server_context(pair: "KeyPair | None", client_authority: bytes) -> ssl.SSLCo
 
 
 def accept_expired(context: ssl.SSLContext) -> None:
-    """Leave the dates of clients' certificates to the authenticator, so that a client with an expired one gets 401 or
-    is served for its token. Only for authorities without intermediate ones, whose dates nothing would check.
+    """Skips client certificate date checks in the handshake, so that a client with an expired certificate
+    gets a 401 or can use its token. The authenticator checks the dates instead. Do not use this with
+    intermediate CAs, whose dates would go unchecked.
     """
     context.verify_flags |= _NO_CHECK_TIME
 
@@ -47,12 +50,12 @@ def accept_expired(context: ssl.SSLContext) -> None:
 async def keep_current(
     context: ssl.SSLContext, loaded: "KeyPair", current: Callable[[], "KeyPair"], clock: Clock
 ) -> NoReturn:
-    """Give new connections the `current` certificate whenever that is no longer the `loaded` one."""
+    """Reloads the TLS context whenever `current` returns a new certificate."""
     while True:
         await clock.sleep(CHECK_SECONDS)
         if (pair := current()) is not loaded:
             try:
                 pem.load_chain(context, pair.certificate, pair.key)
                 loaded = pair
-            except OSError as error:  # it needs a temporary file
+            except OSError as error:  # loading needs a temporary file
                 get_logger(__name__).warning("server certificate not renewed", error=str(error))

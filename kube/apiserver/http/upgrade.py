@@ -1,4 +1,4 @@
-"""Upgrades of connections to WebSockets and SPDY, which may also run inside a WebSocket."""
+"""Upgrades connections to WebSocket or SPDY. SPDY may also be tunneled inside a WebSocket."""
 
 import asyncio
 import re
@@ -42,7 +42,9 @@ class WebSocketPipe:
 
 @contextmanager
 def receiving(connection: Upgradable, work: Coroutine[Any, Any, None]) -> Iterator[None]:
-    """During the block, `work` receives from the client. When it has ended, the connection is closed."""
+    """Runs the receive loop `work` in the background during the block. The connection is closed when `work`
+    finishes.
+    """
 
     async def run() -> None:
         with suppress(ConnectionError):
@@ -50,7 +52,7 @@ def receiving(connection: Upgradable, work: Coroutine[Any, Any, None]) -> Iterat
         connection.close()
 
     task = connection.tasks.start(run(), name="receive")
-    task.add_done_callback(lambda _: work.close())  # it may be cancelled before its first step
+    task.add_done_callback(lambda _: work.close())  # the task may be cancelled before it starts
     try:
         yield
     finally:
@@ -66,7 +68,7 @@ async def accept_channels(
     over_spdy: Callable[[Pipe], Awaitable[None]],
     over_websocket: Callable[["web.WebSocketResponse"], Awaitable[None]],
 ) -> None:
-    """Upgrade to the transport that the client asks for, and serve the client over it."""
+    """Upgrades to WebSocket or SPDY, whichever the client requested, and serves the client over it."""
     if request.upgrade == "websocket":
         from kube.apiserver.http.websocket import accept  # noqa: PLC0415  # aiohttp takes 0.1 s to import
 
@@ -83,7 +85,9 @@ async def accept_channels(
 
 
 async def accept_raw(connection: Upgradable, head: bytes, serve: Callable[[Pipe], Awaitable[None]]) -> None:
-    """Send the answer's head, and run ``serve`` with the connection. Returns when the connection is closed."""
+    """Writes the response headers, then runs ``serve`` on the raw connection. Returns when the connection is
+    closed.
+    """
 
     async def run(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:

@@ -1,4 +1,4 @@
-"""WebSockets, for which aiohttp is used. No other module of the server imports it before an upgrade."""
+"""WebSocket support, built on aiohttp. The server only imports this module on the first upgrade."""
 
 import asyncio
 import re
@@ -11,12 +11,12 @@ from aiohttp import web
 from kube.apiserver.http.messages import HttpRequest, HttpStream, Upgradable
 
 _HEARTBEAT_SECONDS: Final = 60.0
-"""The interval of the pings that find out whether the client of a watch still exists."""
+"""The interval between pings that check whether a watch client is still connected."""
 _CONGESTED: Final = 1 << 20
-"""The bytes of messages that can wait before the writer counts as congested."""
+"""The writer is congested when more than this many bytes are queued."""
 _UPGRADE: Final = "GET / HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
 _PROTOCOL: Final = re.compile(r"[ -+\--~]{1,1024}")
-"""One name: printable ASCII without a comma."""
+"""Matches a single subprotocol name: printable ASCII without commas."""
 
 
 async def accept(
@@ -29,9 +29,11 @@ async def accept(
     heartbeat: float | None = None,
     refused: Callable[[], None] = lambda: None,
 ) -> None:
-    """Upgrade the connection and run ``serve`` with it. ``protocol`` is one that the client has offered.
+    """Upgrades the connection and runs ``serve`` on the WebSocket. ``protocol`` must be a subprotocol that
+    the client offered.
 
-    The request has passed ``check_handshake``. ``refused`` is called if the client has disconnected meanwhile.
+    The request must have passed ``check_handshake``. ``refused`` is called if the handshake fails, as when
+    the client has disconnected.
     """
 
     async def handle(upgraded: web.BaseRequest) -> web.StreamResponse:
@@ -56,15 +58,18 @@ async def accept(
 
 
 def _handshake(request: HttpRequest, protocol: str) -> bytes:
-    """The head that aiohttp gets. It would refuse the request's own if a line, such as a command, exceeds 8 KB."""
+    """Builds a minimal handshake request for aiohttp, which would reject the original if any line, such as an
+    exec command, exceeded 8 KB.
+    """
     key = request.header("Sec-WebSocket-Key").strip()
     offer = f"Sec-WebSocket-Protocol: {protocol}\r\n" if protocol else ""
     return f"{_UPGRADE}Sec-WebSocket-Key: {key}\r\n{offer}\r\n".encode()
 
 
 async def carry(connection: Upgradable, request: HttpRequest, answer: HttpStream) -> None:
-    """Send each frame of the stream as a text message. Messages from the client are ignored, as upstream
-    does. If the client offers exactly one protocol, it is accepted, whatever its name: browsers insist on that.
+    """Sends each frame of the stream as a WebSocket text message. As upstream, client messages are ignored.
+    If the client offers exactly one subprotocol it is accepted regardless of its name, because browsers
+    require that.
     """
     offered = request.header("Sec-WebSocket-Protocol").strip()
     messages = _Messages(connection)
@@ -91,7 +96,7 @@ async def carry(connection: Upgradable, request: HttpRequest, answer: HttpStream
 
 
 class _Messages:
-    """The stream's writer: queues messages for a task that sends them."""
+    """A StreamWriter that queues frames for a task that sends them over a WebSocket."""
 
     def __init__(self, connection: Upgradable) -> None:
         self._queue: asyncio.Queue[bytes | None] = asyncio.Queue()

@@ -1,5 +1,5 @@
-"""The registry: a generic store, a strategy for each resource, and the resources that are only computed.
+"""The registry: a generic store, a strategy for each resource, and virtual resources that are not stored.
 
-``strategy``, ``rest`` and ``store`` are generic. The modules named after kinds have their special
-rules. Nothing here does I/O: the registry awaits the storage that it is given.
+``strategy``, ``rest`` and ``store`` are generic, and the modules named after kinds hold kind-specific rules.
+This package does no I/O itself; it awaits the storage that it is given.
 """

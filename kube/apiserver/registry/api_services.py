@@ -1,4 +1,4 @@
-"""APIServices, and their condition Available."""
+"""The APIService strategy and its Available condition."""
 
 from typing import Any, Final
 
@@ -11,13 +11,13 @@ from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.strategy import Strategy
 
 Outcome = tuple[str, str, str]
-"""Status, reason and message of the condition."""
+"""The (status, reason, message) of the Available condition."""
 
 LOCAL: Final = ("True", "Local", "Local APIServices are always available")
 
 
 def with_outcome(service: APIService, outcome: Outcome, now: float) -> APIService:
-    """The service with its new condition, or `service` itself if nothing changes."""
+    """Returns the APIService with its Available condition updated, or `service` itself if nothing changes."""
     status, reason, message = outcome
     before = find_condition(service.status.conditions, "Available")
     if before is not None and (before.status, before.reason, before.message) == outcome:
@@ -32,6 +32,6 @@ def with_outcome(service: APIService, outcome: Outcome, now: float) -> APIServic
 
 class APIServiceStrategy(Strategy):
     def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
-        """The server's own groups are available at once."""
+        """Marks a local APIService as available immediately."""
         obj = super().prepare_for_create(ctx, obj)
         return obj if obj.spec.service is not None else with_outcome(obj, LOCAL, ctx.now)

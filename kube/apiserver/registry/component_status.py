@@ -1,4 +1,4 @@
-"""componentstatuses, a deprecated resource that `kubectl get cs` still shows: the parts of the control plane.
+"""The deprecated `componentstatuses` resource, which reports control plane health for `kubectl get cs`.
 
 Source of the semantics: pkg/registry/core/componentstatus/rest.go.
 """
@@ -13,7 +13,7 @@ from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.storage.interface import Entry, ListOptions, ListResult
 
 Checks = Mapping[str, Callable[[], str | Awaitable[str]]]
-"""By component, a function that says what is wrong with it; "" if nothing is."""
+"""Maps each component name to a health check that returns an error message, or "" if healthy."""
 
 
 class ComponentStatuses:
@@ -25,7 +25,7 @@ class ComponentStatuses:
             raise not_found("componentstatus", ctx.name)
         return ObjectResult(object=await self._status(ctx.name))
 
-    async def list(self, ctx: Context, options: ListOptions) -> ListResult:  # noqa: ARG002  # rest's signature
+    async def list(self, ctx: Context, options: ListOptions) -> ListResult:  # noqa: ARG002  # required by the REST interface
         name, matches = options.selection.name, options.selection.matches
         found = [await self._status(each) for each in sorted(self._checks) if name in ("", each)]
         entries = [Entry(b"", 0, each) for each in found if matches is None or matches(each)]

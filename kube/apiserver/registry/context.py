@@ -1,4 +1,4 @@
-"""The facts of one request, which admission, strategies and storage read."""
+"""The per-request context that admission, strategies and storage read."""
 
 from collections.abc import Awaitable, Callable, Iterable
 
@@ -12,46 +12,50 @@ from kube.base.chance import Chance
 from kube.client.interface import NO_OPTIONS, Options
 
 Undo = list[Callable[[], Awaitable[None]]]
-"""Functions that release what an attempt to write has reserved, such as quota or a cluster IP. They must not raise."""
+"""Rollback callbacks that release what a write attempt reserved, such as quota or a cluster IP. They must not
+raise.
+"""
 
 
 class Observation(Struct):
-    """What the audit log and the metrics record about a request. Its caller reads this when the request has ended."""
+    """Collects audit and metrics data about a request. The caller reads it after the request finishes."""
 
     annotations: dict[str, tuple[str, str]] | None = None
-    """Audit annotations, each with the lowest audit level that has it. None if the request is not audited."""
+    """Maps each audit annotation to its value and minimum audit level. None if the request is not audited."""
     decisions: DecisionTimer | None = None
     waited: float = 0.0
-    """The seconds spent waiting for webhooks and for a seat of priority and fairness."""
+    """The seconds spent waiting for webhooks and in priority and fairness queues."""
     agent: str = ""
-    """The program that has sent the request."""
+    """The name of the program that sent the request."""
     is_logged: bool = False
     """Whether the request has reached the backend, which adds it to the request log."""
 
 
 def add_warnings(warnings: list[str], texts: Iterable[str]) -> None:
-    """Add the texts that are not there yet. There can be one for each field of a large object."""
+    """Appends the warnings that are not already in the list. Uses a set, because a large object can have one
+    warning per field.
+    """
     known = set(warnings)
     warnings.extend([text for text in dict.fromkeys(texts) if text not in known])
 
 
 class Context(Struct, frozen=True):
-    """Who asks for what, and when. The objects of a write are not here: each step gets and returns them.
+    """The user, target and time of a request. The objects being written are passed from step to step instead.
 
-    ``warnings`` and ``observation`` belong to the caller. The steps only add to them.
+    ``warnings`` and ``observation`` are owned by the caller, and the steps only append to them.
     """
 
     user: UserInfo
     resource: Resource
-    """The row of the requested API version."""
+    """The resource, in the requested API version."""
     now: float
-    """Wall seconds since the epoch, read once."""
+    """The request's Unix timestamp, read once at the start."""
     chance: Chance
     verb: str = ""
     namespace: str = ""
-    """From the URL; "" for cluster-wide requests."""
+    """The namespace from the URL, or "" for cluster-wide requests."""
     name: str = ""
-    """From the URL; "" when an object is created, which has its name in its metadata."""
+    """The object name from the URL. Empty for a create, where the name is in the object's metadata."""
     subresource: str = ""
     options: Options = NO_OPTIONS
     dry_run: bool = False
@@ -66,10 +70,10 @@ class Context(Struct, frozen=True):
         return self.observation is not None and self.observation.annotations is not None
 
     def warn(self, *texts: str) -> None:
-        """Add warnings for the client. Each text is sent once."""
+        """Adds warnings for the client, ignoring duplicates."""
         add_warnings(self.warnings, texts)
 
     def annotate(self, key: str, value: str, level: str = "Metadata") -> None:
-        """Add an annotation for the audit log. The first value of a key stays."""
+        """Adds an audit annotation. If the key is already set, its first value is kept."""
         if self.observation is not None and self.observation.annotations is not None:
             self.observation.annotations.setdefault(key, (value, level))

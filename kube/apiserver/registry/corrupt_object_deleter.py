@@ -1,7 +1,7 @@
 """The deletion of unreadable objects (KEP-3926; pkg/registry/generic/registry, ``corrupt_obj_deleter.go``).
 
-It needs the option ``ignoreStoreReadErrorWithClusterBreakingPotential``, because it ignores finalizers, grace
-periods and hooks.
+This requires the ``ignoreStoreReadErrorWithClusterBreakingPotential`` option, because it skips finalizers,
+grace periods and hooks.
 """
 
 from typing import Final
@@ -16,16 +16,20 @@ from kube.apiserver.storage.errors import CorruptObjectError, KeyNotFoundError, 
 
 OPTION: Final = Path("ignoreStoreReadErrorWithClusterBreakingPotential")
 UNSAFE_DELETE: Final = "unsafe-delete-ignore-read-errors"
-"""The verb that a user of the option must be allowed in addition to delete."""
+"""The verb that the user must be authorized for, in addition to `delete`, to use this option."""
 
 
 class CorruptObjectDeleter(Deleter):
-    """Deletes the value unless it changes meanwhile. ``object`` stays None."""
+    """Deletes an undecodable stored value, unless it has changed in the meantime. ``object`` is always
+    None.
+    """
 
     _revision = 0
 
     async def plan(self) -> bool:
-        """Raises ApiError: 409 if the object can be read, 422 for contradicting options, 404."""
+        """Raises ApiError 409 if the object is readable, 422 for conflicting options, or 404 if it does not
+        exist.
+        """
         if self.outcome is not None:
             return False
         check_delete_options(self._options)

@@ -1,5 +1,5 @@
-"""Custom resource definitions: the server remembers every version that objects may be stored in, and keeps a
-deleted definition until its objects are deleted.
+"""The CRD strategy. It tracks every version that objects may be stored in, and keeps a deleted CRD until its
+objects are gone.
 
 Source of the semantics: apiextensions-apiserver's pkg/registry/customresourcedefinition (strategy.go, etcd.go).
 """
@@ -21,7 +21,9 @@ _WHOLE_FLOAT: Final = re.compile(rb'":-?\d+\.0[,}]')
 
 
 def _with_integers(value: Any) -> Any:
-    """Go writes a float64 without a fraction as an integer: ``minimum: 1``, not ``1.0``."""
+    """Converts whole floats to integers recursively, because Go encodes them as ``minimum: 1``, not
+    ``1.0``.
+    """
     if isinstance(value, float):
         return int(value) if value.is_integer() and abs(value) < 2**53 else value
     if isinstance(value, ApiStruct):
@@ -33,7 +35,7 @@ def _with_integers(value: Any) -> Any:
 
 
 def with_stored_versions(definition: CustomResourceDefinition) -> CustomResourceDefinition:
-    """The definition with its storage version in ``status.storedVersions``, after the previous ones."""
+    """Returns the CRD with its storage version appended to ``status.storedVersions``."""
     known = definition.status.stored_versions
     storage = next((version.name for version in definition.spec.versions if version.storage), None)
     if storage is None or storage in known:
@@ -54,7 +56,7 @@ class DefinitionStrategy(Strategy):
         return replace(obj, spec=_with_integers(obj.spec)) if _WHOLE_FLOAT.search(encode(obj.spec)) else obj
 
     def keeps(self, obj: CustomResourceDefinition) -> bool:
-        """The first DELETE never removes a definition."""
+        """The first DELETE only marks a CRD for deletion."""
         return obj.metadata.deletion_timestamp is None
 
     def mark_as_deleting(self, obj: CustomResourceDefinition, now: float) -> CustomResourceDefinition:

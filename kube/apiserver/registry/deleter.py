@@ -1,4 +1,4 @@
-"""Carries out the steps that ``deletion`` plans, one write at a time."""
+"""Executes the deletion steps that the ``deletion`` module plans, one write at a time."""
 
 from typing import Any
 
@@ -15,9 +15,11 @@ from kube.apiserver.storage.interface import Storage, rewritten
 
 
 class Deleter:
-    """The deletion of one object. The caller alternates ``plan`` and ``carry_out``, and runs admission between them.
+    """Deletes one object. The caller alternates between ``plan`` and ``carry_out``, running admission in
+    between.
 
-    A step applies to the state that it was planned for. If another write comes first, a new step is planned.
+    Each step applies only to the object version it was planned for. After a concurrent write, the step is
+    planned again.
     """
 
     def __init__(
@@ -35,7 +37,9 @@ class Deleter:
         self.outcome: Deleted | None = None
 
     async def plan(self) -> bool:
-        """Whether there is a step to carry out. If not, ``outcome`` is set. Raises ApiError (404, 409, 422)."""
+        """Plans the next step and returns True, or sets ``outcome`` and returns False if no step remains.
+        Raises ApiError (404, 409, 422).
+        """
         if self.outcome is not None:
             return False
         try:

@@ -1,7 +1,7 @@
-"""The steps of a deletion: grace periods, finalizers of garbage collection, preconditions.
+"""Plans the steps of a deletion: grace periods, garbage collection finalizers and preconditions.
 
 Source of the semantics: k8s.io/apiserver/pkg/registry/rest (delete.go) and pkg/registry/generic/registry
-(store.go). All functions are pure; ``deleter`` carries out their results.
+(store.go). All functions are pure; ``deleter`` executes the plans.
 """
 
 from typing import Any, Final, Literal
@@ -28,11 +28,11 @@ FINALIZER_FOREGROUND: Final = "foregroundDeletion"
 
 
 class Deletion(msgspec.Struct, frozen=True):
-    """The next step of a deletion, and its options with the grace period that holds.
+    """The next step of a deletion, and the delete options with the effective grace period. The steps are:
 
-    - ``remove`` the object;
-    - ``mark`` it, by writing ``object``; it stays if ``keeps``, else it can be removed then;
-    - ``wait``: it is marked already, and this request does not shorten its grace period.
+    - ``remove``: remove the object from storage.
+    - ``mark``: write ``object`` to mark it for deletion. Unless ``keeps`` is set, it can then be removed.
+    - ``wait``: the object is already marked, and this request does not shorten its grace period.
     """
 
     step: Literal["remove", "mark", "wait"]
@@ -67,7 +67,9 @@ def check_delete_options(options: DeleteOptions) -> None:
 
 
 def _check_preconditions(strategy: Strategy, meta: ObjectMeta, options: DeleteOptions) -> None:
-    """Storage checks the preconditions again, with less helpful messages. Raises ApiError (409)."""
+    """Raises ApiError (409) if a precondition fails. Storage checks them again, but with less helpful
+    messages.
+    """
     wanted = options.preconditions
     if wanted is None:
         return
@@ -89,7 +91,7 @@ def _check_preconditions(strategy: Strategy, meta: ObjectMeta, options: DeleteOp
 
 
 def next_step(strategy: Strategy, ctx: Context, obj: Any, options: DeleteOptions) -> Deletion:
-    """The next step in the deletion of an object. Raises ApiError (409, 422)."""
+    """Plans the next step in deleting an object. Raises ApiError (409, 422)."""
     meta: ObjectMeta = obj.metadata
     check_delete_options(options)
     _check_preconditions(strategy, meta, options)
@@ -136,7 +138,9 @@ def _with_grace(obj: Any, ends: float, grace: int) -> Any:
 
 
 def _policy_finalizer(strategy: Strategy, meta: ObjectMeta, options: DeleteOptions) -> str | None:
-    """The finalizer for the propagation policy of the options, or else of the object, or else of its kind."""
+    """Returns the finalizer for the propagation policy, taken from the options, the object's finalizers or
+    the kind's default, in that order.
+    """
     if options.orphan_dependents is not None:
         return FINALIZER_ORPHAN if options.orphan_dependents else None
     if options.propagation_policy is not None:
@@ -157,7 +161,9 @@ def deletion_finalizers(strategy: Strategy, meta: ObjectMeta, options: DeleteOpt
 
 
 def is_deleted_by_update(new: ObjectMeta, old: ObjectMeta) -> bool:
-    """Whether an update completes a deletion: there are no more finalizers, and no grace period."""
+    """Returns whether an update completes a pending deletion, because no finalizers and no grace period
+    remain.
+    """
     if new.finalizers or old.deletion_timestamp is None:
         return False
     return not old.deletion_grace_period_seconds

@@ -1,4 +1,4 @@
-"""Errors for clients, from storage's errors (k8s.io/apiserver/pkg/storage/errors)."""
+"""Converts storage errors to API errors (k8s.io/apiserver/pkg/storage/errors)."""
 
 from typing import Any
 
@@ -19,7 +19,9 @@ def split_api_version(api_version: str) -> tuple[str, str]:
 
 
 def unconvertible(api_version: str, kind: str, group: str, wanted: str, *, known: bool) -> str:
-    """Why an object can't be of the kind ``wanted``. ``known``: its own kind is served."""
+    """Returns upstream's message for an object that cannot be converted to the ``wanted`` kind. ``known``
+    means that its own kind is served.
+    """
     if not known:
         return (
             f"no kind {quote(kind)} is registered for version {quote(api_version)}"
@@ -30,12 +32,12 @@ def unconvertible(api_version: str, kind: str, group: str, wanted: str, *, known
 
 
 def kind_is_missing(data: bytes) -> str:
-    """Why a custom resource without a kind can't be read."""
+    """Returns upstream's message for a custom resource that has no kind."""
     return f"Object 'Kind' is missing in '{data.decode(errors='replace')}'"
 
 
 def other_kind(obj: Any, kind: str, api_version: str) -> ApiError:
-    """422 for a custom resource of another kind or version than the URL's."""
+    """Returns the 422 error for a custom resource whose kind or apiVersion does not match the URL."""
     group, _ = split_api_version(obj.api_version)
     wanted = (("kind", obj.kind, kind), ("apiVersion", obj.api_version, api_version))
     faults = [invalid(Path(name), got, f"must be {own}") for name, got, own in wanted if got != own]
@@ -43,7 +45,7 @@ def other_kind(obj: Any, kind: str, api_version: str) -> ApiError:
 
 
 def interpret(error: storage_errors.StorageError, row: Resource, name: str) -> ApiError:
-    """The error for the client, about the resource as it was asked for."""
+    """Converts a storage error to an ApiError that names the requested resource."""
     resource = row.group_resource
     if isinstance(error, storage_errors.KeyNotFoundError):
         return errors.not_found(resource, name)
@@ -55,7 +57,7 @@ def interpret(error: storage_errors.StorageError, row: Resource, name: str) -> A
 
 
 def store_read_error(error: storage_errors.CorruptListError, resource: Resource) -> ApiError:
-    """500, with the keys of the unreadable objects (KEP-3926)."""
+    """Returns a 500 error that lists the keys of the unreadable objects (KEP-3926)."""
     causes = [
         StatusCause(
             reason=CAUSE_UNEXPECTED_RESPONSE, field=storage_errors.key_text(each.key), message=str(each)
@@ -77,7 +79,7 @@ def store_read_error(error: storage_errors.CorruptListError, resource: Resource)
 
 
 def version_required(ctx: Context) -> ApiError:
-    """422: an update without a resourceVersion, for a kind that requires one."""
+    """Returns the 422 error for an update that lacks a required resourceVersion."""
     path = Path("metadata").child("resourceVersion")
     return errors.invalid(
         ctx.resource.group_resource, ctx.name, [invalid(path, 0, "must be specified for an update")]

@@ -1,9 +1,9 @@
-"""Empty lists in the body of a request that mean something else than absent ones. Decoded objects don't show the
-difference.
+"""Preserves the difference between explicitly empty and absent lists in a request body, which decoding would
+otherwise lose.
 
-Empty managed fields are an order to remove them. A list that is always part of its object gets an owner if a client
-gives it empty, although upstream stores and shows it as null. A pod's ``resourceClaimStatuses`` are kept if they are
-absent, and cleared if they are empty.
+An empty managedFields list is a request to clear it. A list without `omitempty` gets a field manager if the
+client sends it empty, although upstream stores and returns it as null. A pod's ``resourceClaimStatuses`` is
+kept if absent and cleared if empty.
 """
 
 import re
@@ -18,7 +18,7 @@ from kube.apimachinery.managedfields.manager import RESET
 from kube.apiserver.registry.metadata import with_entries
 
 ListPath = tuple[str, ...]
-"""The names in JSON that lead to a list."""
+"""The JSON field names on the path to a list."""
 
 ALWAYS_PRESENT: Final[Mapping[tuple[str, str], tuple[ListPath, ...]]] = {
     ("autoscaling/v2", "HorizontalPodAutoscaler"): (("status", "currentMetrics"),),
@@ -30,18 +30,22 @@ ALWAYS_PRESENT: Final[Mapping[tuple[str, str], tuple[ListPath, ...]]] = {
     ("storage.k8s.io/v1", "CSINode"): (("spec", "drivers"),),
     ("v1", "LimitRange"): (("spec", "limits"),),
 }
-"""The lists that may be empty, and are neither left out when they are nor part of a list with one owner."""
+"""The lists that are serialized even when empty and are not inside an atomic list, keyed by apiVersion and
+kind.
+"""
 _CLAIM_STATUSES: Final = ("status", "resourceClaimStatuses")
 
 
 class _GivenEmpty(tuple[Any, ...]):
-    """The type of GIVEN_EMPTY, which is another object than ``()``."""
+    """The type of GIVEN_EMPTY, so that it is distinguishable from ``()`` by identity."""
 
     __slots__ = ()
 
 
 GIVEN_EMPTY: Final = _GivenEmpty()
-"""Equals ``()``, and stands for it until the owners of the fields are known."""
+"""Marks a list that the client sent as empty, until field ownership has been computed. It compares equal to
+``()``.
+"""
 
 _EMPTY: Final = re.compile(
     rb'"(?:managedFields|resourceClaimStatuses|%s)"\s*:\s*\[\s*\]'
@@ -50,7 +54,9 @@ _EMPTY: Final = re.compile(
 
 
 def as_given(obj: Any, data: bytes) -> Any:
-    """``obj``, which was decoded from ``data``, with RESET or GIVEN_EMPTY for lists that are there, but empty."""
+    """Returns ``obj``, decoded from ``data``, with its explicitly empty lists replaced by RESET or
+    GIVEN_EMPTY.
+    """
     if _EMPTY.search(data) is None:
         return obj
     tree = parse(data)
@@ -65,7 +71,7 @@ def as_given(obj: Any, data: bytes) -> Any:
 
 
 def taken_out(obj: Any, paths: tuple[ListPath, ...]) -> tuple[Any, list[ListPath]]:
-    """The object with ``()`` for each GIVEN_EMPTY, and the paths of these lists."""
+    """Replaces each GIVEN_EMPTY with ``()``, and returns the new object and the paths of those lists."""
     found = []
     for path in paths:
         value = obj

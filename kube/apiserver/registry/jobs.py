@@ -1,4 +1,4 @@
-"""Jobs. The server makes their selectors.
+"""The Job strategy, which generates each Job's selector.
 
 Source of the semantics: pkg/registry/batch/job (strategy.go, storage/storage.go); the page "Jobs" (labels
 with the prefix ``batch.kubernetes.io/`` since 1.27).
@@ -26,9 +26,9 @@ _ORPHANS: Final = (
 
 
 def with_generated_selector(job: Job) -> Job:
-    """Select the pods of this job by its uid, unless ``spec.manualSelector`` is set.
+    """Returns the Job with a selector and pod labels based on its UID, unless ``spec.manualSelector`` is set.
 
-    A selector that the author has set stays, and validation checks it.
+    A user-supplied selector is kept and checked by validation.
     """
     if job.spec.manual_selector:
         return job
@@ -50,15 +50,16 @@ def with_generated_selector(job: Job) -> Job:
 
 class JobStrategy(Strategy):
     def prepare_for_create(self, ctx: Context, obj: Job) -> Job:
-        """A job without labels of its own gets those of its template, also the generated ones."""
+        """A Job without its own labels inherits its template's labels, including the generated labels."""
         obj = super().prepare_for_create(ctx, obj)
         own = obj.metadata.labels
-        has_none = not own or own is obj.spec.template.metadata.labels  # defaults share them
+        # Defaulting reuses the template's dict.
+        has_none = not own or own is obj.spec.template.metadata.labels
         job = with_generated_selector(obj)
         if not has_none:
             return job
         return replace(job, metadata=replace(job.metadata, labels=job.spec.template.metadata.labels))
 
     def warnings_on_delete(self, options: DeleteOptions) -> Iterable[str]:
-        """By default the deletion of a job keeps its pods, which may surprise the caller."""
+        """Warns that deleting a Job orphans its pods by default."""
         return (_ORPHANS,) if options.propagation_policy is None and options.orphan_dependents is None else ()

@@ -1,4 +1,4 @@
-"""The metadata of objects in requests, and the fields that updates can't change.
+"""Checks the metadata of objects in requests, and preserves the fields that updates cannot change.
 
 Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers (rest.go) and pkg/registry/rest (update.go).
 """
@@ -22,7 +22,9 @@ _DUPLICATE_OWNERS: Final = (
 
 
 def with_namespace(obj: Any, namespace: str) -> Any:
-    """``obj`` in the namespace of its request ("" for cluster-scoped kinds). Raises ApiError (400)."""
+    """Returns ``obj`` with the request's namespace ("" for cluster-scoped kinds). Raises ApiError (400) on a
+    mismatch.
+    """
     held = obj.metadata.namespace
     if held == namespace:
         return obj
@@ -32,7 +34,7 @@ def with_namespace(obj: Any, namespace: str) -> Any:
 
 
 def check_name(obj: Any, name: str) -> None:
-    """Raises ApiError (400) unless the object is the one that the URL names."""
+    """Raises ApiError (400) if the object's name does not match the name in the URL."""
     held = obj.metadata.name
     if held == name:
         return
@@ -44,12 +46,14 @@ def check_name(obj: Any, name: str) -> None:
 
 
 def names_revision(version: str) -> bool:
-    """Whether a new object's resourceVersion could be one of the store's. Other values are ignored."""
+    """Returns whether a new object's resourceVersion is a plausible store revision. Other values are
+    ignored.
+    """
     return version.isascii() and version.isdecimal() and len(version) <= 20 and 0 < int(version) < 2**64
 
 
 def without_duplicate_owners(obj: Any, warnings: list[str], *, after_admission: bool) -> Any:
-    """``obj`` without repeated owner references. Repeated ones cause a warning."""
+    """Returns ``obj`` without duplicate owner references, adding a warning if there were any."""
     owners: tuple[OwnerReference, ...] = obj.metadata.owner_references
     if len(owners) < 2 or len(distinct := dict.fromkeys(owners)) == len(owners):
         return obj
@@ -67,8 +71,8 @@ def without_duplicate_owners(obj: Any, warnings: list[str], *, after_admission: 
 
 
 def with_kept_fields(obj: Any, before: ObjectMeta, namespace: str) -> Any:
-    """``obj`` in its namespace, with the old values of fields that updates can't change: times, the generation, and the
-    uid if missing. Raises ApiError (400).
+    """Returns ``obj`` with the request's namespace and the old timestamps and generation, and the old UID if
+    it has no UID. Raises ApiError (400).
     """
     meta: ObjectMeta = obj.metadata
     if (
@@ -98,11 +102,11 @@ def with_kept_fields(obj: Any, before: ObjectMeta, namespace: str) -> Any:
 
 
 def with_kept_times(obj: Any, old: Any) -> Any:
-    """``obj`` with the old managed fields if only their times have changed, so that nothing needs to be written."""
+    """Restores the old managedFields if only their timestamps changed, so that the update becomes a no-op."""
     given, held = obj.metadata.managed_fields, old.metadata.managed_fields
     if given is held or len(given) != len(held) or not given:
         return obj
-    if replace(old, metadata=obj.metadata) != obj:  # nearly always, and quickly found
+    if replace(old, metadata=obj.metadata) != obj:  # the common case, and cheap to detect
         return obj
     kept = replace(obj, metadata=replace(obj.metadata, managed_fields=held))
     if kept != old:

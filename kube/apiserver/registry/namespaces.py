@@ -1,5 +1,6 @@
 # ruff: noqa: ARG002  # hooks share signatures, whether or not they read every argument
-"""Namespaces. They are Terminating while they are emptied, and deleted when their finalizers are gone.
+"""The Namespace strategy. A deleted namespace stays Terminating while it is emptied, and is removed once it
+has no finalizers.
 
 Source of the semantics: pkg/registry/core/namespace (strategy.go, storage/storage.go); the namespaces' design
 document.
@@ -42,7 +43,9 @@ class NamespaceStrategy(Strategy):
         return replace(obj, metadata=replace(meta, labels={**meta.labels, NAMESPACE_NAME_LABEL: meta.name}))
 
     def keeps(self, obj: Namespace) -> bool:
-        """The first DELETE never removes a namespace. Later ones do, once ``spec.finalizers`` is empty."""
+        """The first DELETE only marks a namespace. A later DELETE removes it once ``spec.finalizers`` is
+        empty.
+        """
         return obj.metadata.deletion_timestamp is None or bool(obj.spec.finalizers)
 
     def mark_as_deleting(self, obj: Namespace, now: float) -> Namespace:
@@ -61,10 +64,10 @@ class FinalizeStrategy(StatusStrategy):
 
 
 class FinalizedStore(Store):
-    """Namespaces and definitions, which always wait for a controller when they are deleted."""
+    """The store for namespaces and CRDs, whose deletion always waits for a controller."""
 
     async def begin_delete(self, ctx: Context, options: DeleteOptions) -> Deleter:
-        """They have their own message for a precondition with the wrong uid."""
+        """Checks the UID precondition first, because these kinds have their own error message for it."""
         wanted = options.preconditions
         if wanted is not None and wanted.uid is not None:
             uid = (await self.get(ctx)).object.metadata.uid

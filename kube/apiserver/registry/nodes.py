@@ -1,5 +1,7 @@
 # ruff: noqa: ARG002  # hooks share signatures, whether or not they read every argument
-"""Nodes. Kubelets register them with their status (pkg/registry/core/node/strategy.go)."""
+"""The Node strategy. Kubelets may set a Node's status when they create it
+(pkg/registry/core/node/strategy.go).
+"""
 
 from msgspec.structs import replace
 
@@ -9,7 +11,7 @@ from kube.apiserver.registry.strategy import StatusStrategy, Strategy
 
 
 class NodeStrategy(Strategy):
-    """Drops the configuration source, which kubelets no longer support."""
+    """Drops `configSource`, because dynamic kubelet configuration has been removed from Kubernetes."""
 
     def prepare_for_create(self, ctx: Context, obj: Node) -> Node:
         if obj.status.config is not None:

@@ -1,4 +1,5 @@
-"""The fields that writes to a resource or subresource can't change. No manager gets them by such a write.
+"""The fields that a write to a resource or subresource cannot change. Such a write never gains ownership of
+them.
 
 Source of the facts: GetResetFields and GetResetFieldsFilter of upstream's strategies.
 """
@@ -58,7 +59,7 @@ _SPECIAL: Final[dict[tuple[str, str], FieldSet]] = {
 }
 
 _Pattern = tuple[str | None, ...]
-"""The beginning of a path. None stands for any element."""
+"""A field path prefix. None matches any element."""
 
 _ONLY: Final[dict[tuple[str, str], tuple[_Pattern, ...]]] = {
     ("pods", "ephemeralcontainers"): (("f:spec", "f:ephemeralContainers"),),
@@ -68,11 +69,11 @@ _ONLY: Final[dict[tuple[str, str], tuple[_Pattern, ...]]] = {
         for part in ("f:resources", "f:resizePolicy")
     ),
 }
-"""Subresources that change only what matches one of the patterns."""
+"""Maps subresources to patterns for the only fields that they can change."""
 
 
 def reset_fields(resource: Resource, subresource: str) -> Filter:
-    """The filter that leaves out what the writes can't change."""
+    """Returns a filter that removes the fields that writes to this resource or subresource cannot change."""
     key = (resource.group_resource, subresource)
     if key in _ONLY:
         return partial(_matching, _ONLY[key])
@@ -88,7 +89,7 @@ def reset_fields(resource: Resource, subresource: str) -> Filter:
 
 
 def metadata_after_status(resource: Resource, new: ObjectMeta, old: ObjectMeta) -> ObjectMeta:
-    """The metadata that a write to the status subresource leaves."""
+    """Returns the metadata to store after a write to the status subresource."""
     name = resource.group_resource
     if name in _METADATA_BY_STATUS:
         return new
@@ -104,7 +105,7 @@ def metadata_after_status(resource: Resource, new: ObjectMeta, old: ObjectMeta) 
 
 
 def everything(fields: FieldSet) -> FieldSet:
-    """The filter that leaves out nothing."""
+    """A filter that keeps all fields."""
     return fields
 
 
@@ -117,5 +118,5 @@ def _matching(patterns: tuple[_Pattern, ...], fields: FieldSet) -> FieldSet:
 
 
 def _matches(path: Path, pattern: _Pattern) -> bool:
-    """Whether the path leads to what the pattern names, or into it."""
+    """Returns whether the path is an ancestor or descendant of the pattern, or matches it exactly."""
     return all(wanted in (None, element) for element, wanted in zip(path, pattern, strict=False))

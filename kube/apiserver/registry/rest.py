@@ -1,15 +1,16 @@
-"""The REST objects that serve resources and subresources, and their results
+"""The REST handlers for resources and subresources, and their result types
 (k8s.io/apiserver/pkg/registry/rest).
 
-A :class:`Resources` record has the REST object of a resource and those of its subresources. A REST object has
-a method for each verb that it serves. All of them raise ApiError:
+A :class:`Resources` record holds the REST handlers of a resource and its subresources. A handler has a method
+for each verb that it serves, and each may raise ApiError:
 
 - ``get(ctx)`` returns an ObjectResult.
 - ``list(ctx, options)`` returns a ListResult, ``watch(ctx, options, sink)`` a StorageWatch.
 - ``connect(ctx, options, path)`` returns a stream (exec, attach, port-forward, proxy, log) for the HTTP side to run.
 
-Writes have several steps, which ``backend.writes`` calls. Most resources have a ``store.Store`` for them, scales have a
-``subresources.ScaleRest``, and kinds that are created but not stored have an :class:`Action`.
+Writes consist of several steps, which ``backend.writes`` calls. Most resources use a ``store.Store`` for
+them, scale subresources use a ``subresources.ScaleRest``, and kinds that are created but not stored use an
+:class:`Action`.
 """
 
 from abc import abstractmethod
@@ -25,14 +26,14 @@ from kube.apiserver.storage.interface import Entry, ListResult
 from kube.apiserver.storage.nil_lists import with_nulls
 
 METHODS: Final = {"update": "begin_update", "patch": "begin_update", "deletecollection": "delete_collection"}
-"""The methods that are not named like their verbs."""
+"""Maps verbs to handler method names where the two differ."""
 
 
 class ObjectResult(msgspec.Struct, frozen=True):
-    """One object. ``entry`` is None if the object is not stored.
+    """A result containing one object. ``entry`` is None if the object is not stored.
 
-    ``created``: the answer is 201 Created. ``accepted``: the answer is 202, because a cascading deletion goes
-    on.
+    ``created`` selects HTTP status 201. ``accepted`` selects 202, for a cascading deletion that is still in
+    progress.
     """
 
     object: Any
@@ -40,7 +41,7 @@ class ObjectResult(msgspec.Struct, frozen=True):
     created: bool = False
     accepted: bool = False
     unchanged: bool = False
-    """Whether a write has found nothing to change."""
+    """Whether the write was a no-op."""
 
     @property
     def encoded(self) -> bytes:
@@ -48,7 +49,7 @@ class ObjectResult(msgspec.Struct, frozen=True):
 
 
 class StatusResult(msgspec.Struct, frozen=True):
-    """A Status as answer. ``created`` is set for bindings and evictions."""
+    """A result containing a Status. ``created`` is set for bindings and evictions."""
 
     status: Status
     created: bool = False
@@ -62,28 +63,32 @@ class StatusResult(msgspec.Struct, frozen=True):
 Result = ObjectResult | ListResult | StatusResult
 
 Deleted = tuple[ObjectResult | StatusResult, bool]
-"""The answer to a deletion, and whether the object is gone. If not, it waits for its grace period or finalizers."""
+"""The result of a deletion, and whether the object was removed. If not, it is waiting for its grace period or
+finalizers.
+"""
 
 
 class Action:
     """Serves a kind that is created but not stored: a binding, an eviction, a review, a token request."""
 
-    async def checked(self, ctx: Context, body: Any) -> Any:  # noqa: ARG002  # overrides read it
-        """The body as validating admission gets it. Raises ApiError if it is invalid."""
+    async def checked(self, ctx: Context, body: Any) -> Any:  # noqa: ARG002  # used by overrides
+        """Validates the body and returns it as validating admission should see it. Raises ApiError if it is
+        invalid.
+        """
         return body
 
-    def asks_for_dry_run(self, body: Any) -> bool:  # noqa: ARG002  # as above
+    def asks_for_dry_run(self, body: Any) -> bool:  # noqa: ARG002  # used by overrides
         return False
 
     @abstractmethod
     async def create(self, ctx: Context, body: Any) -> ObjectResult | StatusResult:
-        """Carry out what admission has allowed. Raises ApiError."""
+        """Performs the action after admission has allowed it. Raises ApiError."""
 
 
 class Resources(msgspec.Struct, frozen=True, kw_only=True):
-    """Everything that serves one resource: its row in the storage version, and its REST objects.
+    """A resource, in its storage version, together with its REST handlers.
 
-    ``subresources`` maps names (``status``, ``scale``, ``binding``) to REST objects.
+    ``subresources`` maps names (``status``, ``scale``, ``binding``) to their REST handlers.
     """
 
     resource: Resource
@@ -92,7 +97,7 @@ class Resources(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Registry:
-    """Everything that an API server serves, by the rows of its resource table."""
+    """Maps each resource that an API server serves to its REST handlers."""
 
     def __init__(self, table: ResourceTable) -> None:
         self.table = table
@@ -101,7 +106,7 @@ class Registry:
 
     @property
     def revision(self) -> int:
-        """A count of the changes to the served resources."""
+        """A counter that increases whenever the served resources change."""
         return self._changes + self.table.revision
 
     def install(self, resources: Resources) -> None:
@@ -114,7 +119,7 @@ class Registry:
         self._changes += 1
 
     def find(self, resource: Resource) -> Resources:
-        """The REST objects for a row of the table. Raises LookupError."""
+        """Returns the REST handlers for a resource. Raises LookupError if it is not served."""
         home = self.table.storage_of(resource) or resource
         found = self._homes.get(home.gvr)
         if found is None:

@@ -1,7 +1,7 @@
 """Label and field selectors of requests, compiled into selections for storage.
 
-The errors are those of upstream's parameter decoding and field label conversion: 400 for unreadable
-selectors, and for field labels that the kind does not have.
+Errors match upstream's parameter decoding and field label conversion: 400 for a malformed selector or an
+unsupported field label.
 """
 
 from collections.abc import Callable, Mapping
@@ -32,9 +32,10 @@ _META: Mapping[str, FieldGetter] = {
 
 
 def field_getter(resource: Resource, label: str, stored: Resource | None = None) -> FieldGetter:
-    """The function that reads a selectable field from a stored object. Raises KeyError.
+    """Returns a function that reads a selectable field from a stored object. Raises KeyError for an unknown
+    field.
 
-    ``stored`` is the row of the storage version if ``resource`` is another version.
+    ``stored`` is the storage version of the resource, if ``resource`` is a different version.
     """
     if (getter := _META.get(label)) is not None:
         return getter
@@ -52,7 +53,7 @@ def _getter(zero: Any, field: SelectableField) -> FieldGetter:
 
 
 def _string_path(value: Any, path: str) -> str | None:
-    """The attributes of a field that is a string in every object, as attrgetter takes them; else None.
+    """Returns the attrgetter path of a field that is always a string, or None for any other field.
 
     ``value`` is the kind's zero object, in which every optional field is None.
     """
@@ -69,13 +70,15 @@ def _string_path(value: Any, path: str) -> str | None:
 
 
 _LONG: Final = 1024
-"""A selector counts as one more filter for each so many characters."""
+"""For cost accounting, a selector counts as one extra filter per this many characters."""
 _WORK: Final = 7
-"""The units of `kube.base.cost` that a character of a selector takes."""
+"""The cost of one selector character, in `kube.base.cost` units."""
 
 
 class Selectors:
-    """The selectors of one served resource. ``stored`` is the row of its storage version."""
+    """Compiles and caches the selectors for one served resource. ``stored`` is the resource's storage
+    version.
+    """
 
     def __init__(self, resource: Resource, stored: Resource) -> None:
         self._resource = resource
@@ -84,7 +87,9 @@ class Selectors:
         self._getter = memoize(64)(partial(field_getter, resource, stored=stored))
 
     def compile(self, namespace: str, name: str, label_selector: str, field_selector: str) -> Selection:
-        """The selection of a request. ``name`` is the URL's. For ``offload``. Raises ApiError (400)."""
+        """Compiles a request's selection. ``name`` comes from the URL. Must be called through ``offload``.
+        Raises ApiError (400).
+        """
         return self._known(namespace, name, label_selector, field_selector)
 
     def _compile(self, namespace: str, name: str, label_selector: str, field_selector: str) -> Selection:
@@ -140,7 +145,9 @@ class Selectors:
     def _narrow(
         self, namespace: str, terms: tuple[fields.FieldRequirement, ...]
     ) -> tuple[str, str, tuple[fields.FieldRequirement, ...]]:
-        """The namespace and name that the terms require, and the remaining terms."""
+        """Extracts the exact namespace and name that the terms require, and returns them with the remaining
+        terms.
+        """
         if self._resource.namespaced and not namespace:
             asked = _exact(terms, _NAMESPACE)
             if asked is not None and not dns1123_label(asked):

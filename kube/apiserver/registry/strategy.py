@@ -1,10 +1,10 @@
 # ruff: noqa: ARG002  # hooks and overrides share signatures, whether or not they read every argument
-"""Strategies: what happens when the objects of a resource are created, changed and deleted.
+"""Strategies define how the objects of a resource are created, updated and deleted.
 
 Source of the semantics: k8s.io/apiserver/pkg/registry/rest (RESTCreateStrategy, RESTUpdateStrategy,
-RESTDeleteStrategy). ``Strategy`` is complete: it uses the resource's row, the defaults and the validation
-rules of the kind. Resources with other rules override its methods. Only the coroutines have effects;
-objects are immutable, so methods that change one return the new one.
+RESTDeleteStrategy). ``Strategy`` is a working default based on the resource's description and the kind's
+defaults and validation rules. Resources with special rules override its methods. Only the coroutines have
+side effects. Objects are immutable, so methods return modified copies.
 """
 
 import re
@@ -28,7 +28,7 @@ from kube.apiserver.registry.reset_fields import metadata_after_status
 from kube.base.chance import Chance
 
 _LEFT_TO_REGISTRY: Final = frozenset((("", "Event"), ("policy", "PodDisruptionBudget")))
-"""Kinds whose own rules don't check the metadata upstream."""
+"""Kinds whose upstream validation leaves the metadata to the generic registry."""
 _NOT_COMPARED: Final = frozenset(
     (
         "CSINode",
@@ -46,14 +46,14 @@ _NOT_COMPARED: Final = frozenset(
         "VolumeAttachment",
     )
 )
-"""Kinds whose own rules check the metadata upstream, but don't compare it with that of the old object."""
+"""Kinds whose upstream validation checks the metadata, but does not compare it with the old object's."""
 _ONCE_ACCEPTED: Final = re.compile(
     r"\.image\.reference: |tolerations\[\d+\]\.operator: |leading 0s|IPv4-mapped|beyond the prefix length"
 )
 
 
 def _taken(faults: list[FieldError], fault: FieldError) -> bool:
-    """Whether the fault was in the list. It is removed once."""
+    """Removes one occurrence of the error from the list, and returns whether it was present."""
     if fault not in faults:
         return False
     faults.remove(fault)
@@ -61,7 +61,9 @@ def _taken(faults: list[FieldError], fault: FieldError) -> bool:
 
 
 def differs_outside_status(new: Any, old: Any) -> bool:
-    """Whether the objects differ outside of metadata and status. Generation counts such changes."""
+    """Returns whether the objects differ outside metadata and status. Such a change increments the
+    generation.
+    """
     if hasattr(old, "status"):
         return not semantic_equal(replace(new, metadata=old.metadata, status=old.status), old)
     return not semantic_equal(replace(new, metadata=old.metadata), old)
@@ -74,19 +76,22 @@ def with_generation(obj: Any, generation: int) -> Any:
 
 
 class Strategy:
-    """The behaviour that most kinds share. ``resource`` is the row of the storage version."""
+    """The default behaviour shared by most kinds. ``resource`` is the storage version of the resource."""
 
     def __init__(self, resource: Resource) -> None:
         self.resource = resource
         self._status_is_reset = resource.subresource("status") is not None
 
     async def check_rights(self, ctx: Context, new: Any, old: Any) -> None:
-        """Raises ApiError (403) if the content needs rights that the user lacks. ``old`` is None for a new object."""
+        """Raises ApiError (403) if the object's content requires permissions that the user lacks. ``old`` is
+        None on create.
+        """
 
     async def allocate(self, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
-        """The object with values that only the cluster can assign: a cluster IP, a node port. Raises ApiError.
+        """Returns the object with cluster-allocated values, such as a cluster IP or node port, filled in.
+        Raises ApiError.
 
-        ``undo`` gets functions that release these values if the object is not written.
+        Appends callbacks to ``undo`` that release these values if the object is not written.
         """
         return new
 
@@ -96,14 +101,16 @@ class Strategy:
         return generate_name(prefix, chance)
 
     def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
-        """Normalize the object before validation: its status is empty, and its generation 1."""
+        """Normalizes a new object before validation: clears its status and sets its generation to 1."""
         if self._status_is_reset:
             empty = self.resource.objects.zero.status
             obj = obj if obj.status is empty else replace(obj, status=empty)
         return with_generation(obj, 1) if self.resource.generation else obj
 
     def validate(self, ctx: Context, obj: Any) -> list[FieldError]:
-        """The errors of the kind's rules. A kind without rules has only its metadata checked."""
+        """Returns the validation errors of a new object. If the kind has no rules, only its metadata is
+        checked.
+        """
         rules = validation.rules(obj.__class__)
         if rules is not None:
             return validation.errors_of(rules.create, obj, features=ctx.features)
@@ -112,18 +119,22 @@ class Strategy:
         )
 
     def warnings_on_create(self, ctx: Context, obj: Any) -> Sequence[str]:
-        """Texts without the prefix ``Warning:``. One about a field has the form ``path.to.field: message``."""
+        """Returns client warnings, without a ``Warning:`` prefix. Field warnings have the form
+        ``path.to.field: message``.
+        """
         found = warnings(obj.__class__).create
         return found(obj) if found is not None else ()
 
     def canonicalize(self, obj: Any) -> Any:
-        """The form to store, after validation."""
+        """Returns the canonical form of a validated object, which is what gets stored."""
         return obj
 
     # -- update
 
     def prepare_for_update(self, ctx: Context, new: Any, old: Any) -> Any:
-        """Normalize the object before validation: the status stays, and the generation counts other changes."""
+        """Normalizes an update before validation: keeps the old status, and increments the generation if the
+        spec changed.
+        """
         if self._status_is_reset and new.status is not old.status:
             new = replace(new, status=old.status)
         if self.resource.generation and differs_outside_status(new, old):
@@ -131,7 +142,7 @@ class Strategy:
         return new
 
     def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
-        """As ``validate``, of replacing ``old`` by ``new``."""
+        """Returns the validation errors for replacing ``old`` with ``new``."""
         rules = validation.rules(new.__class__)
         if rules is not None and rules.update is not None:
             faults = validation.errors_of(rules.update, new, old, features=ctx.features)
@@ -139,7 +150,9 @@ class Strategy:
         return self.metadata_errors(new, old)
 
     def _without_inherited(self, ctx: Context, faults: list[FieldError], old: Any) -> list[FieldError]:
-        """An object that an earlier release, an older version or other gates have accepted can still be updated."""
+        """Drops errors that the old object already had, so that objects accepted under earlier, laxer rules
+        can still be updated.
+        """
         if not any(_ONCE_ACCEPTED.search(f"{fault.field}: {fault.detail}") for fault in faults):
             return faults
         inherited = self.validate(ctx, old)
@@ -148,10 +161,12 @@ class Strategy:
     def with_metadata_errors(
         self, ctx: Context, faults: list[FieldError], new: Any, old: Any
     ) -> list[FieldError]:
-        """All errors of an update. ``faults`` are those that ``validate_update`` has found.
+        """Combines the errors from ``validate_update``, passed as ``faults``, with the generic metadata
+        errors.
 
-        The rules of many kinds don't check finalizers, so an update that changes them comes here without any faults.
-        Upstream validates the metadata of all kinds, and then most kinds do it again, so their errors are repeated.
+        Many kinds' rules do not check finalizers, so this is also called with no errors when finalizers
+        change. Upstream validates metadata generically and most kinds validate it again, so those errors
+        appear twice.
         """
         if (ctx.resource.group, self.resource.kind) in _LEFT_TO_REGISTRY:
             faults = [fault for fault in faults if not fault.field.startswith("metadata")]
@@ -161,15 +176,16 @@ class Strategy:
         return [*self.metadata_errors(new, old), *faults]
 
     def blocking_errors(self, ctx: Context, faults: list[FieldError], old: Any) -> list[FieldError]:
-        """The errors for which an update is refused.
+        """Returns the errors that should reject the update.
 
-        An object from a dump may be invalid already. That must not keep controllers from writing its status or removing
-        its finalizers, or its namespace could never be deleted. Custom resources have their own ratcheting.
+        An object imported from a dump may already be invalid. Controllers must still be able to write its
+        status and remove its finalizers, or its namespace could never be deleted. Custom resources have their
+        own ratcheting.
         """
         is_deleted = old.metadata.deletion_timestamp is not None
         if not faults or self.resource.is_custom or not (is_deleted or ctx.subresource == "status"):
             return faults
-        if old.metadata.generation < 0:  # controllers copy it
+        if old.metadata.generation < 0:  # controllers copy it to observedGeneration
             faults = [each for each in faults if not each.field.endswith(".observedGeneration")]
         known = self.with_metadata_errors(ctx, self.validate_update(ctx, old, old), old, old)
         return [
@@ -191,7 +207,7 @@ class Strategy:
         return found(new, old) if found is not None else ()
 
     async def after_update(self, ctx: Context, new: Any, old: Any) -> None:
-        """Release what the stored object no longer uses. Must not raise."""
+        """Releases resources that the updated object no longer uses. Must not raise."""
 
     # -- delete
 
@@ -199,18 +215,24 @@ class Strategy:
         return ()
 
     def check_graceful_delete(self, ctx: Context, obj: Any, options: DeleteOptions) -> int | None:
-        """The grace period in seconds of a first DELETE, None where objects are deleted at once."""
+        """Returns the grace period in seconds for the first DELETE, or None if the kind has no graceful
+        deletion.
+        """
         return None
 
     def keeps(self, obj: Any) -> bool:
-        """Whether a deleted object must stay for other reasons than metadata.finalizers."""
+        """Returns whether a deleted object must stay in storage for a reason other than
+        metadata.finalizers.
+        """
         return False
 
     async def after_delete(self, ctx: Context, obj: Any) -> None:
-        """Remove what belonged to the deleted object. Must not raise."""
+        """Cleans up resources that belonged to the deleted object. Must not raise."""
 
     def mark_as_deleting(self, obj: Any, now: float) -> Any:
-        """The object while its finalizers are pending: deletionTimestamp now, grace period 0."""
+        """Marks an object that is waiting for finalizers: sets deletionTimestamp to now and the grace period
+        to 0.
+        """
         meta: ObjectMeta = obj.metadata
         generation, when = meta.generation, meta.deletion_timestamp
         if when is None and generation > 0:
@@ -224,13 +246,14 @@ class Strategy:
 
 
 class StatusStrategy(Strategy):
-    """Updates of the status subresource, which change the status, and for some resources metadata.
+    """The strategy for the status subresource, which updates the status and, for some resources, the
+    metadata.
 
-    Everything else comes from the strategy of the resource.
+    All other behaviour is delegated to the parent resource's strategy.
     """
 
     subresource: ClassVar[str] = "status"
-    """The subresource with the validation rules."""
+    """The name of the subresource whose validation rules apply."""
 
     def __init__(self, parent: Strategy) -> None:
         super().__init__(parent.resource)

@@ -1,4 +1,4 @@
-"""``scale``: the number of replicas of any workload, in one kind (autoscaling/v1 Scale).
+"""The ``scale`` subresource, which exposes the replica count of any workload as an autoscaling/v1 Scale.
 
 Source of the semantics: the REST objects of upstream's apps registries, and
 k8s.io/kubernetes/pkg/apis/autoscaling validation.
@@ -26,7 +26,9 @@ from kube.apiserver.storage.interface import Entry, Update
 
 
 class ScaleRest:
-    """Custom resources override ``read``, ``with_replicas``, ``replicas_path`` and ``validate``."""
+    """Serves the scale subresource. Custom resources override ``read``, ``with_replicas``, ``replicas_path``
+    and ``validate``.
+    """
 
     def __init__(self, store: Store) -> None:
         self.store = store
@@ -34,10 +36,10 @@ class ScaleRest:
     def read(self, ctx: Context, obj: Any) -> Scale:  # noqa: ARG002  # custom resources need the context
         return scale_of(obj)
 
-    def with_replicas(self, ctx: Context, obj: Any, replicas: int) -> Any:  # noqa: ARG002  # as above
+    def with_replicas(self, ctx: Context, obj: Any, replicas: int) -> Any:  # noqa: ARG002  # used by overrides
         return replace(obj, spec=replace(obj.spec, replicas=replicas))
 
-    def replicas_path(self, ctx: Context) -> Path:  # noqa: ARG002  # as above
+    def replicas_path(self, ctx: Context) -> Path:  # noqa: ARG002  # used by overrides
         return REPLICAS
 
     def validate(self, ctx: Context, scale: Scale) -> None:
@@ -53,23 +55,27 @@ class ScaleRest:
         return ObjectResult(self.read(ctx, found.object))
 
     def begin_update(self, ctx: Context, _: Preconditions | None, **__: bool) -> Update:
-        """A scale creates nothing, and ``scaled`` checks its uid."""
+        """Starts an update that never creates the object. The UID precondition is checked later, in
+        ``scaled``.
+        """
         return self.store.begin_update(ctx, None, may_create=False)
 
     def entry(self, ctx: Context, stored: Entry) -> Entry:
-        """The scale of a stored object, with the managers of its replicas."""
+        """Returns a stored object's Scale as an entry, with the field managers of its replica count."""
         paths = {ctx.resource.api_version: self.replicas_path(ctx)}
         managers = to_scale(stored.object.metadata.managed_fields, paths)
         return Entry(stored.key, stored.revision, with_entries(self.read(ctx, stored.object), managers))
 
     def scaled(self, ctx: Context, old: Any, scale: Scale) -> Any:
-        """The object with the replicas and managers of a scale. Raises ApiError (400, 409, 422)."""
+        """Returns the object with the Scale's replica count and field managers applied. Raises ApiError (400,
+        409, 422).
+        """
         self.validate(ctx, scale)
         _check_identity(ctx, scale, old.metadata.uid)
         version = ctx.resource.api_version
         paths = {version: self.replicas_path(ctx)}
         meta = replace(
-            old.metadata,  # its version stays if the scale has none, because some kinds require one
+            old.metadata,  # falls back to the old resourceVersion, which some kinds require
             resource_version=scale.metadata.resource_version or old.metadata.resource_version,
             managed_fields=to_object(
                 old.metadata.managed_fields, scale.metadata.managed_fields, version, paths
@@ -79,7 +85,7 @@ class ScaleRest:
 
 
 def identity_of(meta: ObjectMeta) -> ObjectMeta:
-    """The metadata of an object's scale."""
+    """Returns the subset of an object's metadata that its Scale carries."""
     return ObjectMeta(
         name=meta.name,
         namespace=meta.namespace,
@@ -90,7 +96,9 @@ def identity_of(meta: ObjectMeta) -> ObjectMeta:
 
 
 def scale_of(obj: Any) -> Scale:
-    """Reads ``spec.replicas``, ``status.replicas`` and ``spec.selector``. Raises SelectorError."""
+    """Builds a Scale from ``spec.replicas``, ``status.replicas`` and ``spec.selector``. Raises
+    SelectorError.
+    """
     meta: ObjectMeta = obj.metadata
     selector: LabelSelector | Mapping[str, str] | None = obj.spec.selector
     if isinstance(selector, Mapping):

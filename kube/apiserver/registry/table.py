@@ -1,7 +1,7 @@
-"""The strategies, stores and subresources of all resources.
+"""Wires up the strategies, stores and subresources of all built-in resources.
 
-``STRATEGIES``, ``PARTS`` and ``STORES`` have the special ones. Every other stored resource has the generic
-strategy, with ``status`` and ``scale`` if its row has them.
+``STRATEGIES``, ``PARTS`` and ``STORES`` list the special cases. Every other stored resource gets the generic
+strategy, plus ``status`` and ``scale`` if it declares those subresources.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
@@ -61,10 +61,10 @@ from kube.apiserver.storage.interface import Storage
 from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 
 Name = tuple[str, str]
-"""Group and plural."""
+"""A resource's (API group, plural name)."""
 
 MakeStorage = Callable[[Resource, Mapping[str, FieldGetter]], Storage]
-"""Returns the one storage of a row, with the fields that its watch cache keeps an index of."""
+"""Returns the shared storage for a resource, given the fields that its watch cache should index."""
 
 
 STRATEGIES: Final[Mapping[Name, type[Strategy]]] = {
@@ -91,7 +91,9 @@ STRATEGIES: Final[Mapping[Name, type[Strategy]]] = {
     ("scheduling.k8s.io", "workloads"): traits.WorkloadStrategy,
     ("storage.k8s.io", "csidrivers"): traits.CSIDriverStrategy,
 }
-"""Strategies that need only their row. ``install`` makes those that have other parts."""
+"""Strategies that are constructed from the resource alone. ``install`` builds those with further
+dependencies.
+"""
 
 PARTS: Final[Mapping[tuple[str, str, str], type[StatusStrategy]]] = {
     ("", "namespaces", "finalize"): FinalizeStrategy,
@@ -104,7 +106,7 @@ PARTS: Final[Mapping[tuple[str, str, str], type[StatusStrategy]]] = {
     ("certificates.k8s.io", "certificatesigningrequests", "status"): CertificateStatusStrategy,
     ("resource.k8s.io", "resourceclaims", "status"): DeviceClaimStatusStrategy,
 }
-"""Subresources that update a part of their object."""
+"""The strategies of subresources that update part of their parent object."""
 
 
 STORES: Final[Mapping[Name, type[Store]]] = {
@@ -127,7 +129,9 @@ def serve(
     store_of: Callable[[str, str], Store] | None = None,
     issuer: TokenIssuer | None = None,
 ) -> Store:
-    """Serve a stored resource with its subresources. ``store_of`` finds the other stores that some of them read."""
+    """Installs a stored resource and its subresources. ``store_of`` looks up other stores that some
+    subresources need.
+    """
     name = (row.group, row.plural)
     store = STORES.get(name, Store)(strategy, _storage(row, make_storage), unattended)
     subresources = {} if store_of is None else _actions(store, store_of, issuer)
@@ -147,7 +151,7 @@ def serve(
 def _actions(
     store: Store, store_of: Callable[[str, str], Store], issuer: TokenIssuer | None
 ) -> dict[str, Any]:
-    """The subresources that do something other than update a part of their object."""
+    """Returns the handlers for action subresources, such as proxy, eviction and token."""
     match store.resource.group, store.resource.plural:
         case "", "nodes":
             return {"proxy": NodeProxyRest(store)}
@@ -179,19 +183,19 @@ def install(
     service_range: str = DEFAULT_CIDR,
     tuning: Tuning = DEFAULT_TUNING,
 ) -> Mapping[Name, Store]:
-    """Serve every resource of the registry's table. Returns the stores by group and plural.
+    """Installs every resource in the registry's table. Returns the stores, keyed by group and resource.
 
-    ``reviews`` are the REST objects of the review kinds. Without a ``guard`` users can grant rights that they
-    do not have. ``authorizer`` decides about rights to parts of an object. ``controllers`` are the names of those
-    that run for this cluster, None if that is unknown: an object that needs another one is created with a warning.
-    ``components`` are the checks that componentstatuses report. ``prepare_ips`` is awaited before a cluster IP is
-    allocated. ``issuer`` signs the tokens of service accounts. Raises LookupError for a resource that nothing serves.
+    ``reviews`` holds the REST handlers of the review kinds. Without a ``guard``, RBAC escalation is not
+    checked. ``authorizer`` checks field-level permissions. ``controllers`` names the running controllers, or
+    is None if unknown; creating an object that needs any other controller returns a warning. ``components``
+    holds the health checks behind componentstatuses. ``prepare_ips`` is awaited before a cluster IP is
+    allocated. ``issuer`` signs service account tokens. Raises LookupError if a resource has no handler.
     """
     rows = {(row.group, row.plural): row for row in registry.table.storages()}
 
     @cache
     def store_of(group: str, plural: str) -> Store:
-        """A store is made after those that its strategy needs."""
+        """Returns a resource's store, first creating any stores that its strategy depends on."""
         row, needed = rows[group, plural], UNATTENDED.get((group, plural), ())
         unattended = [
             each for each in needed if controllers is not None and each.controller not in controllers
@@ -229,7 +233,7 @@ def install(
 
 
 def _install_unstored(registry: Registry, stores: Mapping[Name, Store], given: Mapping[Name, Any]) -> None:
-    """Serve the resources that have no objects of their own in the store."""
+    """Installs the virtual resources, which have no stored objects."""
     computed = {**given, ("", "bindings"): BindingRest(stores["", "pods"])}
     for row in registry.table:
         if not row.stored:

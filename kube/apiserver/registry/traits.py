@@ -1,5 +1,6 @@
 # ruff: noqa: ARG002  # hooks share signatures, whether or not they read every argument
-"""Kinds whose strategies differ in a detail: the rules for events, and fields that are dropped.
+"""Strategies that differ only slightly from the default, such as by validating Events differently or dropping
+fields.
 
 Source of the semantics: pkg/registry (strategy.go of each kind).
 """
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
 
 class EventStrategy(Strategy):
     def validate(self, ctx: Context, obj: Event) -> list[FieldError]:
-        """Objects that are written through events.k8s.io/v1 must be complete."""
+        """Applies stricter validation to Events written through events.k8s.io/v1."""
         return errors_of(event.validate_new_event if ctx.resource.group else event.validate_event, obj)
 
     def validate_update(self, ctx: Context, new: Event, old: Event) -> list[FieldError]:
@@ -36,7 +37,7 @@ class EventStrategy(Strategy):
 
 class IPAddressStrategy(Strategy):
     def generate_name(self, prefix: str, chance: Chance) -> str:
-        """The name is an IP, which can't be made up."""
+        """Adds no random suffix, because the name must be an IP address."""
         return prefix
 
 
@@ -49,7 +50,9 @@ class ServiceAccountStrategy(Strategy):
 
 
 def _with_names_of_secrets(account: ServiceAccount) -> ServiceAccount:
-    """Keep only the names of the secrets, because they are always in the account's namespace."""
+    """Reduces each Secret reference to its name, because the Secrets are always in the ServiceAccount's
+    namespace.
+    """
     if not account.secrets:
         return account
     return replace(account, secrets=tuple(ObjectReference(name=secret.name) for secret in account.secrets))
@@ -57,7 +60,7 @@ def _with_names_of_secrets(account: ServiceAccount) -> ServiceAccount:
 
 class LimitRangeStrategy(Strategy):
     def prepare_for_create(self, ctx: Context, obj: LimitRange) -> LimitRange:
-        """One without a name is named by a uid."""
+        """Gives an unnamed LimitRange a UUID as its name."""
         if obj.metadata.name:
             return obj
         return replace(obj, metadata=replace(obj.metadata, name=ctx.chance.uid()))
@@ -65,7 +68,7 @@ class LimitRangeStrategy(Strategy):
 
 class PriorityClassStrategy(Strategy):
     def prepare_for_update(self, ctx: Context, new: PriorityClass, old: PriorityClass) -> PriorityClass:
-        """The generation stays 1."""
+        """Never increments the generation."""
         return new
 
 
@@ -80,7 +83,7 @@ class AutoscalerStrategy(Strategy):
 
 
 class PodGroupStrategy(Strategy):
-    """Drops the fields in alpha, which Kubernetes turns off by default."""
+    """Drops the alpha fields, which Kubernetes disables by default."""
 
     def prepare_for_create(self, ctx: Context, obj: "PodGroup") -> "PodGroup":
         made: PodGroup = super().prepare_for_create(ctx, obj)
@@ -89,7 +92,7 @@ class PodGroupStrategy(Strategy):
 
 
 class WorkloadStrategy(Strategy):
-    """Like ``PodGroupStrategy``, for the templates of PodGroups."""
+    """Drops the alpha fields from a Workload's PodGroup templates."""
 
     def prepare_for_create(self, ctx: Context, obj: "Workload") -> "Workload":
         made: Workload = super().prepare_for_create(ctx, obj)
@@ -107,7 +110,7 @@ def _without_alpha(group: _Group) -> _Group:
 
 class CSIDriverStrategy(Strategy):
     def prepare_for_update(self, ctx: Context, new: CSIDriver, old: CSIDriver) -> CSIDriver:
-        """The generation counts changes of the spec. A new driver has none."""
+        """Increments the generation when the spec changes. A new CSIDriver starts without a generation."""
         return new if new.spec == old.spec else with_generation(new, old.metadata.generation + 1)
 
 
@@ -117,14 +120,14 @@ class EndpointSliceStrategy(Strategy):
 
     def prepare_for_update(self, ctx: Context, new: EndpointSlice, old: EndpointSlice) -> EndpointSlice:
         new = super().prepare_for_update(ctx, new, old)
-        if new.metadata.labels != old.metadata.labels:  # the generation counts changes of them too
+        if new.metadata.labels != old.metadata.labels:  # label changes also increment the generation
             new = with_generation(new, old.metadata.generation + 1)
         without = _without_topology(new)
         return new if without is new or new.endpoints == old.endpoints else without
 
 
 def _without_topology(endpoint_slice: EndpointSlice) -> EndpointSlice:
-    """Drop a field that clients can read in v1 but not write."""
+    """Drops `deprecatedTopology`, which is read-only in v1."""
     if not any(endpoint.deprecated_topology for endpoint in endpoint_slice.endpoints):
         return endpoint_slice
     endpoints = tuple(replace(endpoint, deprecated_topology={}) for endpoint in endpoint_slice.endpoints)

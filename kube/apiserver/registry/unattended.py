@@ -1,4 +1,4 @@
-"""Warnings for clients that create an object whose controller is switched off."""
+"""Warnings for clients that create an object whose controller is disabled."""
 
 from collections.abc import Callable, Mapping
 from typing import Any, Final
@@ -15,7 +15,9 @@ def _always(_: Any) -> bool:
 
 
 class Unattended(Struct, frozen=True):
-    """A controller, and what happens to objects without it. ``concerns`` returns whether an object needs it."""
+    """A controller and the consequence of disabling it. ``concerns`` returns whether a given object needs the
+    controller.
+    """
 
     controller: str
     consequence: str
@@ -102,4 +104,4 @@ UNATTENDED: Final[Mapping[tuple[str, str], tuple[Unattended, ...]]] = {
     ),
     ("storagemigration.k8s.io", "storageversionmigrations"): (Unattended("svm", "nothing will be migrated"),),
 }
-"""The controllers that the objects of a resource need, by group and plural."""
+"""Maps each (group, resource) to the controllers that its objects need."""

@@ -1,7 +1,7 @@
-"""Persistent volumes and their claims. New ones are Pending.
+"""The PersistentVolume and PersistentVolumeClaim strategies. New objects start in the Pending phase.
 
 Source of the semantics: pkg/registry/core/persistentvolume and persistentvolumeclaim (strategy.go); KEP-3762
-(the time of the last change of a volume's phase), KEP-1495 (dataSourceRef).
+(lastPhaseTransitionTime), KEP-1495 (dataSourceRef).
 """
 
 from typing import Final
@@ -53,7 +53,9 @@ class ClaimStrategy(Strategy):
 def _without_unknown_sources(
     ctx: Context, claim: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim | None
 ) -> v1.PersistentVolumeClaim:
-    """Drop the sources that upstream ignores: those of other namespaces, and unknown kinds in dataSource."""
+    """Drops the data sources that upstream ignores: cross-namespace references, and unknown kinds in
+    dataSource.
+    """
     spec, before = claim.spec, old.spec if old is not None else v1.PersistentVolumeClaimSpec()
     reference = spec.data_source_ref
     if (
@@ -71,7 +73,7 @@ def _without_unknown_sources(
 
 
 def _with_both_sources(claim: v1.PersistentVolumeClaim) -> v1.PersistentVolumeClaim:
-    """Copy dataSource and dataSourceRef into each other if the source is in the claim's namespace."""
+    """Fills in dataSource from dataSourceRef or vice versa, if the source is in the PVC's namespace."""
     spec = claim.spec
     source, reference = spec.data_source, spec.data_source_ref
     if source is not None and reference is None:

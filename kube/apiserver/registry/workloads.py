@@ -1,5 +1,5 @@
 # ruff: noqa: ARG002  # hooks share signatures, whether or not they read every argument
-"""Deployments and daemon sets.
+"""The Deployment and DaemonSet strategies.
 
 Source of the semantics: pkg/registry/apps (strategy.go of each kind).
 """
@@ -15,7 +15,7 @@ from kube.apiserver.registry.strategy import Strategy, differs_outside_status, w
 
 class DeploymentStrategy(Strategy):
     def prepare_for_update(self, ctx: Context, new: Deployment, old: Deployment) -> Deployment:
-        """Changes of the annotations count too, because replica sets get copies of them."""
+        """Annotation changes also increment the generation, because annotations are copied to ReplicaSets."""
         new = replace(new, status=old.status)
         if differs_outside_status(new, old) or new.metadata.annotations != old.metadata.annotations:
             new = with_generation(new, old.metadata.generation + 1)
@@ -23,7 +23,7 @@ class DeploymentStrategy(Strategy):
 
 
 class DaemonSetStrategy(Strategy):
-    """Counts the changes of the template in an annotation, which was a field in old API versions."""
+    """Tracks the template generation in an annotation. It was a field in older API versions."""
 
     def prepare_for_create(self, ctx: Context, obj: DaemonSet) -> DaemonSet:
         asked = _template_generation(obj)

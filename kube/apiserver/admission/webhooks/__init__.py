@@ -1,5 +1,6 @@
-"""Admission webhooks: programs outside that change or refuse writes.
+"""Admission webhooks: external services that mutate or reject writes.
 
-``hooks`` has the parsed configurations, ``reviews`` the messages, ``caller`` sends them, and ``mutating`` and
-``validating`` are the two plugins. Source of the semantics: k8s.io/apiserver/pkg/admission/plugin/webhook.
+``hooks`` parses the configurations, ``reviews`` encodes and decodes AdmissionReviews, ``caller`` sends them,
+and ``mutating`` and ``validating`` are the two plugins. Source of the semantics:
+k8s.io/apiserver/pkg/admission/plugin/webhook.
 """

@@ -1,4 +1,4 @@
-"""Calls a webhook, and decides about the request by its answer or by the lack of one."""
+"""Calls an admission webhook and allows or rejects the request based on its response or failure policy."""
 
 from functools import partial
 from typing import Final, Literal
@@ -24,7 +24,7 @@ _JSON: Final = (("Content-Type", "application/json"), ("Accept", "application/js
 
 
 class Caller:
-    """`kind` is the value of the label `type` in metrics."""
+    """Calls admission webhooks. `kind` is the value of the `type` metric label."""
 
     def __init__(self, parts: Parts, kind: Literal["admit", "validating"]) -> None:
         self._client = parts.client()
@@ -34,10 +34,10 @@ class Caller:
         self._kind = kind
 
     async def ask(self, hook: Hook, ctx: AdmissionContext, versioned: Versioned) -> Verdict | None:
-        """Returns the answer of a webhook that allows the request, or None if the webhook failed and its
+        """Returns the webhook's response if it allows the request, or None if the call failed and
         failurePolicy is Ignore.
 
-        Raises ApiError if the webhook refuses the request, or if it failed and its failurePolicy is Fail.
+        Raises ApiError if the webhook rejects the request, or if the call failed and failurePolicy is Fail.
         """
         labels = (hook.name, self._kind, ctx.operation)
         start = self._clock.monotonic()

@@ -1,4 +1,4 @@
-"""The webhooks of all configurations, in the order in which they are called."""
+"""Parses webhook configurations into a list of webhooks in call order."""
 
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
@@ -20,14 +20,14 @@ Configuration = admission.MutatingWebhookConfiguration | admission.ValidatingWeb
 
 class Hook(Struct, frozen=True):
     uid: str
-    """The configuration's name, the webhook's, and a number in case several webhooks have the same name."""
+    """A unique ID built from the configuration name, the webhook name and an index for duplicate names."""
     configuration: str
     webhook: admission.MutatingWebhook | admission.ValidatingWebhook
     criteria: Criteria
     target: Target
     conditions: "tuple[Expression, ...]"
     asks: bool
-    """Whether a condition asks authorizers."""
+    """Whether any match condition calls the authorizer."""
 
     @property
     def name(self) -> str:
@@ -35,7 +35,7 @@ class Hook(Struct, frozen=True):
 
     @property
     def is_reinvoked(self) -> bool:
-        """Whether the webhook is called again if others change the object after it."""
+        """Whether the webhook is reinvoked when a later plugin changes the object."""
         return getattr(self.webhook, "reinvocation_policy", None) == "IfNeeded"
 
     def accepts(self, versioned: Versioned) -> bool:
@@ -51,7 +51,7 @@ class Hook(Struct, frozen=True):
 
 
 class Hooks:
-    """Parses each configuration once."""
+    """A cache of parsed webhook configurations."""
 
     def __init__(self) -> None:
         self._configurations: Sequence[Configuration] | None = None
@@ -59,7 +59,9 @@ class Hooks:
         self._hooks: tuple[Hook, ...] = ()
 
     def of(self, configurations: Sequence[Configuration]) -> tuple[Hook, ...]:
-        """The webhooks of all configurations, which are a new list whenever one has changed."""
+        """Returns the webhooks of all configurations. Callers must pass a new list whenever a configuration
+        changes.
+        """
         if configurations is not self._configurations:
             parsed = {}
             for each in configurations:
@@ -94,10 +96,10 @@ def _parse(configuration: Configuration) -> Iterator[Hook]:
 
 
 def _conditions(conditions: Sequence[admission.MatchCondition]) -> "tuple[tuple[Expression, ...], bool]":
-    """The conditions, and whether one asks authorizers."""
+    """Returns the compiled match conditions, and whether any of them calls the authorizer."""
     if not conditions:
         return (), False
-    # Imported here because the CEL compiler takes 50 ms, and most webhooks have no conditions.
+    # Imported lazily because the CEL compiler takes 50 ms to load, and most webhooks have no conditions.
     from kube.api.admission.expressions import CONDITION, Compiler  # noqa: PLC0415
 
     compiler = Compiler(params=False)

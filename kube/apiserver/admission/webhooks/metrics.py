@@ -1,4 +1,4 @@
-"""Upstream's metrics of admission webhooks (k8s.io/apiserver/pkg/admission/metrics)."""
+"""The admission webhook metrics defined upstream in k8s.io/apiserver/pkg/admission/metrics."""
 
 from typing import Final
 
@@ -35,8 +35,8 @@ class WebhookMetrics:
         )
 
     def observe(self, labels: tuple[str, str, str], seconds: float, code: int, error: str = "") -> None:
-        """A call of the webhook that `labels` (name, type, operation) describe. `error` is set if the request is
-        refused.
+        """Records a webhook call. `labels` is (name, type, operation), and `error` is set if the request was
+        rejected.
         """
         shown, rejected = str(min(code, _HIGHEST_CODE)), str(bool(error)).lower()
         self._seconds.child(*labels, rejected).observe(seconds)

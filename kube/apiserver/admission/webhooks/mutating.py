@@ -1,4 +1,4 @@
-"""MutatingAdmissionWebhook: webhooks that change objects, one after the other."""
+"""The MutatingAdmissionWebhook plugin, which calls mutating webhooks sequentially."""
 
 import json
 from collections.abc import Sequence
@@ -65,7 +65,7 @@ class Dispatcher:
     async def _call(
         self, hook: Hook, ctx: AdmissionContext, versioned: Versioned, place: str
     ) -> tuple[Any, bool]:
-        """The object after the webhook, and whether it has changed. Raises ApiError."""
+        """Calls the webhook and returns the resulting object and whether it changed. Raises ApiError."""
         verdict = await self._caller.ask(hook, ctx, versioned)
         new, changed = ctx.object, False
         if verdict is None:
@@ -92,7 +92,7 @@ class Dispatcher:
 
 
 def _patched(data: bytes, patch: list[JsonTree], max_objects: int) -> bytes:
-    """Raises PatchError, and DecodeError if the object becomes too large to be decoded."""
+    """Raises PatchError, or DecodeError if the patched object is too large to decode."""
     spend(2 * len(data))
     patched = encode(json_patch.apply(parse(data), patch))
     try:

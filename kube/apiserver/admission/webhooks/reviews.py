@@ -1,4 +1,4 @@
-"""AdmissionReviews: the question to a webhook, and its answer. Pure.
+"""Encodes AdmissionReview requests and decodes webhook responses. Does no I/O.
 
 Source of the semantics: k8s.io/apiserver/pkg/admission/plugin/webhook/request.
 """
@@ -24,7 +24,7 @@ GROUP: Final = "admission.k8s.io"
 
 
 class ReviewError(ValueError):
-    """A webhook's answer is not a valid AdmissionReview for the request."""
+    """A webhook's response is not a valid AdmissionReview for the request."""
 
 
 class Verdict(Struct, frozen=True):
@@ -33,7 +33,7 @@ class Verdict(Struct, frozen=True):
 
 
 def version_for(accepted: Sequence[str]) -> str:
-    """The first version that both sides support. Raises ReviewError."""
+    """Returns the first AdmissionReview version that both sides support. Raises ReviewError."""
     for version in accepted:
         if version in VERSIONS:
             return version
@@ -48,7 +48,7 @@ def question(versioned: Versioned, *, version: str, uid: str) -> bytes:
 
 
 def read(data: bytes, *, version: str, uid: str, mutating: bool) -> Verdict:
-    """The answer to the question `uid`. Raises ReviewError."""
+    """Decodes and validates the response to the request with the given `uid`. Raises ReviewError."""
     spend(2 * len(data))
     try:
         check_content(data)
@@ -69,7 +69,7 @@ def read(data: bytes, *, version: str, uid: str, mutating: bool) -> Verdict:
 
 
 def _unexpected(meta: TypeMeta, version: str) -> str:
-    """Returns the message of upstream's decoder for an answer of another kind. An answer may leave out its kind."""
+    """Returns upstream's decoder error if the response has the wrong kind, or "". The kind may be omitted."""
     api_version, kind = meta.api_version or "", meta.kind or ""
     if (api_version, kind) in (("", ""), (f"{GROUP}/{version}", "AdmissionReview")):
         return ""
@@ -81,7 +81,7 @@ def _unexpected(meta: TypeMeta, version: str) -> str:
 
 
 def _complaint(meta: TypeMeta, response: AdmissionResponse, uid: str, *, mutating: bool) -> str:
-    """Returns what is wrong with an answer in version v1, or "". Version v1beta1 has no such rules."""
+    """Returns the validation error of a v1 response, or "". These rules do not apply to v1beta1."""
     if response.uid != uid:
         return f"expected response.uid={quote(uid)}, got {quote(response.uid)}"
     if (meta.api_version, meta.kind) != (f"{GROUP}/v1", "AdmissionReview"):
@@ -114,7 +114,7 @@ def _patch(data: bytes) -> list[JsonTree]:
 
 
 def rejection(name: str, status: Status | None) -> ApiError:
-    """The refusal of a webhook as an error for the client, with the status that the webhook gave."""
+    """Converts a webhook's denial to an ApiError that carries the status from the webhook."""
     denied = f"admission webhook {quote(name)} denied the request"
     if status is None:
         return ApiError(400, "", f"{denied} without explanation")

@@ -1,4 +1,4 @@
-"""ValidatingAdmissionWebhook: webhooks that allow or refuse, all at the same time."""
+"""The ValidatingAdmissionWebhook plugin, which calls validating webhooks concurrently."""
 
 import asyncio
 from collections.abc import Sequence
@@ -26,7 +26,9 @@ class Dispatcher:
         self._caller = Caller(parts, "validating")
 
     async def validate(self, ctx: AdmissionContext, configurations: Sequence[Configuration]) -> None:
-        """Raises the error of the first webhook, in their order, that has one."""
+        """Calls all matching webhooks. If several fail, raises the error of the first in configuration
+        order.
+        """
         subject = attributes(ctx)
         if is_exempt(subject):
             return

@@ -1,7 +1,7 @@
 """Requests that open a stream to a pod: ``log``, ``exec``, ``attach`` and ``portforward``.
 
-The backend authorizes the request and finds the pod. If the kubelet of its node runs in this process, this module
-answers with the stream that the kubelet offers. Otherwise it forwards the request to the kubelet's server.
+The backend authorizes the request and finds the pod. If the pod's kubelet runs in this process, this module
+serves its stream directly. Otherwise the request is proxied to the kubelet's server.
 """
 
 from asyncio import StreamReader, StreamWriter
@@ -40,7 +40,9 @@ class ConnectionHandler:
         ports: PodPorts,
         remote: "Callable[[], RemoteKubelets]",
     ) -> None:
-        """``remote`` returns the kubelets of other processes. It is called when one is first needed."""
+        """``remote`` returns the client for kubelets in other processes. It is only called when one is
+        needed.
+        """
         self._backend = backend
         self._ports = ports
         self._find_kubelet = find_kubelet
@@ -105,7 +107,9 @@ class ConnectionHandler:
         user: UserInfo,
         open_: Callable[[Kubelet, PodStream], Run],
     ) -> Answer:
-        """``call.verb`` is ``create`` whatever the HTTP method is, because a command can change everything."""
+        """Serves exec or attach. ``call.verb`` is ``create`` for every HTTP method, because a command can
+        change anything.
+        """
         found: PodStream = await self._backend.connect(call, user, observation=request.observation)
         kubelet = self._find_kubelet(found.node)
         if kubelet is None:

@@ -1,4 +1,4 @@
-"""The logs, commands and ports of pods for a program in the API server's process, without HTTP."""
+"""Provides pod logs, exec and port forwarding to in-process clients, without HTTP."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable
@@ -25,8 +25,8 @@ _PIECE: Final = 32 * 1024
 
 
 class LocalPodStreams:
-    """Implements ``kube.client.pods.streams.PodStreams`` for one user, with the same authorization and admission as
-    over HTTP. ``remote`` returns the kubelets of other processes.
+    """Implements ``kube.client.pods.streams.PodStreams`` for one user, with the same authorization and
+    admission as over HTTP. ``remote`` returns the client for kubelets in other processes.
     """
 
     def __init__(
@@ -96,7 +96,7 @@ async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
 
 
 class _Buffers:
-    """A Terminal whose input is given, and whose output is kept."""
+    """A Terminal with fixed input that collects its output in memory."""
 
     is_tty = False
 

@@ -1,4 +1,4 @@
-"""The kubelets as the API server sees them (upstream: pkg/kubelet/client)."""
+"""The API server's interface to kubelets (upstream: pkg/kubelet/client)."""
 
 from asyncio import StreamReader, StreamWriter
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
@@ -13,39 +13,43 @@ Connect = Callable[[int], Awaitable[tuple[StreamReader, StreamWriter]]]
 
 
 class Kubelet(Protocol):
-    """The streams that a kubelet offers. ``exec`` and ``attach`` raise LookupError if the container does not run."""
+    """The streaming operations of a kubelet. ``exec`` and ``attach`` raise LookupError if the container is
+    not running.
+    """
 
     def container_logs(
         self, namespace: str, name: str, container: str, options: PodLogOptions
     ) -> AsyncGenerator[bytes, None]:
-        """The log in pieces. Raises ApiError."""
+        """Yields the container's log in chunks. Raises ApiError."""
 
     def exec(self, namespace: str, name: str, container: str, command: Sequence[str]) -> Run: ...
 
     def attach(self, namespace: str, name: str, container: str) -> Run: ...
 
     async def page(self, path: str, query: Mapping[str, Sequence[str]]) -> tuple[str, bytes] | None:
-        """The type and the content of one of the kubelet's own pages, or None if it does not exist. Raises
+        """Returns the content type and body of a kubelet HTTP endpoint, or None if it does not exist. Raises
         RuntimeServiceError.
         """
 
     async def connect(self, namespace: str, name: str, port: int) -> tuple[StreamReader, StreamWriter]:
-        """Connect to a port of a pod. Raises OSError, and RuntimeServiceError if nothing answers there."""
+        """Connects to a pod's port. Raises OSError, or RuntimeServiceError if nothing is listening."""
 
     async def port_address(self, namespace: str, name: str, port: int) -> tuple[str, int]:
-        """Where the API server reaches a port of a pod. Raises RuntimeServiceError if nothing answers there."""
+        """Returns the address at which the API server can reach a pod's port. Raises RuntimeServiceError if
+        nothing is listening.
+        """
 
 
 FindKubelet = Callable[[str], Kubelet | None]
-"""Returns the kubelet of a node by the node's name, or None if this process has none."""
+"""Returns the kubelet of the named node, or None if it does not run in this process."""
 
 
 def no_kubelets(_: str) -> None:
-    """For an API server without nodes in its process."""
+    """A FindKubelet for an API server that has no nodes in its process."""
 
 
 def method_refusal(method: str, path: str) -> HttpResponse | None:
-    """405 for another method than GET on a kubelet's routes for logs and pods."""
+    """Returns a 405 response for a non-GET request to a kubelet's log or pod routes, otherwise None."""
     route = path.strip("/").partition("/")[0]
     if method == "GET" or route not in ("containerLogs", "logs", "pods", "runningpods"):
         return None

@@ -1,4 +1,4 @@
-"""Finds the addresses where the API server reaches the ports of pods, by asking the kubelets of their nodes."""
+"""Resolves a pod's port to an address that the API server can reach, by querying the pod's kubelet."""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING
@@ -20,13 +20,17 @@ class PodPorts:
     def __init__(
         self, pods: Objects, find_kubelet: FindKubelet, remote: "Callable[[], RemoteKubelets]"
     ) -> None:
-        """``remote`` returns the kubelets of other processes. It is called when one is first needed."""
+        """``remote`` returns the client for kubelets in other processes. It is only called when one is
+        needed.
+        """
         self._pods = pods
         self._find_kubelet = find_kubelet
         self._remote = remote
 
     async def address(self, namespace: str, pod: str, port: int) -> Address:
-        """Raises OutgoingError if no program answers at the port. Its text explains how to start one."""
+        """Raises OutgoingError if nothing is listening on the port. The message explains how to start a
+        server there.
+        """
         found: Pod | None = await self._pods.get(namespace, pod)
         node = "" if found is None else found.spec.node_name
         kubelet = self._find_kubelet(node)

@@ -1,7 +1,7 @@
-"""``portforward`` on the client's side: pairs of channels, one with the data of a connection and one for its error.
+"""Serves ``portforward`` to clients. Each forwarded connection uses a data channel and an error channel.
 
-Source of the semantics: k8s.io/cri-streaming/pkg/streaming/portforward. SPDY clients open a pair for each new
-connection. Over a WebSocket with ``v4.channel.k8s.io`` there is one pair for each port of the query.
+Source of the semantics: k8s.io/cri-streaming/pkg/streaming/portforward. SPDY clients open a channel pair for
+each new connection. A ``v4.channel.k8s.io`` WebSocket has one pair for each port in the query.
 """
 
 import asyncio
@@ -22,14 +22,16 @@ if TYPE_CHECKING:
 
 
 TUNNEL: Final = "SPDY/3.1+portforward.k8s.io"
-"""The protocol of SPDY inside a WebSocket."""
+"""The subprotocol that tunnels SPDY inside a WebSocket."""
 WEBSOCKET_PROTOCOLS: Final = (TUNNEL, "v4.channel.k8s.io", "v4.base64.channel.k8s.io")
 SPDY_PROTOCOLS: Final = ("portforward.k8s.io",)
 _READ: Final = 32 * 1024
 
 
 class PortForward:
-    """One client, from the upgrade to its end. ``pod`` is for messages, ``ports`` for WebSockets without SPDY."""
+    """One client's port-forward session. ``pod`` is used in error messages, and ``ports`` by WebSockets
+    without SPDY.
+    """
 
     def __init__(self, connect: Connect, pod: str, ports: Sequence[int], protocol: str) -> None:
         self._connect = connect
@@ -56,7 +58,7 @@ class PortForward:
 
     async def _over_spdy(self, connection: Upgradable, pipe: Pipe) -> None:
         halves: dict[str, Channel] = {}
-        """The channels whose other half has not been opened yet, by request."""
+        """Maps each request ID to a channel that is still waiting for the other half of its pair."""
         work = _Work(connection)
 
         async def serve(data: Channel, error: Channel, port: int) -> None:
@@ -69,7 +71,7 @@ class PortForward:
             kind, port = headers.get("streamtype"), headers.get("port", "")
             if kind not in ("data", "error") or not port.isdecimal() or not 0 < int(port) < 65536:
                 return False
-            # Old clients send no id, and open the error's channel first.
+            # Old clients send no request ID, and open the error channel first.
             key = headers.get("requestid") or str(channel.number - 2 * (kind == "data"))
             other = halves.pop(key, None)
             if other is None:
@@ -101,11 +103,11 @@ class PortForward:
             work.cancel()
 
     async def _forward(self, work: "_Work", data: Channel, error: Channel, port: int) -> None:
-        """Copy in both directions until the program closes its connection, or the client disconnects."""
+        """Copies data in both directions until the pod closes the connection or the client disconnects."""
         with suppress(ConnectionError):
             try:
                 reader, writer = await self._connect(port)
-            except Exception as why:  # noqa: BLE001  # the client gets it
+            except Exception as why:  # noqa: BLE001  # reported to the client
                 await error.write(f"error forwarding port {port} to pod {self._pod}: {why}".encode())
             else:
                 work.start(_send(data, writer))
@@ -120,15 +122,17 @@ class PortForward:
 
 
 async def _send(data: Channel, writer: asyncio.StreamWriter) -> None:
-    """Copy from the client to the program. The client may end its side first."""
-    with suppress(OSError):  # the program has closed the connection
+    """Copies data from the client to the pod. The client may half-close its side first."""
+    with suppress(OSError):  # the pod closed the connection
         while piece := await data.read():
             await write_and_drain(writer, piece)
         write_eof(writer)
 
 
 class _Work:
-    """The tasks for the connections of one client, which end with it."""
+    """The tasks that serve one client's forwarded connections. They are cancelled when the client
+    disconnects.
+    """
 
     def __init__(self, connection: Upgradable) -> None:
         self._owner = connection.tasks

@@ -1,4 +1,5 @@
-"""``proxy`` of pods, services and nodes: forwards requests, and rewrites the URLs in the answers.
+"""The ``proxy`` subresource of pods, services and nodes: forwards requests and rewrites URLs in the
+responses.
 
 Source of the semantics: k8s.io/apimachinery/pkg/util/proxy.
 """
@@ -23,7 +24,7 @@ from kube.base.checkpoints import checkpoint
 from kube.base.outgoing.errors import connection_text
 
 MAX_PAGE: Final = 3 * 1024 * 1024
-"""The links of larger pages are left as they are."""
+"""Links are not rewritten in pages larger than this."""
 _PART: Final = 4 * 1024
 """A page is rewritten in chunks of this size."""
 _CORS: Final = "access-control-allow-"
@@ -39,7 +40,9 @@ class Proxy:
         self._ports = ports
 
     async def pass_on(self, request: HttpRequest, target: ProxyTarget, path: str) -> Answer:
-        """``path``: the part of the URL behind ``/proxy``. Raises ApiError 503 if nothing answers."""
+        """Proxies a request. ``path`` is the part of the URL after ``/proxy``. Raises ApiError 503 if the
+        target is unreachable.
+        """
         if not path and request.method in ("GET", "HEAD") and not request.upgrade:
             _, mark, query = request.target.partition("?")
             return HttpResponse(301, headers=[("Location", f"{quote(request.path)}/{mark}{query}")])
@@ -79,12 +82,16 @@ _SAFE: Final = "/:@!$&'()*+,;=~-._"
 
 @cache
 def _any_server() -> ssl.SSLContext:
-    """Pods have certificates of any authority, which upstream's proxy does not check either."""
+    """Returns a TLS context that skips verification. Pod certificates can come from any CA, and upstream's
+    proxy does not verify them either.
+    """
     return context(Trust(insecure=True))
 
 
 class Links:
-    """Rewrites a page's links to the proxy's URL. ``hosts`` are the names of the server on which the page is."""
+    """Rewrites a page's links to go through the proxy. ``hosts`` are the host names of the server that sent
+    the page.
+    """
 
     def __init__(self, prefix: str, hosts: tuple[str, ...]) -> None:
         self._prefix = prefix
@@ -110,7 +117,7 @@ class Links:
         while start < len(page):
             end = start + _PART
             if end < len(page) and (tag := page.rfind(b"<", start + 1, end)) > 0:
-                end = tag  # a chunk ends before a tag, unless the tag is very long
+                end = tag  # split before a tag, unless the tag is very long
             parts.append(_TAG.sub(self._in_tag, page[start:end]))
             start = end
             await checkpoint()
@@ -121,7 +128,7 @@ class Links:
 
 
 async def _fit(answer: HttpResponse, links: Links) -> None:
-    """Rewrite the links in an answer, and remove its CORS headers."""
+    """Rewrites the links in a response and removes its CORS headers."""
     answer.headers = [
         (name, links(value) if name.lower() == "location" else value)
         for name, value in answer.headers
@@ -155,7 +162,7 @@ async def _fit(answer: HttpResponse, links: Links) -> None:
 async def _page_or_rest(
     pieces: AsyncGenerator[bytes, None],
 ) -> bytes | AsyncGenerator[bytes, None]:
-    """The whole page or, if it is too large, all its pieces."""
+    """Returns the whole page as bytes, or a stream of all its chunks if it exceeds ``MAX_PAGE``."""
     kept: list[bytes] = []
     size = 0
     async for piece in pieces:

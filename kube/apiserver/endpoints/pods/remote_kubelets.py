@@ -1,7 +1,7 @@
-"""The kubelets of other processes, which the API server reaches over HTTPS at the address in the Node's status.
+"""A client for kubelets in other processes, reached over HTTPS at the address in the Node's status.
 
-Both sides show certificates of the cluster's authority. Source of the semantics: pkg/kubelet/client, and the functions
-``LogLocation`` and ``streamLocation`` of pkg/registry/core/pod/strategy.go.
+Both sides present certificates signed by the cluster CA. Source of the semantics: pkg/kubelet/client, and the
+functions ``LogLocation`` and ``streamLocation`` of pkg/registry/core/pod/strategy.go.
 """
 
 import asyncio
@@ -35,7 +35,9 @@ from kube.cri.streaming import Terminal
 
 DIAL_SECONDS: Final = 30.0
 _ADDRESS_TYPES: Final = ("ExternalIP", "InternalIP", "Hostname")
-"""The first type that a node has is used. The internal address of a real node can be reached only from its host."""
+"""Node address types in order of preference. A real node's internal address is only reachable from its
+host.
+"""
 _PATHS: Final = {"exec": "exec", "attach": "attach", "portforward": "portForward"}
 _FLAGS: Final = {"stdin": "input", "stdout": "output", "stderr": "error", "tty": "tty"}
 """The kubelet's names for the options of exec and attach."""
@@ -54,8 +56,8 @@ Dial = Callable[[str, int], Awaitable[socket | None]]
 
 class RemoteKubelets:
     def __init__(self, nodes: Objects, trust: Callable[[], Trust], dial: Dial | None = None) -> None:
-        """``trust`` has the API server's current certificate for kubelets. ``dial`` connects to nodes in a network of their own,
-        and returns None for others.
+        """``trust`` returns the API server's current kubelet client certificate. ``dial`` connects to nodes
+        that have their own network, and returns None for other nodes.
         """
         self._dial_inside = dial
         self._nodes = nodes
@@ -64,7 +66,7 @@ class RemoteKubelets:
         self.ports = RemotePorts(self._url, self._dial)
 
     async def container_logs(self, request: HttpRequest, found: PodStream) -> AsyncGenerator[bytes, None]:
-        """The log in pieces. ``request`` is the client's. Raises ApiError."""
+        """Returns a stream of the container's log. ``request`` is the client's request. Raises ApiError."""
         options: PodLogOptions = found.options
         query = urlencode(tuple(_log_query(options)))
         path = f"{_path('containerLogs', found)}{query and f'?{query}'}"
@@ -94,13 +96,13 @@ class RemoteKubelets:
         )
 
     async def exec(self, found: PodStream, terminal: Terminal) -> int:
-        """Run a command for a client in this process. Raises ApiError, OSError and RuntimeServiceError."""
+        """Runs a command for an in-process client. Raises ApiError, OSError or RuntimeServiceError."""
         url = f"{await self._url(found.node)}{_path('exec', found)}?{urlencode(tuple(_stream_query(found.options)))}"
         async with upgraded(url, COMMANDS, dial=self._dial) as channels:
             return await run_command(channels, terminal)
 
     async def page(self, request: HttpRequest, node: str, path: str) -> Answer:
-        """One of the kubelet's own pages. Raises ApiError."""
+        """Proxies a request to one of the kubelet's HTTP endpoints. Raises ApiError."""
         _, mark, query = request.target.partition("?")
         return await self._forward(
             request,
@@ -117,7 +119,9 @@ class RemoteKubelets:
         failed: Callable[[str, str], ApiError],
         insecure: bool = False,
     ) -> Answer:
-        """``failed`` makes the error for a URL that could not be reached, and a reason."""
+        """Forwards a request to a node's kubelet. If it is unreachable, ``failed(url, reason)`` builds the
+        error to raise.
+        """
         address = await self._address(node)
         at = _shown(address)
 
@@ -151,7 +155,8 @@ class RemoteKubelets:
             raise not_found("nodes", name)
         status = node.status
         port = status.daemon_endpoints.kubelet_endpoint.port
-        # A node with an address, but without a port, is simulated. The address may belong to another machine.
+        # A node that has an address but no kubelet port is simulated, and its address may belong to an
+        # unrelated machine.
         if not port and status.addresses:
             raise service_unavailable(f"the kubelet of node {name} runs in another process and has no server")
         for wanted in _ADDRESS_TYPES:

@@ -1,5 +1,5 @@
-"""The ports of pods on other machines. The API server reaches them through the server of their kubelet, because the
-network of such pods may end at their machine.
+"""Tunnels to the ports of pods on other machines through their kubelet, because the pod network may not be
+routable from here.
 """
 
 import asyncio
@@ -16,8 +16,8 @@ from kube.cri.relay import Relay
 from kube.cri.stream_client import PORTS, Dial, Streams, forward, upgraded
 
 REFUSAL_SECONDS: Final = 0.1
-"""A kubelet says when it can't connect to a port, but not when it can. So the first connection to a port
-waits this long for a refusal.
+"""A kubelet reports a failed port connection but not a successful one, so the first connection to a port
+waits this long for an error.
 """
 _CACHE_SIZE: Final = 1024
 
@@ -28,13 +28,13 @@ class RemotePorts:
         self._find = find
         self._dial = dial
         self._relay = Relay(self._connect)
-        # A client whose tunnel fails sees the reason, or the end of its connection.
+        # Tunnel errors are not logged, because the client sees either the error or a closed connection.
         self._tunnels = TaskOwner("tunnels to pods", on_error=lambda *_: None)
         self._open: LruCache[tuple[str, int], None] = LruCache(_CACHE_SIZE)
 
     async def address(self, node: str, namespace: str, pod: str, port: int) -> tuple[str, int]:
-        """A local address that tunnels to the port for some seconds. Raises ApiError, and RuntimeServiceError if
-        the port is closed.
+        """Returns a local address that tunnels to the port for a few seconds. Raises ApiError, or
+        RuntimeServiceError if the port is closed.
         """
         return await self._relay.address(f"{node}/{namespace}/{pod}", port)
 
@@ -43,7 +43,7 @@ class RemotePorts:
         await self._tunnels.aclose()
 
     async def _connect(self, target: str, port: int) -> Streams:
-        """``target``: node, namespace and name of the pod. Raises ApiError, RuntimeServiceError."""
+        """``target`` is "node/namespace/pod". Raises ApiError or RuntimeServiceError."""
         node, pod = target.split("/", 1)
         url = await self._find(node)
         near, far = socketpair()

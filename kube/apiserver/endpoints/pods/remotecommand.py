@@ -1,4 +1,5 @@
-"""``exec`` and ``attach`` on the client's side: Kubernetes' remote command protocols over WebSocket and SPDY.
+"""Serves ``exec`` and ``attach`` to clients, using the Kubernetes remote command protocols over WebSocket and
+SPDY.
 
 Source of the semantics: k8s.io/cri-streaming/pkg/streaming/remotecommand and, for ``v5.channel.k8s.io``,
 k8s.io/apiserver/pkg/util/proxy.
@@ -30,15 +31,15 @@ WEBSOCKET_PROTOCOLS: Final = (
 )
 SPDY_PROTOCOLS: Final = ("v4.channel.k8s.io", "v3.channel.k8s.io", "v2.channel.k8s.io", "channel.k8s.io")
 CHANNELS: Final = ("stdin", "stdout", "stderr", "error", "resize")
-"""The channels of a WebSocket in the order of their numbers, and the types of SPDY's streams."""
+"""The channel names. The index is the WebSocket channel number, and the name is the SPDY stream type."""
 CREATION_SECONDS: Final = 30.0
-"""The time in which a SPDY client has to open its streams."""
+"""The timeout for a SPDY client to open its streams."""
 
 Command = PodExecOptions | PodAttachOptions
 
 
 class RemoteTerminal:
-    """The client as the container sees it. Implements ``kube.cri.streaming.Terminal``."""
+    """Implements ``kube.cri.streaming.Terminal`` on top of a remote client's channels."""
 
     def __init__(self, channels: Mapping[str, Channel], *, is_tty: bool) -> None:
         self.is_tty = is_tty
@@ -65,9 +66,9 @@ class RemoteTerminal:
 
 
 class RemoteCommand:
-    """One command, from the upgrade to the status that the client gets at its end.
+    """One exec or attach session, from the protocol upgrade to the final exit status.
 
-    ``protocol`` is the one that was agreed on, or "".
+    ``protocol`` is the negotiated subprotocol, or "".
     """
 
     def __init__(self, run: Run, options: Command, protocol: str) -> None:
@@ -128,7 +129,7 @@ class RemoteCommand:
             code = await self._run(RemoteTerminal(channels, is_tty=self._options.tty))
         except ConnectionError:
             raise
-        except Exception as error:  # noqa: BLE001  # the client gets it
+        except Exception as error:  # noqa: BLE001  # reported to the client
             why = f"error executing command in container: {error}"
             status = _failure(f"Internal error occurred: {why}", "InternalError", code=500)
         else:

@@ -1,5 +1,5 @@
-"""Answers requests for the logs, commands and ports of a pod. The API server does so for the kubelets of its own
-process, and the server of a kubelet in another process for all of its clients.
+"""Serves pod log, exec, attach and port-forward streams. Used by the API server for in-process kubelets, and
+by the HTTP server of a standalone kubelet.
 """
 
 from base64 import b64encode
@@ -33,7 +33,7 @@ def log(request: HttpRequest, pieces: AsyncGenerator[bytes, None]) -> Answer:
 
 
 def command(request: HttpRequest, options: "remotecommand.Command", open_: Callable[[], Run]) -> Answer:
-    """For exec and attach. ``open_`` raises LookupError if the container does not run."""
+    """Serves exec or attach. ``open_`` raises LookupError if the container is not running."""
     if not (options.stdin or options.stdout or options.stderr):
         return text(400, "you must specify at least 1 of stdin, stdout, stderr")
     try:
@@ -47,7 +47,7 @@ def command(request: HttpRequest, options: "remotecommand.Command", open_: Calla
 
 
 def port_forward(request: HttpRequest, ports: Sequence[int], connect: Connect, pod: str) -> Answer:
-    """``ports`` are those of the query, which only WebSockets without SPDY need."""
+    """Serves port-forward. ``ports`` come from the query and are only needed for WebSockets without SPDY."""
     protocol = agreed_protocol(request, portforward.WEBSOCKET_PROTOCOLS, portforward.SPDY_PROTOCOLS)
     if isinstance(protocol, HttpResponse):
         return protocol
@@ -63,7 +63,7 @@ async def _send_log(
     request: HttpRequest,
     answer: HttpUpgrade,
 ) -> None:
-    """Send an empty message, and then each piece as one."""
+    """Sends an empty WebSocket message, then one message per log chunk."""
     from kube.apiserver.http.websocket import accept  # noqa: PLC0415  # aiohttp takes 0.1 s to import
 
     async def serve(socket: "web.WebSocketResponse") -> None:
@@ -86,9 +86,11 @@ async def _send_log(
 def agreed_protocol(
     request: HttpRequest, websocket: Sequence[str], spdy: Sequence[str]
 ) -> str | HttpResponse:
-    """The first protocol in the client's list that the server knows. If it knows no protocol of the list, the refusal.
+    """Returns the first subprotocol offered by the client that the server supports, or an error response if
+    there is no match.
 
-    A WebSocket may have no protocol (""). Raises ApiError 400 for a request without a valid upgrade.
+    Returns "" for a WebSocket that offers no subprotocol. Raises ApiError 400 if the request is not a valid
+    upgrade.
     """
     if not request.upgrade:
         raise bad_request("Upgrade request required")

@@ -1,4 +1,4 @@
-"""The access reviews: resources that are only created, and answer with the authorizer's verdict.
+"""Access reviews: create-only resources that return the authorizer's decision.
 
 Source of the semantics: k8s.io/api/authorization/v1, and the validation and REST objects of upstream's
 authorization registry.
@@ -24,14 +24,18 @@ from kube.apiserver.registry.rest import Action, ObjectResult
 
 GROUP: Final = "authorization.k8s.io"
 MAX_GROUPS: Final = 10_000
-"""Upstream has no limit. Each group is looked up, and far more would block other requests."""
+"""The maximum number of groups in a review. Upstream has no limit, but each group is looked up, and a huge
+list would block other requests.
+"""
 
 Offload = Callable[..., Awaitable[Any]]
-"""``kube.base.offload.offload``, which the registry can't import because it needs an event loop."""
+"""The type of ``kube.base.offload.offload``. It is injected because the registry may not import modules that
+need an event loop.
+"""
 
 
 class SubjectAccessReviews(Action):
-    """Whether a user may do something."""
+    """Serves SubjectAccessReviews, which check whether a user may perform an action."""
 
     def __init__(self, authorizer: Authorizer, offload: Offload) -> None:
         self._authorizer = authorizer
@@ -57,7 +61,7 @@ class SubjectAccessReviews(Action):
 
 
 class LocalSubjectAccessReviews(SubjectAccessReviews):
-    """Whether a user may do something in one namespace."""
+    """Serves LocalSubjectAccessReviews, which check a user's access within one namespace."""
 
     async def checked(self, ctx: Context, obj: v1.LocalSubjectAccessReview) -> v1.LocalSubjectAccessReview:
         await self._offload(_check, _validate_local, obj)
@@ -68,7 +72,7 @@ class LocalSubjectAccessReviews(SubjectAccessReviews):
 
 
 class SelfSubjectAccessReviews(SubjectAccessReviews):
-    """Whether the caller may do something."""
+    """Serves SelfSubjectAccessReviews, which check the caller's own access."""
 
     async def checked(self, _: Context, obj: v1.SelfSubjectAccessReview) -> v1.SelfSubjectAccessReview:
         await self._offload(_check, _validate_own, obj)
@@ -79,8 +83,8 @@ class SelfSubjectAccessReviews(SubjectAccessReviews):
 
 
 class SelfSubjectRulesReviews(Action):
-    """Everything that the caller may do in a namespace. ``gap`` returns the reason why rules of a user are missing,
-    or an empty text.
+    """Lists the caller's permissions in a namespace. ``gap`` returns why the list may be incomplete for a
+    user, or "".
     """
 
     def __init__(self, rules: Policy, gap: Callable[[UserInfo], str]) -> None:
@@ -112,7 +116,7 @@ class SelfSubjectRulesReviews(Action):
 def access_reviews(
     authorizer: Authorizer, rules: Policy, gap: Callable[[UserInfo], str] = lambda _: "", *, offload: Offload
 ) -> dict[tuple[str, str], Any]:
-    """The REST objects of the group `authorization.k8s.io`, by group and plural."""
+    """Returns the REST handlers of `authorization.k8s.io`, keyed by group and resource."""
     return {
         (GROUP, "subjectaccessreviews"): SubjectAccessReviews(authorizer, offload),
         (GROUP, "localsubjectaccessreviews"): LocalSubjectAccessReviews(authorizer, offload),
@@ -133,7 +137,7 @@ def _own_spec(obj: v1.SelfSubjectAccessReview) -> v1.SubjectAccessReviewSpec:
 
 
 def _attributes(user: UserInfo, spec: v1.SubjectAccessReviewSpec) -> tuple[Attributes, str]:
-    """The request that a review asks about, and a message about parts that are ignored."""
+    """Returns the authorization attributes described by a review, and a message about any ignored parts."""
     asked = spec.resource_attributes
     if asked is not None:
         return _resource_attributes(user, asked)
@@ -163,7 +167,7 @@ def _resource_attributes(user: UserInfo, asked: v1.ResourceAttributes) -> tuple[
 def _check(validate: Callable[[Any, Field], None], obj: Any) -> None:
     """Raises ApiError (422)."""
     if errors := errors_of(validate, obj):
-        raise invalid_object(f".{GROUP}", "", errors)  # upstream's objects have lost their kind here
+        raise invalid_object(f".{GROUP}", "", errors)  # upstream's error has an empty kind here
 
 
 def _validate_review(obj: v1.SubjectAccessReview, field: Field) -> None:
@@ -207,5 +211,5 @@ def _validate_spec(spec: v1.SubjectAccessReviewSpec, field: Field, *, has_subjec
 
 
 def _printed(path: v1.NonResourceAttributes) -> dict[str, str]:
-    """As Go prints a struct without JSON names."""
+    """Returns the attributes as Go prints them, with field names instead of JSON names."""
     return {"Path": path.path, "Verb": path.verb}

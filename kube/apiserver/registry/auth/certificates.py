@@ -1,5 +1,6 @@
 # ruff: noqa: ARG002  # hooks share signatures, whether or not they read every argument
-"""Certificate signing requests. The server fills in their author, and approvers decide through ``approval``.
+"""Strategies for CertificateSigningRequests. The server records the requester, and approvers use the
+``approval`` subresource.
 
 Source of the semantics: pkg/registry/certificates/certificates/strategy.go.
 """
@@ -36,7 +37,9 @@ class CertificateStrategy(Strategy):
 
 
 class CertificateStatusStrategy(StatusStrategy):
-    """Signers write the status, except for the decisions. Validation refuses an update that adds or removes one."""
+    """Lets signers update the status, except the Approved and Denied conditions. Validation rejects adding or
+    removing those.
+    """
 
     def prepare_for_update(
         self, ctx: Context, new: CertificateSigningRequest, old: CertificateSigningRequest
@@ -49,7 +52,7 @@ class CertificateStatusStrategy(StatusStrategy):
 
 
 class CertificateApprovalStrategy(StatusStrategy):
-    """Approvers write only the conditions, through ``approval``."""
+    """Lets approvers update only the conditions, through the ``approval`` subresource."""
 
     subresource: ClassVar[str] = "approval"
 
@@ -61,7 +64,9 @@ class CertificateApprovalStrategy(StatusStrategy):
 
 
 def _with_stored(new: Conditions, old: Conditions, kind: str) -> Conditions:
-    """The new conditions, in which those of a type are as they are stored, if there are as many."""
+    """Restores the stored conditions of type `kind`, unless their number has changed, which validation
+    rejects.
+    """
     stored = [each for each in old if each.type == kind]
     if sum(each.type == kind for each in new) != len(stored):
         return new

@@ -1,4 +1,5 @@
-"""Users can grant only rights that they have. This is checked before a role or binding is written.
+"""Prevents privilege escalation: before a role or binding is written, checks that the user holds every
+permission it grants.
 
 Source of the semantics: pkg/registry/rbac (escalation_check.go, the policybased storages),
 k8s.io/component-helpers auth/rbac/validation; the page "Using RBAC Authorization" (privilege escalation
@@ -34,14 +35,18 @@ AnyBinding = RoleBinding | ClusterRoleBinding
 
 
 class EscalationGuard:
-    """``rules`` has the rights of users. ``authorizer`` decides about the verbs ``escalate`` and ``bind``."""
+    """Checks RBAC writes for escalation. ``rules`` provides users' permissions, and ``authorizer`` checks the
+    ``escalate`` and ``bind`` verbs.
+    """
 
     def __init__(self, authorizer: Authorizer, rules: Policy) -> None:
         self._authorizer = authorizer
         self._rules = rules
 
     async def confirm(self, ctx: Context, obj: AnyRole | AnyBinding, roles: Mapping[str, Store]) -> None:
-        """Raises ApiError: 403 for rights that the user does not have, 404 for a role that does not exist."""
+        """Raises ApiError 403 if the user lacks a permission being granted, or 404 if the referenced role
+        does not exist.
+        """
         if MASTERS in ctx.user.groups:
             return
         if isinstance(obj, Role | ClusterRole):
@@ -70,7 +75,8 @@ class EscalationGuard:
         except ApiError as error:
             if error.code != 404:
                 raise
-            raise not_found(GroupResource(GROUP, ctx.resource.plural), name) from None  # as upstream names it
+            # Upstream names the binding's resource here.
+            raise not_found(GroupResource(GROUP, ctx.resource.plural), name) from None
         self._confirm(ctx, binding.metadata.name, role.rules)
 
     async def _may(self, ctx: Context, verb: str, plural: str, name: str) -> bool:
@@ -110,11 +116,11 @@ class EscalationGuard:
         return forbidden(GroupResource(GROUP, ctx.resource.plural), name, why)
 
 
-# rules
+# -- rule comparison
 
 
 def uncovered(owned: Sequence[PolicyRule], wanted: Iterable[PolicyRule]) -> list[PolicyRule]:
-    """The smallest parts of the wanted rules that no owned rule contains."""
+    """Splits the wanted rules into single permissions, and returns those that no owned rule covers."""
     return [
         piece for rule in wanted for piece in _pieces(rule) if not any(_covers(each, piece) for each in owned)
     ]
@@ -162,7 +168,7 @@ def _path_covers(url: str, wanted: str) -> bool:
 
 
 def compacted(pieces: Iterable[PolicyRule]) -> list[PolicyRule]:
-    """The rules, joined where they differ only in their verbs."""
+    """Merges rules that differ only in their verbs."""
     found: dict[tuple[tuple[str, ...], ...], PolicyRule] = {}
     for piece in pieces:
         key = (piece.api_groups, piece.resources, piece.resource_names, piece.non_resource_urls)
@@ -172,7 +178,9 @@ def compacted(pieces: Iterable[PolicyRule]) -> list[PolicyRule]:
 
 
 def compact(rule: PolicyRule) -> str:
-    """A rule in one line: ``{APIGroups:["apps"], Resources:["deployments"], Verbs:["get" "list"]}``."""
+    """Formats a rule on one line: ``{APIGroups:["apps"], Resources:["deployments"], Verbs:["get"
+    "list"]}``.
+    """
     fields = (
         ("APIGroups", rule.api_groups),
         ("Resources", rule.resources),
@@ -184,7 +192,9 @@ def compact(rule: PolicyRule) -> str:
 
 
 class GuardedStrategy(Strategy):
-    """For roles and bindings. ``roles`` has the stores of the kinds that a binding can refer to."""
+    """The strategy for roles and bindings, which checks for escalation. ``roles`` maps Role and ClusterRole
+    to their stores.
+    """
 
     def __init__(self, resource: Resource, guard: EscalationGuard, roles: Mapping[str, Store]) -> None:
         super().__init__(resource)

@@ -1,4 +1,4 @@
-"""Reviews of identity: the user of a token, and the caller.
+"""TokenReviews and SelfSubjectReviews, which identify the user of a token or the caller.
 
 Source of the semantics: k8s.io/api/authentication/v1, and the REST objects of upstream's authentication
 registry.
@@ -19,11 +19,15 @@ from kube.apiserver.registry.rest import Action, ObjectResult
 
 GROUP: Final = "authentication.k8s.io"
 MAX_TOKEN: Final = 100_000
-"""In bytes. Upstream has no limit. Real tokens are sent in the head of a request, and take a few kilobytes."""
+"""The maximum token size in bytes. Upstream has no limit, but real tokens are a few kilobytes and must fit in
+a request header.
+"""
 
 
 class TokenReviews(Action):
-    """Answers with the user of a token. An unknown token is no error: the answer's ``authenticated`` is then false."""
+    """Serves TokenReviews. An unknown token is not an error; the response has ``authenticated`` set to
+    false.
+    """
 
     def __init__(self, tokens: BearerAuthenticator) -> None:
         self._tokens = tokens
@@ -53,7 +57,7 @@ class TokenReviews(Action):
 
 
 class SelfSubjectReviews(Action):
-    """The caller, as the server sees it."""
+    """Serves SelfSubjectReviews, which return the caller's user info."""
 
     async def create(self, ctx: Context, _: v1.SelfSubjectReview) -> ObjectResult:
         meta = ObjectMeta(creation_timestamp=from_seconds(ctx.now))
@@ -62,7 +66,7 @@ class SelfSubjectReviews(Action):
 
 
 def identity_reviews(tokens: BearerAuthenticator) -> dict[tuple[str, str], Any]:
-    """The REST objects of the group `authentication.k8s.io`, by group and plural."""
+    """Returns the REST handlers of `authentication.k8s.io`, keyed by group and resource."""
     return {
         (GROUP, "tokenreviews"): TokenReviews(tokens),
         (GROUP, "selfsubjectreviews"): SelfSubjectReviews(),

@@ -1,4 +1,4 @@
-"""The selectors of access reviews: their validation, and their conversion to those of requests.
+"""Validates the selectors in access reviews and converts them to selector strings.
 
 Source of the semantics: pkg/apis/authorization/validation, pkg/registry/authorization/util.
 """
@@ -21,7 +21,7 @@ AnySelector = FieldSelectorAttributes | LabelSelectorAttributes
 AnyRequirement = FieldSelectorRequirement | LabelSelectorRequirement
 
 _WORK: Final = 50
-"""The units of `kube.base.cost` that a value takes."""
+"""The cost of processing one selector value, in `kube.base.cost` units."""
 
 _OPERATORS: Final = {
     "In": labels.IN,
@@ -56,8 +56,8 @@ def _validate(selector: AnySelector, field: Field) -> None:
 
 
 def selectors(asked: ResourceAttributes) -> tuple[str, str, str]:
-    """The field selector and the label selector of the request that a review asks about, as texts, and a message about
-    the parts that are ignored. Requirements narrow a request, so without some of them the question is only broader.
+    """Returns a review's field selector and label selector as strings, and a message about any ignored parts.
+    Ignoring a requirement is safe, because it only broadens the access being checked.
     """
     of_fields, first = _text("fieldSelector", asked.field_selector, fields.parse, _fields)
     of_labels, second = _text("labelSelector", asked.label_selector, labels.parse, _labels)
@@ -70,7 +70,7 @@ def _text(
     parse: Callable[[str], object],
     read: Callable[[Sequence[AnyRequirement]], tuple[str, bool]],
 ) -> tuple[str, str]:
-    """The selector, and a message if parts of it are ignored."""
+    """Returns the selector as a string, and a message if any part of it was ignored."""
     text, is_whole = "", True
     if selector is not None:
         spend(
@@ -89,7 +89,9 @@ def _text(
 
 
 def _fields(requirements: Sequence[AnyRequirement]) -> tuple[str, bool]:
-    """Field selectors compare with one value."""
+    """Returns the field selector string and whether it is complete. Only single-value In and NotIn
+    requirements are supported.
+    """
     known = tuple(
         fields.FieldRequirement(each.key, each.operator == "In", each.values[0])
         for each in requirements

@@ -1,4 +1,4 @@
-"""``serviceaccounts/token``: issues tokens for an account, on request bound to a pod, node or secret.
+"""The ``serviceaccounts/token`` subresource: issues tokens, optionally bound to a pod, node or Secret.
 
 Source of the semantics: pkg/registry/core/serviceaccount/storage/token.go; the TokenRequest API.
 """
@@ -25,20 +25,24 @@ from kube.apiserver.registry.store import Store
 
 KIND: Final = "TokenRequest.authentication.k8s.io"
 EXTENDED_SECONDS: Final = 365 * 86400
-"""Tokens that admission adds to pods are valid for so long, for clients that never read the renewed ones."""
+"""The extended lifetime of the tokens that admission mounts into pods, for clients that never reload their
+token.
+"""
 
 _BOUND: Final = {"Pod": "pods", "Node": "nodes", "Secret": "secrets"}
 
 
 class TokenRest(Action):
-    """``store_of`` finds a store of the server by group and plural."""
+    """Serves TokenRequests. ``store_of`` looks up a registry store by group and resource."""
 
     def __init__(self, issuer: TokenIssuer, store_of: Callable[[str, str], Store]) -> None:
         self._issuer = issuer
         self._store_of = store_of
 
     async def checked(self, ctx: Context, request: TokenRequest) -> TokenRequest:
-        """The request with the identity of its account. Raises ApiError: 404 if that is missing, 409 for another uid."""
+        """Validates the request and fills in its service account's identity. Raises ApiError 404 if the
+        account is missing, or 409 on a UID mismatch.
+        """
         meta, name = request.metadata, ctx.name
         if meta.name not in ("", name):
             why = "must match the service account name if specified"
@@ -59,7 +63,7 @@ class TokenRest(Action):
         return replace(request, metadata=meta, spec=spec, status=TokenRequestStatus())
 
     async def create(self, ctx: Context, request: TokenRequest) -> ObjectResult:
-        """Raises ApiError: 404 for a missing bound object, 409 if its uid is another one."""
+        """Issues the token. Raises ApiError 404 if the bound object is missing, or 409 on a UID mismatch."""
         spec, longest = request.spec, self._issuer.max_seconds
         audiences, seconds = spec.audiences, spec.expiration_seconds or 0
         binding = await self._binding(ctx, Reference.to(request.metadata), spec.bound_object_ref)
@@ -77,7 +81,7 @@ class TokenRest(Action):
         return ObjectResult(replace(request, status=status), created=True)
 
     async def _get(self, ctx: Context, plural: str, name: str) -> Any:
-        """An object of the core group. Raises ApiError (404)."""
+        """Fetches an object of the core API group. Raises ApiError (404)."""
         store = self._store_of("", plural)
         namespace = ctx.namespace if store.resource.namespaced else ""
         inner = replace(ctx, resource=store.resource, subresource="", namespace=namespace, name=name)
@@ -114,7 +118,7 @@ class TokenRest(Action):
         return replace(binding, **bound)
 
     async def _node(self, ctx: Context, name: str) -> Reference | None:
-        """The node of a pod. Only its name is known if its object is gone."""
+        """Returns a reference to a pod's node. It has no UID if the Node has been deleted."""
         if not name:
             return None
         try:
@@ -126,5 +130,5 @@ class TokenRest(Action):
 
 
 def _conflict(group: str, kind: str, name: str, why: str) -> ApiError:
-    """Upstream names the kind where other errors name the resource."""
+    """Builds a conflict error that names the kind instead of the resource, as upstream does for tokens."""
     return conflict(GroupResource(group, kind), name, why)

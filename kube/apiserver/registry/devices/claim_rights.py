@@ -1,7 +1,7 @@
-"""The rights that a change of a ResourceClaim's status needs besides ``resourceclaims/status``.
+"""Checks the permissions that a ResourceClaim status update needs in addition to ``resourceclaims/status``.
 
-The allocation needs ``resourceclaims/binding``, and the status of a driver's devices ``resourceclaims/driver`` with the
-driver's name. Source of the semantics: pkg/registry/resource (utils.go).
+Changing the allocation requires ``resourceclaims/binding``. Changing a driver's device status requires
+``resourceclaims/driver`` for that driver's name. Source of the semantics: pkg/registry/resource (utils.go).
 """
 
 from collections.abc import Sequence
@@ -25,7 +25,7 @@ _ON_ANY_NODE: Final = "arbitrary-node:"
 async def check_rights(
     ctx: Context, authorizer: Authorizer, new: ResourceClaimStatus, old: ResourceClaimStatus, field: Field
 ) -> None:
-    """Reports the rights that the user lacks. ``field`` is that of the status."""
+    """Adds an error to ``field``, the path of the status, for each permission that the user lacks."""
     asked = Attributes(
         user=ctx.user,
         verb=ctx.verb,
@@ -58,7 +58,9 @@ async def check_rights(
 
 
 async def _refusal(authorizer: Authorizer, asked: Attributes, verbs: Sequence[str]) -> str:
-    """Why the user has none of the verbs, in terms of the first one. It is empty if the user has one of them."""
+    """Returns "" if the user is authorized for any of the verbs, otherwise the denial message for the first
+    verb.
+    """
     refusals: list[str] = []
     for verb in verbs:
         asked = replace(asked, verb=verb)
@@ -81,14 +83,16 @@ def changed_drivers(new: Sequence[AllocatedDeviceStatus], old: Sequence[Allocate
 
 
 def _is_on_node_of(ctx: Context, allocation: AllocationResult) -> bool:
-    """Whether the user is a service account whose pod runs on the only node that has the devices."""
+    """Returns whether the user is a service account whose pod runs on the single node that the allocation
+    selects.
+    """
     node = _only_node(allocation.node_selector)
     is_account = ctx.user.username.startswith(SERVICE_ACCOUNT_PREFIX)
     return bool(node) and is_account and tuple(ctx.user.extra.get(NODE_NAME, ())) == (node,)
 
 
 def _only_node(selector: NodeSelector | None) -> str:
-    """The name of the node that a selector names; empty if it selects in another way."""
+    """Returns the node name if the selector selects exactly one node by name, otherwise ""."""
     if selector is None or len(selector.node_selector_terms) != 1:
         return ""
     term = selector.node_selector_terms[0]

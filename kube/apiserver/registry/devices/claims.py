@@ -1,4 +1,5 @@
-"""ResourceClaims and their templates, and taints of devices. Administrative access needs a label of the namespace.
+"""Strategies for ResourceClaims, their templates and device taints. Admin access requires a label on the
+namespace.
 
 Source of the semantics: pkg/registry/resource (utils.go); KEP-5018.
 """
@@ -30,7 +31,7 @@ _WHY: Final = f"admin access to devices requires the `{ADMIN_ACCESS}: true` labe
 
 
 class DeviceClaimStrategy(Strategy):
-    """For claims and templates."""
+    """The strategy for ResourceClaims and ResourceClaimTemplates."""
 
     def __init__(self, resource: Resource, namespaces: Store, authorizer: Authorizer) -> None:
         super().__init__(resource)
@@ -47,7 +48,9 @@ class DeviceClaimStrategy(Strategy):
         return new
 
     async def confirm(self, ctx: Context, obj: Any, field: Field, wanted: Iterable[bool | None]) -> None:
-        """``wanted`` has for each item of ``field`` whether it asks for such access. Raises ApiError (422)."""
+        """Raises ApiError (422) if admin access is requested in a namespace that does not allow it.
+        ``wanted`` holds the adminAccess flag of each item in ``field``.
+        """
         at = next((index for index, is_wanted in enumerate(wanted) if is_wanted), None)
         if at is None:
             return
@@ -77,7 +80,9 @@ class DeviceClaimStatusStrategy(StatusStrategy):
 
 
 class TaintedDevicesStrategy(Strategy):
-    """For ResourceSlices and DeviceTaintRules. A taint without a time begins now."""
+    """The strategy for ResourceSlices and DeviceTaintRules. A taint's `timeAdded` defaults to the current
+    time.
+    """
 
     def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
         return super().prepare_for_create(ctx, _dated(obj, ctx.now))
@@ -88,7 +93,9 @@ class TaintedDevicesStrategy(Strategy):
 
 class DeviceTaintRuleStrategy(TaintedDevicesStrategy):
     def prepare_for_update(self, ctx: Context, new: DeviceTaintRule, old: DeviceTaintRule) -> DeviceTaintRule:
-        """The time of a taint says when its effect began, because tolerations count from it."""
+        """Resets the taint's `timeAdded` when its effect changes, because toleration periods are measured
+        from it.
+        """
         taint, before = new.spec.taint, old.spec.taint
         if taint.effect != before.effect and taint.time_added == before.time_added:
             new = replace(new, spec=replace(new.spec, taint=replace(taint, time_added=None)))

@@ -16,7 +16,9 @@ from kube.apiserver.registry.context import Context
 
 
 def with_app_armor_fields(ctx: Context, pod: Pod, spec: PodSpec) -> PodSpec:
-    """``spec`` with the profiles of the pod's annotations. Warns of annotations without a matching field."""
+    """Returns ``spec`` with AppArmor fields set from the pod's annotations. Warns about annotations that have
+    no matching field.
+    """
     if not has_container_annotations(pod.metadata.annotations):
         return spec
     if spec.os is not None and spec.os.name == "windows":

@@ -30,13 +30,13 @@ _BOUND: Final = StatusResult(Status(status="Success", code=201), created=True)
 
 
 class BindingRest(Action):
-    """The binding has the name of its pod."""
+    """Serves pod bindings. A Binding has the same name as its pod."""
 
     def __init__(self, pods: Store) -> None:
         self._pods = pods
 
     async def checked(self, ctx: Context, binding: Binding) -> Binding:
-        """Raises ApiError: 500, as upstream, for an invalid binding."""
+        """Validates the Binding. As upstream, an invalid Binding raises ApiError 500."""
         if ctx.name not in ("", binding.metadata.name):
             raise bad_request("name in URL does not match name in Binding object")
         field = Field()
@@ -46,7 +46,9 @@ class BindingRest(Action):
         return binding
 
     async def create(self, ctx: Context, binding: Binding) -> StatusResult:
-        """Raises ApiError (409) for a pod that is assigned already, gated or being deleted."""
+        """Assigns the pod to its node. Raises ApiError (409) if it is already assigned, has scheduling gates
+        or is being deleted.
+        """
         clears = "ClearingNominatedNodeNameAfterBinding" in ctx.features
         bound, preconditions = partial(_bound, binding, ctx.now, clears), _preconditions(binding.metadata)
         await self._pods.rewrite(ctx, ctx.namespace, binding.metadata.name, bound, preconditions)
@@ -85,6 +87,6 @@ def _bound(binding: Binding, now: float, clears_nomination: bool, pod: Pod) -> P
 
 @once_for_equals
 def _scheduled(status: PodStatus, now: Time) -> PodStatus:
-    """The status of a bound pod. Memoized, so that pods that are bound in the same second share one object."""
+    """Returns the status of a bound pod. Memoized, so that pods bound in the same second share one object."""
     status = with_condition(status, _SCHEDULED, now)
     return replace(status, nominated_node_name="") if status.nominated_node_name else status

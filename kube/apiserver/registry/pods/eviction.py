@@ -1,4 +1,4 @@
-"""``pods/eviction``: a deletion that respects the pod's disruption budget.
+"""``pods/eviction``: deletes a pod if its PodDisruptionBudget allows it.
 
 Source of the semantics: pkg/registry/core/pod/storage/eviction.go; KEP-85 (disruption budgets), KEP-3329 (the
 DisruptionTarget condition), KEP-3017 (unhealthy pods); the page "API-initiated Eviction".
@@ -24,7 +24,9 @@ from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.interface import ListOptions, Selection
 
 MAX_DISRUPTED_PODS: Final = 2000
-"""The most evictions that a budget grants before its controller has counted them."""
+"""The maximum number of evictions that a PodDisruptionBudget can grant before its controller confirms
+them.
+"""
 CONFLICT_ATTEMPTS: Final = 20
 
 _EVICTED: Final = StatusResult(meta_v1.Status(status="Success", code=201), created=True)
@@ -56,7 +58,9 @@ class EvictionRest(Action):
         return eviction.delete_options is not None and bool(eviction.delete_options.dry_run)
 
     async def create(self, ctx: Context, eviction: Eviction) -> StatusResult:
-        """Raises ApiError: 429 while the budget does not allow it, 500 for a pod with several budgets."""
+        """Evicts the pod. Raises ApiError 429 if its PodDisruptionBudget forbids that, or 500 if several
+        budgets select it.
+        """
         options = eviction.delete_options or meta_v1.DeleteOptions()
         if ctx.dry_run:
             options = replace(options, dry_run=("All",))
@@ -94,7 +98,9 @@ class EvictionRest(Action):
             raise
 
     async def _budget_of(self, pod: Pod) -> PodDisruptionBudget | None:
-        """The budget that selects the pod. Raises ApiError (500) if there are several."""
+        """Returns the PodDisruptionBudget that selects the pod, if any. Raises ApiError (500) if there are
+        several.
+        """
         meta = pod.metadata
         listed = await self._budgets.storage.get_list(
             ListOptions(selection=Selection(namespace=meta.namespace))
@@ -105,7 +111,7 @@ class EvictionRest(Action):
         return found[0] if found else None
 
     async def _decrement(self, ctx: Context, budget: PodDisruptionBudget, pod: str) -> None:
-        """Use one of the disruptions that the budget allows, and record the pod for the budget's controller."""
+        """Uses up one allowed disruption and records the pod in the PodDisruptionBudget's `disruptedPods`."""
 
         def decremented(held: PodDisruptionBudget) -> PodDisruptionBudget:
             _check(held)
@@ -115,7 +121,7 @@ class EvictionRest(Action):
         await self._budgets.rewrite(ctx, meta.namespace, meta.name, decremented)
 
     async def _delete(self, ctx: Context, pod: Pod, options: meta_v1.DeleteOptions) -> None:
-        """Mark the pod as the target of a disruption, then delete it as it was marked."""
+        """Adds the DisruptionTarget condition to the pod, then deletes it."""
         if not ctx.dry_run and pod.metadata.deletion_timestamp is None:
             options = await self._mark(ctx, pod, options)
         await self._pods.delete(ctx, options)
@@ -123,7 +129,7 @@ class EvictionRest(Action):
     async def _mark(self, ctx: Context, pod: Pod, options: meta_v1.DeleteOptions) -> meta_v1.DeleteOptions:
         asked = options.preconditions
         if asked is not None and asked.uid is not None and asked.uid != pod.metadata.uid:
-            return options  # the deletion will refuse them
+            return options  # the deletion will fail on the UID precondition
         wanted = _version_of(options)
 
         def marked(old: Pod) -> Pod:
@@ -143,7 +149,7 @@ def _version_of(options: meta_v1.DeleteOptions) -> str | None:
 
 
 def _pinned(options: meta_v1.DeleteOptions, pod: Pod) -> meta_v1.DeleteOptions:
-    """Options that apply only to this version of the pod, unless the caller has named a version."""
+    """Adds the pod's current resourceVersion as a precondition, unless the caller has specified a version."""
     if _version_of(options) is not None:
         return options
     held = options.preconditions or meta_v1.Preconditions()
@@ -160,7 +166,9 @@ def _may_become_ready(pod: Pod) -> bool:
 
 
 def _may_go_unhealthy(pod: Pod, budget: PodDisruptionBudget) -> bool:
-    """Whether a pod that is not ready can be evicted without using the budget."""
+    """Returns whether the pod is not ready and can be evicted without counting against the
+    PodDisruptionBudget.
+    """
     if is_pod_ready(pod):
         return False
     if budget.spec.unhealthy_pod_eviction_policy == "AlwaysAllow":
@@ -195,7 +203,7 @@ def _still_processed(budget: PodDisruptionBudget) -> ApiError:
 
 
 def _check(budget: PodDisruptionBudget) -> None:
-    """Raises ApiError (429, 403) unless the budget has a disruption left."""
+    """Raises ApiError (429, 403) unless the PodDisruptionBudget allows another disruption."""
     name, status = budget.metadata.name, budget.status
     if status.observed_generation < budget.metadata.generation:
         raise _still_processed(budget)

@@ -1,4 +1,4 @@
-"""matchLabelKeys and mismatchLabelKeys of new pods, which are written into the selectors next to them.
+"""Merges a new pod's matchLabelKeys and mismatchLabelKeys into the corresponding label selectors.
 
 Source of the semantics: pkg/registry/core/pod/strategy.go; KEP-3633 (pod affinity), KEP-3243 (topology
 spread).
@@ -17,7 +17,9 @@ AffinityT = TypeVar("AffinityT", PodAffinity, PodAntiAffinity)
 
 
 def with_label_keys_merged(pod: Pod, *, in_constraints: bool = True) -> PodSpec:
-    """The spec of a pod, with selectors that require the values of the pod's own labels."""
+    """Returns the pod's spec with the values of its own labels merged into its affinity and topology spread
+    selectors.
+    """
     spec = pod.spec
     if spec.affinity is None and not spec.topology_spread_constraints:
         return spec
@@ -70,7 +72,7 @@ def _term(term: PodAffinityTerm, labels: Mapping[str, str]) -> PodAffinityTerm:
 def _merged(
     selector: LabelSelector | None, match: Iterable[str], mismatch: Iterable[str], labels: Mapping[str, str]
 ) -> LabelSelector | None:
-    """A missing selector stays missing, because it selects nothing."""
+    """Adds a requirement for each label key. A None selector is left as None, because it selects nothing."""
     if selector is None:
         return None
     more = [

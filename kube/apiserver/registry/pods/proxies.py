@@ -1,4 +1,5 @@
-"""``proxy`` of pods, services and nodes: finds the pod or node for a request, which the HTTP handler then forwards.
+"""The ``proxy`` subresource of pods, services and nodes. Resolves the target, to which the HTTP handler then
+forwards the request.
 
 Names may have a scheme and a port: ``web``, ``web:http``, ``https:web:443``. Source of the semantics: the functions
 ``ResourceLocation`` of pkg/registry/core/{pod,service,node}.
@@ -22,7 +23,9 @@ _SCHEMES: Final = ("", "http", "https")
 
 
 class ProxyTarget(msgspec.Struct, frozen=True):
-    """A port of a pod, or the kubelet of ``node``. ``host`` and ``port`` are its address in the cluster."""
+    """A proxy destination: a pod's port, or the kubelet of ``node``. ``host`` and ``port`` are its in-cluster
+    address.
+    """
 
     scheme: str = "http"
     host: str = ""
@@ -39,7 +42,7 @@ class _Name(NamedTuple):
 
 
 def split_name(text: str, kind: str) -> _Name:
-    """The parts of a name. Raises ApiError 400."""
+    """Splits `[scheme:]name[:port]` into its parts. Raises ApiError 400."""
     parts = text.split(":")
     if len(parts) < 3:
         parts = ["", *parts, ""][:3]
@@ -70,7 +73,7 @@ class ServiceProxyRest:
         self._pods = pods
 
     async def connect(self, ctx: Context, _options: object, _path: str) -> ProxyTarget:
-        """A ready pod behind the Service. Raises ApiError 503 if there is none."""
+        """Picks a random ready pod behind the Service. Raises ApiError 503 if there are no ready pods."""
         scheme, name, port = split_name(ctx.name, "service")
         of_service = replace(ctx, name=name)
         if port.isdecimal():
@@ -95,7 +98,9 @@ class ServiceProxyRest:
         raise service_unavailable(f"no endpoints available for service {quote(name)}")
 
     async def _is_pod(self, ctx: Context, name: str, ip: str) -> bool:
-        """Whether the address is really a pod's, because users can write any address into an EndpointSlice."""
+        """Returns whether the IP really belongs to the pod, since users can put any address in an
+        EndpointSlice.
+        """
         try:
             pod: Pod = (await self._pods.get(replace(ctx, name=name))).object
         except ApiError as error:
@@ -106,7 +111,7 @@ class ServiceProxyRest:
 
 
 def _endpoints(slices: Iterable[EndpointSlice], service: str, port: str) -> Iterator[tuple[Endpoint, int]]:
-    """The ready endpoints that serve a port of the Service, with its number there."""
+    """Yields each ready endpoint for the named Service port, with its target port number."""
     for each in slices:
         if each.metadata.labels.get("kubernetes.io/service-name") == service:
             number = next((one.port for one in each.ports if one.name == port), None)

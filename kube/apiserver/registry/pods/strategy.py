@@ -1,6 +1,6 @@
 # ruff: noqa: ARG002  # hooks share signatures, whether or not they read every argument
-"""Pods: fields that the server sets, graceful deletion, and updates of status, ephemeral containers and
-sizes.
+"""Pod strategies: server-set fields, graceful deletion, and the status, ephemeralcontainers and resize
+subresources.
 
 Source of the semantics: pkg/registry/core/pod/strategy.go; KEP-3521 (scheduling gates), KEP-277 (ephemeral
 containers), KEP-1287 (resize in place), KEP-5067 (generation).
@@ -37,14 +37,16 @@ _GATED: Final = PodCondition(
 
 class PodStrategy(Strategy):
     def __init__(self, resource: Resource, *, has_gangs: bool) -> None:
-        """``has_gangs``: PodGroups are served. If not, new pods lose their group, like any disabled field."""
+        """``has_gangs`` says whether PodGroups are served. If not, `schedulingGroup` is dropped from new
+        pods, like any disabled field.
+        """
         super().__init__(resource)
         self._has_gangs = has_gangs
 
     def prepare_for_create(self, ctx: Context, obj: Pod) -> Pod:
         if obj.spec.resources is not None:
             obj = replace(obj, spec=default_pod_level_resources(obj.spec))
-        qos = pod_qos(obj)  # the client's, if it has set one
+        qos = pod_qos(obj)  # uses the client's qosClass if it set one
         status = _NEW_STATUS.get(qos) or PodStatus(phase=PENDING, qos_class=qos)
         if obj.spec.scheduling_gates:
             status = with_condition(status, _GATED, from_seconds(ctx.now))
@@ -67,7 +69,7 @@ class PodStrategy(Strategy):
         return _counted(_with_valid_grace(new), old)
 
     def check_graceful_delete(self, ctx: Context, obj: Pod, options: DeleteOptions) -> int | None:
-        """A pod that has no node, or has ended, needs no grace period."""
+        """Returns the grace period, which is 0 for a pod that is unscheduled or has finished."""
         if not obj.spec.node_name or obj.status.phase in (FAILED, SUCCEEDED):
             return 0
         period = options.grace_period_seconds
@@ -79,7 +81,7 @@ class PodStrategy(Strategy):
 
 
 def _with_valid_grace(pod: Pod) -> Pod:
-    """A negative grace period becomes one second. Templates keep the negative value."""
+    """Replaces a pod's negative grace period with one second. Pod templates are not adjusted."""
     period = pod.spec.termination_grace_period_seconds
     if period is None or period >= 0:
         return pod
@@ -87,7 +89,7 @@ def _with_valid_grace(pod: Pod) -> Pod:
 
 
 def _counted(new: Pod, old: Pod) -> Pod:
-    """``new``, with a higher generation if its spec has changed."""
+    """Returns ``new``, with its generation incremented if its spec has changed."""
     if semantic_equal(new.spec, old.spec):
         return new
     counted: Pod = with_generation(new, old.metadata.generation + 1)
@@ -96,7 +98,9 @@ def _counted(new: Pod, old: Pod) -> Pod:
 
 class PodStatusStrategy(StatusStrategy):
     def prepare_for_update(self, ctx: Context, new: Pod, old: Pod) -> Pod:
-        """Keeps the owners, and the QoS class, observed generations and names of claims if the new status lacks them."""
+        """Keeps the old owner references. Also keeps the QoS class, observed generations and ResourceClaim
+        statuses if the new status omits them.
+        """
         meta = new.metadata
         if meta.owner_references != old.metadata.owner_references:
             meta = replace(meta, owner_references=old.metadata.owner_references)
@@ -138,14 +142,16 @@ def _with_kept_generations(
         before = known.get(condition.type)
         generation = before.pop(0) if before else 0
         if generation and not condition.observed_generation:
-            condition = replace(condition, observed_generation=generation)  # noqa: PLW2901  # the same condition, completed
+            condition = replace(condition, observed_generation=generation)  # noqa: PLW2901  # deliberately replaces the loop variable
             changed = True
         kept.append(condition)
     return tuple(kept) if changed else new
 
 
 def _own_metadata(new: ObjectMeta, old: ObjectMeta) -> ObjectMeta:
-    """The old metadata, except for what every update may set (upstream's ResetObjectMetaForStatus)."""
+    """Returns the old metadata, except for the fields that any update may set (upstream's
+    ResetObjectMetaForStatus).
+    """
     return replace(
         old,
         resource_version=new.resource_version,
@@ -167,7 +173,9 @@ class ResizeStrategy(StatusStrategy):
     subresource: ClassVar[str] = "resize"
 
     def prepare_for_update(self, ctx: Context, new: Pod, old: Pod) -> Pod:
-        """Drops other changes. Changes of the list of containers stay, and validation refuses them."""
+        """Keeps only resource changes. Changes to the container list are left in, so that validation rejects
+        them.
+        """
         spec = _resized(new.spec, old.spec)
         if spec is None:
             return _counted(new, old)

@@ -1,5 +1,5 @@
-"""``log``, ``exec``, ``attach`` and ``portforward``: finds the node and the container, where the HTTP handler then
-opens the stream.
+"""The ``log``, ``exec``, ``attach`` and ``portforward`` subresources. Resolves the node and container, to
+which the HTTP handler then opens a stream.
 
 Source of the semantics: pkg/registry/core/pod/strategy.go and pkg/registry/core/pod/rest.
 """
@@ -17,7 +17,9 @@ from kube.apiserver.registry.store import Store
 
 
 class PodStream(msgspec.Struct, frozen=True):
-    """``options`` is an object of the subresource's kind of options. ``container`` is "" for port-forward."""
+    """The resolved target of a pod stream. ``options`` is the subresource's options object. ``container`` is
+    "" for port-forward.
+    """
 
     node: str
     namespace: str
@@ -31,7 +33,7 @@ class LogRest:
         self._pods = pods
 
     async def connect(self, ctx: Context, options: PodLogOptions, _path: str) -> PodStream | None:
-        """None if the pod has no node yet, and so an empty log."""
+        """Returns None if the pod is not scheduled yet and therefore has no log."""
         if errors := _log_option_errors(options):
             raise invalid("PodLogOptions", ctx.name, errors)
         pod = (await self._pods.get(ctx)).object
@@ -58,7 +60,7 @@ class StreamRest:
 
 
 def valid_container(pod: Pod, container: str) -> str:
-    """The named container, or the only one if there is no name. Raises ApiError 400."""
+    """Validates the container name, defaulting to the pod's only container. Raises ApiError 400."""
     spec, name = pod.spec, pod.metadata.name
     names = [each.name for each in (*spec.init_containers, *spec.containers)]
     names += [each.name for each in spec.ephemeral_containers]
@@ -74,7 +76,7 @@ def valid_container(pod: Pod, container: str) -> str:
 
 
 def _log_option_errors(options: PodLogOptions) -> list[FieldError]:
-    """``ValidatePodLogOptions``."""
+    """Corresponds to upstream's ``ValidatePodLogOptions``."""
     errors: list[FieldError] = []
     if options.tail_lines is not None and options.tail_lines < 0:
         errors.append(

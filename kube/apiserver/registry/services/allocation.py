@@ -1,4 +1,4 @@
-"""Cluster IPs and node ports: how they are allocated to a service and released.
+"""Allocates and releases the cluster IPs and node ports of Services.
 
 Source of the semantics: pkg/registry/core/service/{ipallocator,portallocator}; KEP-3668 (the lower part of the node
 ports is used automatically only when the upper part is full).
@@ -19,13 +19,17 @@ from kube.apiserver.storage.interface import ListOptions, Selection, Storage, St
 
 ALLOCATED_PORT: Final = "provided port is already allocated"
 _UP_TO_DATE: Final = ListOptions(selection=Selection(namespace="-", name="-"))
-"""An empty list. Its answer comes when the cache, and so every watch, has the store's latest revision."""
+"""List options that match nothing. The list returns once the cache, and therefore every watch, has reached
+the store's latest revision.
+"""
 _FIRST_EXAMPLE: Final = 32769
-"""The node port that upstream shows first in a dry run."""
+"""The first placeholder node port that upstream returns in a dry run."""
 
 
 class ServiceRange(msgspec.Struct, frozen=True):
-    """``--service-cluster-ip-range`` and ``--service-node-port-range``; the last port is in the range."""
+    """The ``--service-cluster-ip-range`` and ``--service-node-port-range`` settings. The port range is
+    inclusive.
+    """
 
     cluster_ips: str = DEFAULT_CIDR
     first_node_port: int = 30000
@@ -33,12 +37,16 @@ class ServiceRange(msgspec.Struct, frozen=True):
 
 
 def _static_ports(size: int) -> int:
-    """A thirty-second of the ports, at least 16 and at most 128 (KEP-3668)."""
+    """Returns the size of the static node port band: 1/32 of the range, between 16 and 128 ports
+    (KEP-3668).
+    """
     return 0 if size < 32 else min(max(16, size // 32), 128)
 
 
 class _HeldPorts:
-    """The node ports of the stored services of all API servers. This is the sink of a watch of all services."""
+    """A watch sink that tracks the node ports of all stored Services, including those written by other API
+    servers.
+    """
 
     def __init__(self, allocator: NumberAllocator) -> None:
         self._allocator = allocator
@@ -46,7 +54,7 @@ class _HeldPorts:
         self.ended = False
 
     def begin(self) -> None:
-        """Make the allocator use these numbers."""
+        """Makes the allocator treat the tracked ports as in use."""
         self._allocator.held = self._held
 
     def deliver(self, events: Sequence[StoredEvent]) -> bool:
@@ -63,15 +71,16 @@ class _HeldPorts:
                     del held[port]
         return True
 
-    def closed(self, error: ApiError | None) -> None:  # noqa: ARG002  # the protocol
+    def closed(self, error: ApiError | None) -> None:  # noqa: ARG002  # required by the EventSink protocol
         self.ended = True
 
 
 class ServiceAllocator:
-    """All cluster IPs and node ports of a cluster.
+    """Allocates the cluster IPs and node ports of a cluster.
 
-    Several API servers may write services. Each watches all services, and waits before it allocates a node port until
-    it has seen all earlier writes. Two servers can allocate the same port only within the same milliseconds.
+    Several API servers may write Services. Each watches all Services and catches up with earlier writes
+    before allocating a node port. Two servers can only allocate the same port if they do so within
+    milliseconds of each other.
     """
 
     def __init__(self, ranges: ServiceRange, ips: IPAllocator, services: Storage) -> None:
@@ -94,7 +103,7 @@ class ServiceAllocator:
         if self._held is None or self._held.ended:
             self._held = held
             held.begin()
-        else:  # another request has started one
+        else:  # a concurrent request already started the watch
             watch.cancel()
 
     def port_error(self) -> AllocationError:
@@ -104,7 +113,9 @@ class ServiceAllocator:
 
 
 class Operation:
-    """The allocations of one write. Node ports that a service no longer uses are free once its change is seen."""
+    """The allocations made for one Service write. Node ports that a Service stops using are freed when the
+    watch sees the change.
+    """
 
     def __init__(self, allocator: ServiceAllocator, ctx: Context, service: Service) -> None:
         self._allocator = allocator
@@ -151,7 +162,7 @@ class Operation:
         return port
 
     async def undo(self) -> None:
-        """Release the allocations, because the service is not written."""
+        """Releases the allocations after the Service write has failed."""
         for port in () if self._ctx.dry_run else self._ports:
             self._allocator.ports.give_back(port)
         for ip in self._ips:

@@ -1,4 +1,4 @@
-"""ipFamilyPolicy and ipFamilies of a service.
+"""Defaults and validates a Service's ipFamilyPolicy and ipFamilies.
 
 Source of the semantics: pkg/registry/core/service/storage/alloc.go (initIPFamilyFields); KEP-563.
 """
@@ -27,7 +27,8 @@ _POLICY: Final = _SPEC.child("ipFamilyPolicy")
 def with_families(
     spec: ServiceSpec, old: ServiceSpec | None, name: str, configured: tuple[str, ...]
 ) -> ServiceSpec:
-    """The spec with default values for policy and families. ``configured`` are the cluster's, the primary one first.
+    """Returns the spec with ipFamilyPolicy and ipFamilies defaulted. ``configured`` lists the cluster's IP
+    families, primary first.
 
     Raises ApiError (422).
     """
@@ -61,7 +62,9 @@ def with_families(
 
 
 def _keeps_preference(spec: ServiceSpec, old: ServiceSpec) -> bool:
-    """A PreferDualStack service is not upgraded by an unrelated update after the cluster has become dual-stack."""
+    """Returns whether a PreferDualStack Service's IP settings are unchanged. An unrelated update must not
+    upgrade it to dual-stack.
+    """
     return spec.ip_family_policy == PREFER_DUAL and all(
         getattr(spec, name) == getattr(old, name)
         for name in ("type", "ip_family_policy", "cluster_ips", "ip_families")
@@ -71,7 +74,9 @@ def _keeps_preference(spec: ServiceSpec, old: ServiceSpec) -> bool:
 def _reduced(
     spec: ServiceSpec, old: ServiceSpec | None, policy: str, errors: list[FieldError]
 ) -> dict[str, Any]:
-    """The fields that a change to a single stack drops if the client has left them unchanged."""
+    """Returns the changes that drop the secondary IP and family on a switch to SingleStack, if the client
+    left those fields unchanged.
+    """
     changes: dict[str, Any] = {}
     ips, families = spec.cluster_ips, spec.ip_families
     if policy != SINGLE:
@@ -94,7 +99,7 @@ def _reduced(
 
 
 def _inferred(spec: ServiceSpec, configured: tuple[str, ...], errors: list[FieldError]) -> tuple[str, ...]:
-    """The families, including those of the given addresses."""
+    """Returns spec.ipFamilies, extended with the families of the specified cluster IPs."""
     families = spec.ip_families
     for at, ip in enumerate(spec.cluster_ips):
         if ip == CLUSTER_IP_NONE:

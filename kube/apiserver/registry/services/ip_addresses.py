@@ -1,4 +1,4 @@
-"""The IPAddresses that belong to Services.
+"""Helpers for the IPAddress objects that record Service cluster IPs.
 
 Source of the semantics: pkg/registry/core/service/ipallocator (ipallocator.go); KEP-1880.
 """
@@ -19,18 +19,22 @@ MANAGED_BY: Final = "ipaddress.kubernetes.io/managed-by"
 ALLOCATOR: Final = "ipallocator.k8s.io"
 _FAMILY: Final = "ipaddress.kubernetes.io/ip-family"
 _LEGACY: Final = re.compile(r"(?:^|\.)0\d|:")
-"""IPv4 addresses with leading zeros, and IPv6 addresses, which have several forms."""
+"""Matches IPs that may not be in canonical form: IPv4 addresses with leading zeros, and all IPv6
+addresses.
+"""
 _LABELS: Final = {family: {_FAMILY: family, MANAGED_BY: ALLOCATOR} for family in ("IPv4", "IPv6")}
 _MANAGED_FIELDS: Final = Raw(
     b'{"f:metadata":{"f:labels":{".":{},"f:%s":{},"f:%s":{}}},'
     b'"f:spec":{"f:parentRef":{".":{},"f:name":{},"f:namespace":{},"f:resource":{}}}}'
     % (_FAMILY.encode(), MANAGED_BY.encode())
 )
-"""All these objects have the same fields, so their owners need not be computed for each."""
+"""Precomputed managedFields, because every allocated IPAddress has the same fields."""
 
 
 def name_of(ip: str) -> str:
-    """The name of an IP's object. Old Services can have IPs in another form than the usual one."""
+    """Returns the IPAddress object name for an IP, which is its canonical form. Old Services may hold
+    non-canonical IPs.
+    """
     if _LEGACY.search(ip) is None:
         return ip
     parsed = parse_ip(ip)
@@ -42,7 +46,7 @@ def family_of(ip: str) -> str:
 
 
 def ip_address(ip: str, service: Service, now: float) -> IPAddress:
-    """The object that gives an IP to a Service. ``now``: wall seconds."""
+    """Builds the IPAddress that allocates an IP to a Service. ``now`` is a Unix timestamp."""
     entry = ManagedFieldsEntry(
         manager="kube-apiserver",
         operation="Update",
@@ -71,24 +75,24 @@ def refers_to(address: IPAddress, service: Service) -> bool:
 
 
 def is_managed(address: IPAddress) -> bool:
-    """Whether the API server, and not a user, has written the object."""
+    """Returns whether the IPAddress was created by the API server's allocator rather than by a user."""
     return address.metadata.labels.get(MANAGED_BY) == ALLOCATOR
 
 
 def has_labels(address: IPAddress) -> bool:
-    """Whether the object has the labels with which the API server writes it."""
+    """Returns whether the IPAddress has the labels that the allocator sets."""
     held = address.metadata.labels
     return all(held.get(name) == value for name, value in _LABELS[family_of(address.metadata.name)].items())
 
 
 def addresses_of(service: Service) -> tuple[str, ...]:
-    """The cluster IPs of a Service, of which a headless one has none."""
+    """Returns a Service's cluster IPs. The result is empty for a headless Service."""
     spec = service.spec
     return tuple(ip for ip in spec.cluster_ips or (spec.cluster_ip,) if ip not in ("", CLUSTER_IP_NONE))
 
 
 def has_address(service: Service | None, address: IPAddress) -> bool:
-    """Whether the IPAddress and its Service agree."""
+    """Returns whether the IPAddress refers to the Service and the Service uses that IP."""
     if service is None or not refers_to(address, service):
         return False
     return any(name_of(ip) == address.metadata.name for ip in addresses_of(service))

@@ -1,4 +1,4 @@
-"""Cluster IPs. Each is allocated by creating its IPAddress, so two API servers can't allocate the same one.
+"""Allocates cluster IPs by creating IPAddress objects, so that two API servers cannot allocate the same IP.
 
 Source of the semantics: pkg/registry/core/service/ipallocator (cidrallocator.go, ipallocator.go); KEP-1880, and
 KEP-3070 (the lower part of a range is used automatically only when the upper part is full).
@@ -26,7 +26,7 @@ ALLOCATED: Final = "provided IP is already allocated"
 OUT_OF_NETWORK: Final = "the provided network does not match the current range"
 
 _Spans = dict[str, list[Span]]
-"""By IP family."""
+"""Maps each IP family to its address ranges."""
 
 
 class InvalidAddressError(AllocationError):
@@ -39,9 +39,10 @@ class InvalidAddressError(AllocationError):
 
 
 class IPAllocator:
-    """``default``: the networks of the ServiceCIDR `kubernetes`, which some clusters don't store, with a comma between them.
+    """Allocates cluster IPs. ``default`` holds the comma-separated CIDRs of the `kubernetes` ServiceCIDR,
+    which some clusters do not store.
 
-    ``prepare`` waits until all stored Services have their IPAddresses, which earlier releases did not write.
+    ``prepare`` waits until all stored Services have IPAddresses, which earlier releases did not create.
     """
 
     def __init__(
@@ -77,12 +78,16 @@ class IPAllocator:
         raise AllocationError(FULL)
 
     async def release(self, ip: str) -> None:
-        """Does not raise. If the store can't be reached, the repair of IPAddresses follows."""
+        """Deletes the IPAddress, ignoring errors. If the store is unreachable, the repair controller cleans
+        it up later.
+        """
         with suppress(StorageError, StoreError, ApiError):
             await self._addresses.storage.delete(self._addresses.unchecked_key("", name_of(ip)))
 
     async def try_take(self, ip: str) -> None:
-        """What a dry run does instead of ``take``. Raises AllocationError."""
+        """The dry-run version of ``take``, which only checks that the IP is in range. Raises
+        AllocationError.
+        """
         if not _contains(await self._spans(), ip):
             valid = self._default.get(family_of(ip), "")
             raise AllocationError(
@@ -90,7 +95,7 @@ class IPAllocator:
             )
 
     def example(self, family: str) -> str:
-        """What a dry run shows instead of a free IP."""
+        """Returns the placeholder IP that a dry run shows instead of allocating an address."""
         return self._default[family].partition("/")[0]
 
     async def _prepared(self) -> None:
@@ -100,7 +105,9 @@ class IPAllocator:
         await self._addresses.storage.start()
 
     async def write(self, ctx: Context, service: Service, ip: str) -> bool:
-        """Create the IPAddress. Returns False if there is one. Raises InvalidAddressError, ApiError."""
+        """Creates the IPAddress. Returns False if it already exists. Raises InvalidAddressError or
+        ApiError.
+        """
         if not service.metadata.name:
             raise InvalidAddressError(ip)
         wanted = ip_address(ip, service, ctx.now)
@@ -113,7 +120,9 @@ class IPAllocator:
         return True
 
     def covers(self, ip: str) -> bool:
-        """Whether any range has this IP, usable or not, as far as the cache of ranges knows."""
+        """Returns whether the IP is in any cached ServiceCIDR, including those that are not ready or are
+        being deleted.
+        """
         cidrs = {
             *self._default.values(),
             *(cidr for entry in self.ranges.peek_all() for cidr in entry.object.spec.cidrs),
@@ -121,7 +130,9 @@ class IPAllocator:
         return _contains(_spans_of(cidrs), ip)
 
     async def _spans(self) -> _Spans:
-        """The addresses of the usable ranges, the default one first. Raises ApiError."""
+        """Returns the address ranges available for allocation, starting with the default range. Raises
+        ApiError.
+        """
         await self.ranges.start()
         memo = self.ranges.memo
         if IPAllocator not in memo:
@@ -135,7 +146,7 @@ class IPAllocator:
 
 
 def _spans_of(cidrs: Iterable[str]) -> _Spans:
-    """Leaves out invalid ranges."""
+    """Converts CIDRs to address ranges by IP family, skipping invalid CIDRs."""
     spans: _Spans = {"IPv4": [], "IPv6": []}
     for network in map(parse_cidr, cidrs):
         if network is not None:
@@ -151,7 +162,9 @@ def _contains(spans: _Spans, ip: str) -> bool:
 
 
 def addresses_in(cidr: str) -> Span:
-    """The addresses of a network. Its lower part has a sixteenth of them, at least 16 and at most 256 (KEP-3070)."""
+    """Returns a CIDR's usable addresses. The static band at the bottom is 1/16 of them, between 16 and 256
+    (KEP-3070).
+    """
     network = ip_network(cidr)
     first, last = int(network.network_address) + 1, int(network.broadcast_address) - (network.version == 4)
     size = last - first + 1
@@ -159,6 +172,6 @@ def addresses_in(cidr: str) -> Span:
 
 
 def _is_usable(found: ServiceCIDR) -> bool:
-    """A range without a Ready condition is usable."""
+    """Returns whether IPs can be allocated from a ServiceCIDR. A missing Ready condition counts as ready."""
     states = [each.status for each in found.status.conditions if each.type == "Ready"]
     return found.metadata.deletion_timestamp is None and states in ([], ["True"])

@@ -1,4 +1,5 @@
-"""What is wrong between a Service and the IPAddress of its cluster IP, and how to repair it.
+"""Detects inconsistencies between a Service and the IPAddress of its cluster IP, and decides how to repair
+them.
 
 Source of the semantics: pkg/registry/core/service/ipallocator/controller/repairip.go.
 """
@@ -13,7 +14,9 @@ from kube.apiserver.registry.services import ip_addresses
 
 
 class Fault(Struct, frozen=True):
-    """``step``: write the IPAddress anew, delete it, or only report the fault. An event has ``reason`` and ``note``."""
+    """A repair action. ``step`` says whether to recreate the IPAddress, delete it, or only report the
+    problem. ``reason`` and ``note`` go in the Event.
+    """
 
     step: Literal["write", "delete", "report"]
     reason: str = ""
@@ -23,7 +26,7 @@ class Fault(Struct, frozen=True):
 def fault_of_service(
     service: Service, ip: str, address: IPAddress | None, parent: Service | None, *, in_range: bool
 ) -> Fault | None:
-    """``parent``: the Service that the IPAddress refers to."""
+    """Checks one cluster IP of a Service. ``parent`` is the Service that the IPAddress refers to."""
     family, meta = ip_addresses.family_of(ip), service.metadata
     if not in_range:
         note = (
@@ -45,7 +48,9 @@ def fault_of_service(
 
 
 def fault_of_address(address: IPAddress, parent: Service | None) -> Fault | None:
-    """The fault of an IPAddress that the API server wrote some time ago."""
+    """Checks an allocator-managed IPAddress that is past its grace period. Returns None if it is
+    consistent.
+    """
     if ip_addresses.has_address(parent, address):
         return None
     name, of = address.metadata.name, address.spec.parent_ref or ParentReference()

@@ -1,4 +1,4 @@
-"""Numbers from a span, such as ports, each of which one object may have."""
+"""Allocates unique numbers, such as node ports, from a range."""
 
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
@@ -6,23 +6,27 @@ from typing import Final, NamedTuple
 from kube.base.chance import Chance
 
 RESERVED_SECONDS: Final = 120.0
-"""The time for a request to end, and for its object to appear among the stored ones."""
+"""How long a reservation lasts: enough for the request to finish and its object to appear in the watch."""
 FULL: Final = "range is full"
 
 
 class AllocationError(Exception):
-    """A value can't be allocated. The message is upstream's."""
+    """A value cannot be allocated. The message matches upstream's."""
 
 
 class Span(NamedTuple):
-    """The numbers ``first`` to ``last``. The first ``static`` of them are used automatically only at the end."""
+    """The inclusive range ``first`` to ``last``. The lowest ``static`` numbers are only assigned
+    automatically when the rest are taken.
+    """
 
     first: int
     last: int
     static: int
 
     def search(self, chance: Chance) -> Iterator[int]:
-        """All numbers in the order in which free ones are looked for, which begins at a random one."""
+        """Yields all numbers in allocation order: the dynamic band, then the static band, each from a random
+        offset.
+        """
         dynamic = self.first + self.static
         for first, size in ((dynamic, self.last + 1 - dynamic), (self.first, self.static)):
             if size > 0:
@@ -35,9 +39,9 @@ class NumberAllocator:
     def __init__(self, span: Span) -> None:
         self.span = span
         self.held: Mapping[int, int] = {}
-        """The number of stored objects with each number."""
+        """Maps each number in use to the count of stored objects that hold it."""
         self._reserved: dict[int, float] = {}
-        """Numbers that were taken for objects which are not stored yet, and the end of each reservation."""
+        """Maps each number reserved for an object that is not stored yet to the reservation's expiry time."""
 
     def __contains__(self, number: int) -> bool:
         return self.span.first <= number <= self.span.last
@@ -46,14 +50,14 @@ class NumberAllocator:
         return number not in self.held and self._reserved.get(number, now) <= now
 
     def take(self, number: int, now: float) -> bool:
-        """Take a number. Returns False if it is in use. ``now``: wall seconds."""
+        """Reserves a number. Returns False if it is in use. ``now`` is a Unix timestamp."""
         is_free = self.is_free(number, now)
         if is_free:
             self._reserved[number] = now + RESERVED_SECONDS
         return is_free
 
     def next(self, chance: Chance, now: float) -> int:
-        """Take a random number. Raises AllocationError."""
+        """Reserves a random free number. Raises AllocationError if the range is full."""
         for number in self.span.search(chance):
             if self.take(number, now):
                 return number

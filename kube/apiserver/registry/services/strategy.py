@@ -1,4 +1,5 @@
-"""Services: they get cluster IPs and node ports, keep them in updates, and lose them when their type changes.
+"""The Service strategy: allocates cluster IPs and node ports, keeps them across updates, and drops them when
+the type changes.
 
 Source of the semantics: pkg/registry/core/service (strategy.go,
 storage/alloc.go, storage/storage.go); the page "Service"; KEP-563 (IP families).
@@ -40,7 +41,9 @@ class ServiceStrategy(Strategy):
         self.ips = allocator.ips
 
     async def allocate(self, ctx: Context, new: Service, old: Service | None, undo: Undo) -> Service:
-        """Raises ApiError: 422 for a value that is taken or out of range."""
+        """Allocates cluster IPs and node ports. Raises ApiError 422 if a requested value is taken or out of
+        range.
+        """
         name = new.metadata.name
         if _has_node_ports(new.spec):
             await self._allocator.load_ports()
@@ -69,18 +72,19 @@ class ServiceStrategy(Strategy):
         return new if spec is new.spec else replace(new, spec=spec)
 
     async def after_update(self, _: Context, new: Service, old: Service) -> None:
-        """Release the cluster IPs that the service has lost."""
+        """Releases the cluster IPs that the Service no longer uses."""
         for ip in addresses_of(old):
             if ip not in addresses_of(new):
                 await self.ips.release(ip)
 
     async def after_delete(self, ctx: Context, obj: Service) -> None:
-        """Release the cluster IPs, and delete the Endpoints, also those that a user has written."""
+        """Releases the cluster IPs and deletes the Service's Endpoints, even if a user created them."""
         meta, endpoints = obj.metadata, self._endpoints
         request = Context(
             ctx.user, endpoints.resource, ctx.now, ctx.chance, namespace=meta.namespace, name=meta.name
         )
-        with suppress(StorageError, StoreError, ApiError):  # else the endpoint controller deletes them
+        # On failure, the endpoints controller deletes them.
+        with suppress(StorageError, StoreError, ApiError):
             await endpoints.delete(request, DeleteOptions())
         for ip in addresses_of(obj):
             await self.ips.release(ip)
@@ -108,7 +112,7 @@ def _needs_health_port(spec: ServiceSpec) -> bool:
     return services.needs_health_check(Service(spec=spec))
 
 
-# clusterIP and clusterIPs agree
+# -- keeping clusterIP and clusterIPs in sync
 
 
 def _normalized(spec: ServiceSpec) -> ServiceSpec:
@@ -118,7 +122,7 @@ def _normalized(spec: ServiceSpec) -> ServiceSpec:
 
 
 def _normalized_update(new: ServiceSpec, old: ServiceSpec) -> ServiceSpec:
-    """If a client has changed only one of clusterIP and clusterIPs, the other follows."""
+    """If the client changed clusterIP but not clusterIPs, updates clusterIPs to match."""
     if new.cluster_ip == old.cluster_ip:
         return new
     if old.cluster_ip and not new.cluster_ip:
@@ -129,7 +133,7 @@ def _normalized_update(new: ServiceSpec, old: ServiceSpec) -> ServiceSpec:
 
 
 def _with_known_values(new: ServiceSpec, old: ServiceSpec) -> ServiceSpec:
-    """The new spec, with the old values that the client has left out."""
+    """Returns the new spec with the previously allocated values that the client omitted."""
     changes: dict[str, Any] = {}
     if _needs_cluster_ip(old) and _needs_cluster_ip(new):
         ip = new.cluster_ip or old.cluster_ip
@@ -151,17 +155,17 @@ def _with_known_ports(new: tuple[ServicePort, ...], old: tuple[ServicePort, ...]
     for port in new:
         held = known.get(port.name, 0)
         if not port.node_port and held and held not in used:
-            port = replace(port, node_port=held)  # noqa: PLW2901  # the same port, completed
+            port = replace(port, node_port=held)  # noqa: PLW2901  # deliberately replaces the loop variable
             used.add(held)
         ports.append(port)
     return tuple(ports)
 
 
-# cluster IPs
+# -- cluster IPs
 
 
 async def _with_cluster_ips(spec: ServiceSpec, operation: Operation, name: str, held: int = 0) -> ServiceSpec:
-    """Allocate an IP of each family, except for the first ``held`` ones."""
+    """Allocates one IP per family, skipping the first ``held`` families, which already have IPs."""
     if not _needs_cluster_ip(spec) or spec.cluster_ips[:1] == (services.CLUSTER_IP_NONE,):
         return spec
     asked = spec.cluster_ips + ("",) * (len(spec.ip_families) - len(spec.cluster_ips))
@@ -182,7 +186,7 @@ async def _with_cluster_ips(spec: ServiceSpec, operation: Operation, name: str, 
     return replace(spec, cluster_ip=ips[0], cluster_ips=tuple(ips))
 
 
-# node ports
+# -- node ports
 
 
 def _take_port(port: int, at: int, operation: Operation, name: str) -> None:
@@ -200,7 +204,9 @@ def _next_port(operation: Operation) -> int:
 
 
 def _with_new_ports(spec: ServiceSpec, operation: Operation, name: str) -> ServiceSpec:
-    """Ports with the same number share a node port, whatever their protocols."""
+    """Allocates the node ports of a new Service. Ports with the same number share a node port, regardless of
+    protocol.
+    """
     if not _has_node_ports(spec):
         return spec
     given: dict[int, int] = {}
@@ -262,11 +268,11 @@ def _with_health_port(spec: ServiceSpec, old: ServiceSpec | None, operation: Ope
         raise internal_error(f"failed to allocate a HealthCheck NodePort 0: {error}") from None
 
 
-# changes of the type
+# -- type changes
 
 
 def _without_type_dependent_fields(new: ServiceSpec, old: ServiceSpec) -> ServiceSpec:
-    """Drop the values that only the old type needs, unless the client has changed them."""
+    """Clears the fields that only the old Service type needs, unless the client has changed them."""
     changes: dict[str, Any] = {}
     if _needs_cluster_ip(old) and not _needs_cluster_ip(new):
         if new.cluster_ip == old.cluster_ip and new.cluster_ips == old.cluster_ips:
@@ -290,7 +296,7 @@ def _without_type_dependent_fields(new: ServiceSpec, old: ServiceSpec) -> Servic
 
 
 def _same_node_ports(new: ServiceSpec, old: ServiceSpec) -> bool:
-    """Whether all node ports of the update are those of the old service."""
+    """Returns whether the update introduces no new node ports."""
     held = {port.node_port for port in old.ports}
     return all(port.node_port in held for port in new.ports if port.node_port)
 
