@@ -57,6 +57,6 @@ async def follow(
         except (ConfigurationError, OSError) as error:
             problem = str(error)
         if problem and problem != known:
-            log.error("configuration is not used", configuration=name, error=problem)
+            log.error("failed to reload configuration", configuration=name, error=problem)
             reloads.note(failed=True)
         known = problem

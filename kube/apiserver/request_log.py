@@ -143,12 +143,16 @@ class RequestLog:
 
         known, rules = self._needs.copy(), tuple(self._rules)
         if LIMIT in (len(known), len(rules)):
-            raise ValueError("there were too many different users and resources: clear the requests earlier")
+            raise ValueError(
+                "too many distinct users and resources were logged: clear the request log more often"
+            )
         clients = {key[:2] for key in (*known, *rules)}
         chosen = {each for each in clients if user in ("", each[0]) and agent in ("", each[1])}
         if not chosen:
             names = ", ".join(sorted(f"{each[0]} ({each[1]})" for each in clients)) or "none"
-            raise ValueError(f"there is no request to make a role from; the users and agents so far: {names}")
+            raise ValueError(
+                f"there is no request to build a role from; the users and agents so far: {names}"
+            )
         chosen = {each for each in chosen if each[1] != IN_PROCESS} or chosen
         places: dict[tuple[str, ...], str] = {}
         for key, space in known.items():

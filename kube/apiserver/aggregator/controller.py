@@ -122,7 +122,7 @@ class Aggregator:
                 await self._sync()
                 attempt = 0
             except ApiError as error:
-                self._log.warning("API services cannot be written", error=error.message)
+                self._log.warning("failed to write APIServices", error=error.message)
                 await self._clock.sleep(_BACKOFF.delay(attempt))
                 attempt += 1
                 self._changed.set()

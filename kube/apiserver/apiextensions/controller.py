@@ -155,7 +155,7 @@ class DefinitionController:
             except ApiError as error:
                 if is_conflict(error) or is_not_found(error):
                     continue  # the watch delivers the change
-                self._log.warning("status of a definition not written", definition=name, error=error.message)
+                self._log.warning("failed to update CRD status", definition=name, error=error.message)
                 self._due[name] = None
                 await self._clock.sleep(_BACKOFF.delay(attempt))
                 attempt += 1
@@ -174,7 +174,7 @@ class DefinitionController:
             except ApiError as error:
                 if not is_conflict(error) and not is_not_found(error):
                     self._log.warning(
-                        "objects of a definition not deleted", definition=name, error=error.message
+                        "failed to delete the objects of a CRD", definition=name, error=error.message
                     )
             await self._clock.sleep(_BACKOFF.delay(attempt))
             attempt += 1

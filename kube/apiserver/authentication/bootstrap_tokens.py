@@ -43,7 +43,7 @@ class BootstrapTokens:
         extra = data.get("auth-extra-groups", "")
         groups = extra.split(",") if extra else []
         if why := self._fault(secret, data, token_id, token_secret, groups):
-            self._log.info("bootstrap token refused", secret=secret.metadata.name, why=why)
+            self._log.info("bootstrap token rejected", secret=secret.metadata.name, why=why)
             return None
         known = tuple(sorted({DEFAULT_GROUP, *groups}))
         return TokenUser(UserInfo(username=f"system:bootstrap:{token_id}", groups=known))

@@ -60,7 +60,7 @@ class ProxyAuthenticator:
             return named
         if not is_user:
             raise InvalidCredentialsError(
-                "x509: no CA of --client-ca-file has signed the certificate, and it is no allowed proxy that names a user"
+                "x509: the certificate is not signed by a CA in --client-ca-file, and the request is not from an allowed proxy with a username header"
             )
         return owner
 

@@ -10,13 +10,11 @@ class TokenMetrics:
         def counter(name: str, help_: str) -> Counter:
             return metrics.counter(f"serviceaccount_{name}_total", help_).child()
 
-        self.valid = counter("valid_tokens", "Uses of tokens in volumes of pods.")
-        self.stale = counter("stale_tokens", "Uses of such tokens after the time to read the volume again.")
+        self.valid = counter("valid_tokens", "Uses of valid projected service account tokens.")
+        self.stale = counter("stale_tokens", "Uses of projected tokens that should have been reloaded.")
         self.legacy = counter("legacy_tokens", "Uses of tokens from Secrets.")
-        self.manual = counter("legacy_manual_token_uses", "Uses of tokens from Secrets that users created.")
-        self.automatic = counter(
-            "legacy_auto_token_uses", "Uses of tokens from Secrets that old versions created."
-        )
+        self.manual = counter("legacy_manual_token_uses", "Uses of manually created Secret-based tokens.")
+        self.automatic = counter("legacy_auto_token_uses", "Uses of auto-generated Secret-based tokens.")
         self.invalidated = counter(
-            "invalid_legacy_auto_token_uses", "Uses of such tokens that are marked as invalid."
+            "invalid_legacy_auto_token_uses", "Uses of auto-generated tokens that are marked invalid."
         )

@@ -29,9 +29,9 @@ def read(data: bytes, source: str) -> TokenFile:
             raise ConfigFileError(source, line, _COLUMNS[len(row)], why)
         token, name, uid, *rest = row
         if not token or not name:
-            doubts = [("user" if token else "token", "it is empty, so the line is left out")]
+            doubts = [("user" if token else "token", "the value is empty, so the line is ignored")]
         elif token.casefold() == "token" and not users and uid.casefold().endswith("id"):
-            doubts = [("", "this is a header, so the line is left out")]
+            doubts = [("", "this is a header row, so the line is ignored")]
         else:
             doubts = _doubts(row, is_repeated=token in users)
             groups = [group.strip() for group in rest[0].split(",")] if rest else []
@@ -45,9 +45,13 @@ def read(data: bytes, source: str) -> TokenFile:
 def _doubts(row: list[str], *, is_repeated: bool) -> list[tuple[str, str]]:
     """Returns (column, warning) pairs for likely mistakes in a valid line."""
     checks = (
-        (is_repeated, "token", "an earlier line has it too, and this one counts"),
-        (row[0].startswith("#"), "token", "the # is part of it: delete the line to withdraw the token"),
-        (any(row[4:]), "groups", 'only the first counts: put them in quotes, as in "dev,ops"'),
+        (is_repeated, "token", "this line overrides an earlier line with the same token"),
+        (
+            row[0].startswith("#"),
+            "token",
+            "# does not start a comment here: delete the line to revoke the token",
+        ),
+        (any(row[4:]), "groups", 'only the first group is used: quote the list, as in "dev,ops"'),
     )
     return [(column, why) for applies, column, why in checks if applies]
 

@@ -33,7 +33,7 @@ class CertificateAuthenticator:
         self._clock = clock
         self._remaining = metrics.histogram(
             "apiserver_client_certificate_expiration_seconds",
-            "For each request with a client certificate, the seconds until that expires.",
+            "Remaining lifetime of the client certificates used in requests, in seconds.",
             buckets=_VALIDITY,
         ).child()
         self._known: LruCache[bytes, tuple[UserInfo | None, float, float]] = LruCache(_CACHE_SIZE)

@@ -45,4 +45,6 @@ class AuthorizationOptions(Struct, frozen=True, kw_only=True):
             if mode not in MODES:
                 raise ValueError(f'"{mode}" is not a valid mode')
         if self.modes.count("Webhook") != len(self.webhooks):
-            raise ValueError("authorization mode Webhook and the webhook's configuration need each other")
+            raise ValueError(
+                "authorization mode Webhook and a webhook configuration must be specified together"
+            )

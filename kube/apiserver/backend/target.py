@@ -27,7 +27,7 @@ from kube.base.on_demand import cached_property
 _WITHOUT_MANAGERS: Final = ("Binding", "Eviction")
 """Request kinds that have no managedFields, because they are neither stored nor returned."""
 _TOO_LARGE: Final = (
-    "the object is too large for all its managedFields, so only those of applied configurations are kept"
+    "the object is too large to store all its managedFields, so only the Apply entries are kept"
 )
 
 

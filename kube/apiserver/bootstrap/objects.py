@@ -39,12 +39,12 @@ PRIORITY_CLASSES: Final = (
     PriorityClass(
         metadata=ObjectMeta(name="system-node-critical"),
         value=2_000_001_000,
-        description="For pods of the system that cannot run elsewhere than on their node.",
+        description="For critical system pods that must stay on their node.",
     ),
     PriorityClass(
         metadata=ObjectMeta(name="system-cluster-critical"),
         value=2_000_000_000,
-        description="For pods of the system that the cluster needs, on whichever node.",
+        description="For critical system pods that can run on any node.",
     ),
 )
 """Upstream's two system PriorityClasses, which have the highest priorities."""

@@ -56,7 +56,7 @@ class Session:
                 async with asyncio.timeout(GOODBYE_SECONDS):
                     await self._store.revoke(self._lease)
             except (StoreError, TimeoutError) as error:
-                self._log.info("session could not be ended", error=str(error))
+                self._log.info("failed to revoke the session's lease", error=str(error))
 
     async def _keep_alive(self) -> None:
         while True:

@@ -22,11 +22,13 @@ class AccessMetrics:
     def __init__(self, metrics: Metrics, clock: Clock) -> None:
         self.stopwatch = stopwatch_of(clock)
         self._users = metrics.counter(
-            "authenticated_user_requests", "Requests by the kind of their user's name.", ("username",)
+            "authenticated_user_requests", "Authenticated requests by username category.", ("username",)
         )
-        self._logins = _measured(metrics, "authentication", "authentication_attempts", "Attempts to log in.")
+        self._logins = _measured(
+            metrics, "authentication", "authentication_attempts", "Authentication attempts."
+        )
         self._decisions = _measured(
-            metrics, "authorization", "authorization_attempts_total", "Decisions about requests."
+            metrics, "authorization", "authorization_attempts_total", "Authorization attempts."
         )
         self._success, self._allowed = self._logins.child("success"), self._decisions.child("allowed")
 

@@ -38,7 +38,7 @@ class HealthChecks:
         self._checks: dict[str, dict[str, Check]] = {endpoint: {} for endpoint in ENDPOINTS}
         self._metrics = Metrics()
         self._last = self._metrics.gauge(
-            "kubernetes_healthcheck", "1 if the last run of the check was good.", ("name", "type")
+            "kubernetes_healthcheck", "1 if the last run of the check succeeded.", ("name", "type")
         )
         self._runs = self._metrics.counter(
             "kubernetes_healthchecks_total", "Runs of the check by result.", ("name", "type", "status")

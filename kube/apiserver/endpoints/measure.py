@@ -50,30 +50,30 @@ class RequestMetrics:
         prefix = "apiserver"
         self._total = metrics.counter(
             f"{prefix}_request_total",
-            "Requests that reached their resource.",
+            "Requests handled by the API server.",
             (*_LABELS, "dry_run", "code"),
         )
         self._duration = metrics.histogram(
             f"{prefix}_request_duration_seconds",
-            "Time from a request's header to its answer.",
+            "Time from receiving a request's headers to its response.",
             (*_LABELS, "dry_run"),
             _BUCKETS,
         )
         self._own_duration = metrics.histogram(
             f"{prefix}_request_sli_duration_seconds",
-            "The same time without that of webhooks and of priority and fairness.",
+            "Request latency, excluding webhooks and priority and fairness queues.",
             _LABELS,
             _BUCKETS[2:],
         )
         self._sizes = metrics.histogram(
-            f"{prefix}_response_sizes", "Sizes of answers to requests that read.", _LABELS, _SIZES
+            f"{prefix}_response_sizes", "Response sizes of read requests.", _LABELS, _SIZES
         )
         self._open = metrics.gauge(
             f"{prefix}_longrunning_requests", "Watches and other requests that stay open.", _LABELS
         )
         self._terminated = metrics.counter(
             f"{prefix}_request_terminations_total",
-            "Requests that the server ended to protect itself.",
+            "Requests terminated by throttling or a timeout.",
             (*_LABELS, "code"),
         )
         self._deprecated = metrics.gauge(
@@ -82,7 +82,7 @@ class RequestMetrics:
             ("group", "version", "resource", "subresource", "removed_release"),
         )
         inflight = metrics.gauge(
-            f"{prefix}_current_inflight_requests", "Requests that have no answer yet.", ("request_kind",)
+            f"{prefix}_current_inflight_requests", "Requests currently in flight.", ("request_kind",)
         )
         self._reading, self._writing = inflight.child("readOnly"), inflight.child("mutating")
         self._children: LruCache[tuple[str | bool | int, ...], _Children] = LruCache(_MAX_CHILDREN)

@@ -20,13 +20,13 @@ _EXECUTING: Final = {
     "request_concurrency_in_use": "Seats in use; current_executing_seats is its new name.",
 }
 _LIMITS: Final[Mapping[str, tuple[str, Callable[[Level], float]]]] = {
-    "nominal_limit_seats": ("The level's own seats.", lambda level: level.limits.nominal),
+    "nominal_limit_seats": ("The priority level's nominal seats.", lambda level: level.limits.nominal),
     "request_concurrency_limit": (
-        "The level's own seats; nominal_limit_seats is its new name.",
+        "The priority level's nominal seats; nominal_limit_seats is its new name.",
         lambda level: level.limits.nominal,
     ),
     "lower_limit_seats": ("Seats that no other level can borrow.", lambda level: level.limits.lower),
-    "upper_limit_seats": ("The most seats, with borrowed ones.", lambda level: level.limits.upper),
+    "upper_limit_seats": ("Maximum seats, including borrowed seats.", lambda level: level.limits.upper),
 }
 
 
@@ -50,27 +50,29 @@ class FlowMetrics:
         prefix = "apiserver_flowcontrol"
         self._levels = levels
         self._dispatched = metrics.counter(
-            f"{prefix}_dispatched_requests_total", "Requests that got a seat.", _LABELS
+            f"{prefix}_dispatched_requests_total", "Requests admitted for execution.", _LABELS
         )
         self._rejected = metrics.counter(
-            f"{prefix}_rejected_requests_total", "Requests that got no seat.", (*_LABELS, "reason")
+            f"{prefix}_rejected_requests_total",
+            "Requests rejected by priority and fairness.",
+            (*_LABELS, "reason"),
         )
         self._waits = metrics.histogram(
             f"{prefix}_request_wait_duration_seconds",
-            "Time until a request got a seat.",
+            "Time that a request waited for a seat.",
             (*_LABELS, "execute"),
             _SECONDS,
         )
         self._seconds = metrics.histogram(
             f"{prefix}_request_execution_seconds",
-            "Time for which a request had its seat.",
+            "Execution time of a request.",
             (*_LABELS, "type"),
             _SECONDS,
         )
         self._waiting = metrics.gauge(f"{prefix}_current_inqueue_requests", "Waiting requests.", _LABELS)
         self._lengths = metrics.histogram(
             f"{prefix}_request_queue_length_after_enqueue",
-            "Requests in a queue, as each new one finds it.",
+            "Queue length after a request is enqueued.",
             _LABELS,
             _LENGTHS,
         )

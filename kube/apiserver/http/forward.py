@@ -135,7 +135,7 @@ class _Received:
         except HttpParserError as error:
             raise ConnectionResetError(f"malformed HTTP response: {error}") from None
         if not self.has_head and self._size > _MAX_HEAD:
-            raise ConnectionResetError("the head of the answer is too large")
+            raise ConnectionResetError("the response headers are too large")
 
     def on_header(self, name: bytes, value: bytes) -> None:
         self.headers.append((name.decode("latin-1"), value.decode("utf-8", "surrogateescape")))

@@ -25,10 +25,10 @@ class Unattended(Struct, frozen=True):
 
     @property
     def warning(self) -> str:
-        return f"the controller {self.controller} is switched off: {self.consequence}"
+        return f"the controller {self.controller} is disabled: {self.consequence}"
 
 
-_NO_PODS: Final = "no pods will be made"
+_NO_PODS: Final = "no pods will be created"
 
 
 def _has_selector(service: Any) -> bool:
@@ -43,16 +43,14 @@ def _has_claim_templates(pod: Any) -> bool:
 UNATTENDED: Final[Mapping[tuple[str, str], tuple[Unattended, ...]]] = {
     ("", "endpoints"): (Unattended("endpointslicemirroring", "no EndpointSlice will show these endpoints"),),
     ("", "namespaces"): (Unattended("namespace", "the namespace can't be deleted"),),
-    ("", "persistentvolumeclaims"): (Unattended("persistentvolume-binder", "the claim will stay Pending"),),
-    ("", "persistentvolumes"): (
-        Unattended("persistentvolume-binder", "no claim will be bound to the volume"),
-    ),
+    ("", "persistentvolumeclaims"): (Unattended("persistentvolume-binder", "the PVC will stay Pending"),),
+    ("", "persistentvolumes"): (Unattended("persistentvolume-binder", "no PVC will be bound to the volume"),),
     ("", "pods"): (
         Unattended("resourceclaim", "the pod will wait for its devices", _has_claim_templates),
         Unattended("ephemeral-volume", "the pod will wait for its ephemeral volumes", has_ephemeral_volume),
     ),
     ("", "replicationcontrollers"): (Unattended("replicationcontroller", _NO_PODS),),
-    ("", "resourcequotas"): (Unattended("resourcequota", "the quota will limit nothing"),),
+    ("", "resourcequotas"): (Unattended("resourcequota", "the quota will not be enforced"),),
     ("", "secrets"): (
         Unattended(
             "serviceaccount-token", "the secret will get no token", lambda secret: secret.type == TYPE
@@ -64,7 +62,7 @@ UNATTENDED: Final[Mapping[tuple[str, str], tuple[Unattended, ...]]] = {
     ),
     ("apps", "daemonsets"): (Unattended("daemonset", _NO_PODS),),
     ("apps", "deployments"): (
-        Unattended("deployment", "no replica set will be made"),
+        Unattended("deployment", "no ReplicaSet will be created"),
         Unattended("replicaset", _NO_PODS),
     ),
     ("apps", "replicasets"): (Unattended("replicaset", _NO_PODS),),
@@ -92,9 +90,9 @@ UNATTENDED: Final[Mapping[tuple[str, str], tuple[Unattended, ...]]] = {
         ),
     ),
     ("networking.k8s.io", "servicecidrs"): (
-        Unattended("service-cidr", "the range can be deleted while Services have addresses of it"),
+        Unattended("service-cidr", "the range can be deleted while Services still use its addresses"),
     ),
-    ("policy", "poddisruptionbudgets"): (Unattended("disruption", "evictions of the pods will be refused"),),
+    ("policy", "poddisruptionbudgets"): (Unattended("disruption", "evictions of the pods will be rejected"),),
     ("rbac.authorization.k8s.io", "clusterroles"): (
         Unattended(
             "clusterrole-aggregation",

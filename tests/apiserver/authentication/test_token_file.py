@@ -32,13 +32,16 @@ def test_the_form_does_not_matter(data: bytes) -> None:
     ("data", "warning"),
     [
         (TEXT.encode("cp1252"), "1: this is not UTF-8, so the file is read as Windows-1252"),
-        (f"Our people,,,\n{TEXT}".encode(), "1: user: it is empty, so the line is left out"),
-        (f"{TEXT},ann,9\n".encode(), "3: token: it is empty, so the line is left out"),
-        (f"Token,User,UID,Groups\n{TEXT}".encode(), "1: this is a header, so the line is left out"),
-        (f"other,ann,9\n{TEXT}".encode(), "3: token: an earlier line has it too, and this one counts"),
+        (f"Our people,,,\n{TEXT}".encode(), "1: user: the value is empty, so the line is ignored"),
+        (f"{TEXT},ann,9\n".encode(), "3: token: the value is empty, so the line is ignored"),
+        (f"Token,User,UID,Groups\n{TEXT}".encode(), "1: this is a header row, so the line is ignored"),
+        (
+            f"other,ann,9\n{TEXT}".encode(),
+            "3: token: this line overrides an earlier line with the same token",
+        ),
         (
             TEXT.replace('"\n', '",qa\n').encode(),
-            '1: groups: only the first counts: put them in quotes, as in "dev,ops"',
+            '1: groups: only the first group is used: quote the list, as in "dev,ops"',
         ),
     ],
 )

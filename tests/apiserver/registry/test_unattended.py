@@ -13,7 +13,7 @@ CASES = {
         "autoscaling",
         "horizontalpodautoscalers",
         {},
-        "the controller horizontalpodautoscaling is switched off: nothing will be scaled",
+        "the controller horizontalpodautoscaling is disabled: nothing will be scaled",
     ),
     "a job that is to vanish": (
         "batch",
@@ -21,15 +21,15 @@ CASES = {
         {"spec": {"managedBy": "example.com/own", "ttlSecondsAfterFinished": 1}},
         "spec.ttlSeconds",
     ),
-    "a job": ("batch", "jobs", {}, "no pods will be made"),
+    "a job": ("batch", "jobs", {}, "no pods will be created"),
     "a job that names its controller": (
         "batch",
         "jobs",
         {"spec": {"managedBy": "kubernetes.io/job-controller"}},
-        "no pods will be made",
+        "no pods will be created",
     ),
     "a job of another controller": ("batch", "jobs", {"spec": {"managedBy": "example.com/own"}}, ""),
-    "a replica set": ("apps", "replicasets", {}, "no pods will be made"),
+    "a replica set": ("apps", "replicasets", {}, "no pods will be created"),
     "a service": ("", "services", {"spec": {"selector": {"app": "web"}}}, "no endpoints"),
     "a service without a selector": ("", "services", {}, ""),
     "a request to the cluster": (
@@ -73,7 +73,7 @@ async def test_who_creates_one_is_told(table, factory, group, plural, fields, ex
     def warnings(controllers):
         store = stores(table, factory, controllers)[group, plural]
         obj = decode(store.resource.type, msgspec.json.encode({"metadata": {"name": "a"}, **fields}))
-        return [each for each in store.warnings_on_create(None, obj) if "is switched off" in each]
+        return [each for each in store.warnings_on_create(None, obj) if "is disabled" in each]
 
     found = warnings(frozenset())
     assert bool(found) == bool(expected)

@@ -83,7 +83,7 @@ def test_a_provider(more, prefix):
     [
         (OIDC[:2], "must be specified together"),
         (("--authorization-mode", "ABAC"), '"ABAC" is not a valid mode'),
-        (("--authorization-mode", "Webhook"), "need each other"),
+        (("--authorization-mode", "Webhook"), "must be specified together"),
         ((*OIDC, "--oidc-signing-algs", "none"), 'unsupported signing alg: "none"'),
     ],
 )

@@ -62,7 +62,7 @@ class RemotePorts:
             async with upgraded(url, PORTS, dial=self._dial) as channels:
                 await forward(channels, port, reader, writer)
         except TimeoutError:
-            raise RuntimeServiceError("the kubelet does not answer") from None
+            raise RuntimeServiceError("the kubelet did not respond") from None
         except OSError as error:
             raise RuntimeServiceError(connection_text(error, url.split("/")[2])) from None
         finally:
