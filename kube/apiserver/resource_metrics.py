@@ -1,7 +1,9 @@
-"""The API group metrics.k8s.io, as long as no metrics-server is installed: what nodes and pods use now.
+"""Serves the metrics.k8s.io API group (the current usage of nodes and pods) unless a metrics-server is
+installed.
 
-Each request asks the kubelets of the nodes that it concerns, so nothing is measured or kept without one. Nodes whose
-kubelet does not answer are left out. Source of the semantics: kubernetes-sigs/metrics-server, pkg/api.
+Each request queries the kubelets of the relevant nodes, so nothing is measured or stored in the background.
+Nodes whose kubelet does not respond are omitted. The behavior follows kubernetes-sigs/metrics-server,
+pkg/api.
 """
 
 import asyncio
@@ -33,17 +35,19 @@ if TYPE_CHECKING:
     from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
 
 WINDOW: Final = 10.0
-"""The seconds over which the present use of processors counts as measured. Kubelets don't report their own number."""
+"""The CPU measurement window to report, in seconds. Kubelets don't report the window that they use."""
 ANSWER_SECONDS: Final = 5.0
-"""How long a kubelet of another process may take."""
+"""The timeout for a request to a kubelet in another process."""
 _REMOTE_AT_ONCE: Final = 100
-"""The kubelets of other processes that are asked at the same time. Each takes a connection."""
+"""The maximum number of concurrent requests to kubelets in other processes. Each request uses a
+connection.
+"""
 _PATH: Final = "/stats/summary"
 _BILLION: Final = 10**9
 
 
 class _Usage(Struct, rename="camel"):
-    """The processors and the memory of a node or container in the kubelet's summary, where each is a part of its own."""
+    """The ``cpu`` or ``memory`` section of a node or container in the kubelet's stats summary."""
 
     time: Time
     usage_nano_cores: int | None = None
@@ -52,7 +56,7 @@ class _Usage(Struct, rename="camel"):
 
 
 class _Consumer(Struct, rename="camel"):
-    """A node or container."""
+    """The stats of a node or container."""
 
     name: str = ""
     start_time: Time | None = None
@@ -71,14 +75,14 @@ class _Pod(Struct, rename="camel"):
 
 
 class Summary(Struct):
-    """The parts of a kubelet's summary that are needed here."""
+    """The fields of a kubelet's stats summary that the metrics API needs."""
 
     node: _Consumer
     pods: tuple[_Pod, ...] = ()
 
 
 class Measurement(Struct, frozen=True):
-    """``window``: the seconds before ``time`` over which the use of processors was measured."""
+    """A resource usage sample. CPU usage was measured over the ``window`` seconds before ``time``."""
 
     usage: Mapping[str, Quantity]
     time: Time
@@ -89,9 +93,10 @@ _DECODER: Final = msgspec.json.Decoder(Summary)
 
 
 def measured(consumer: _Consumer) -> Measurement | None:
-    """None unless the processors and the memory are both known.
+    """Returns the usage of a node or container, or None unless both CPU and memory usage are known.
 
-    The first report about a real container has only the processor time since its start, which gives an average.
+    The first report for a real container has only its cumulative CPU time, so the average since its start is
+    used.
     """
     cpu, memory = consumer.cpu, consumer.memory
     if cpu is None or memory is None or memory.working_set_bytes is None:
@@ -110,16 +115,18 @@ def measured(consumer: _Consumer) -> Measurement | None:
 
 
 class KubeletReports:
-    """Asks kubelets for their summaries."""
+    """Fetches stats summaries from kubelets."""
 
     def __init__(self, find_kubelet: FindKubelet, remote: "Callable[[], RemoteKubelets]") -> None:
-        """``remote`` returns the kubelets of other processes. It is called when one is first needed."""
+        """``remote`` returns the client for kubelets in other processes. It is not called until such a
+        kubelet is needed.
+        """
         self._find_kubelet = find_kubelet
         self._remote = remote
         self._turns = asyncio.Semaphore(_REMOTE_AT_ONCE)
 
     async def of(self, nodes: Iterable[str]) -> dict[str, Summary]:
-        """By node, without those that can't be had."""
+        """Returns the summaries by node name, omitting nodes whose summary is unavailable."""
         found: dict[str, Summary | None] = {}
         others = []
         for name in nodes:
@@ -214,7 +221,7 @@ class PodMetricsRest:
 
 
 def _pod_metrics(pod: Pod, containers: Sequence[_Consumer], ctx: Context) -> Any:
-    """None if one of the containers was not measured."""
+    """Returns the PodMetrics object, or None if any container has no measurement."""
     parts = {each.name: measured(each) for each in containers}
     found = {name: part for name, part in parts.items() if part is not None}
     if len(found) < len(parts):
@@ -233,7 +240,7 @@ def _pod_metrics(pod: Pod, containers: Sequence[_Consumer], ctx: Context) -> Any
 
 
 def _types(ctx: Context) -> Any:
-    """The module with the types of the requested version. Both versions have the same fields."""
+    """Returns the types module for the requested API version. Both versions have the same fields."""
     return metrics_v1 if ctx.resource.version == "v1" else metrics_v1beta1
 
 
@@ -245,7 +252,7 @@ def _metadata(measured_object: Node | Pod, now: float) -> ObjectMeta:
 
 
 def _selected(objects: Iterable[Any], selection: Selection) -> list[Any]:
-    """The selectors of metrics can only name what the measured objects have too: names and labels."""
+    """Filters nodes or pods by a metrics selector, which can only refer to names and labels."""
     name, matches = selection.name, selection.matches
     return [
         each for each in objects if name in ("", each.metadata.name) and (matches is None or matches(each))

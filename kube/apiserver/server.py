@@ -17,12 +17,12 @@ from kube.base.tasks import TaskOwner, ended
 
 _HANDSHAKE_SECONDS: Final = 10.0
 _GOODBYE_SECONDS: Final = 0.5
-"""The number of seconds that a closing TLS connection waits for the client's last message."""
+"""How long a closing TLS connection waits for the client's close_notify."""
 _BACKLOG: Final = 1024
 
 
 class ListenError(PicklableError):
-    """The server cannot listen on the address. The message is one line for the user."""
+    """The server cannot listen on the address. The message is a single line intended for the user."""
 
     def __init__(self, host: str, port: int, why: str) -> None:
         super().__init__(f"cannot listen on {host}:{port}: {why}")
@@ -47,7 +47,7 @@ class Server:
 
     @property
     def port(self) -> int:
-        """The server's port; 0 before the start."""
+        """The port that the server listens on, or 0 if it is not running."""
         return 0 if self._acceptor is None else self._acceptor.address[1]
 
     @property
@@ -55,12 +55,14 @@ class Server:
         return f"{'http' if self._tls is None else 'https'}://{join_host_port(self._host, self.port)}"
 
     def sockets(self) -> list[socket.socket]:
-        """The listening sockets and those of the connections."""
+        """Returns the listening sockets and the sockets of all open connections."""
         listeners = () if self._acceptor is None else self._acceptor.listeners
         return [*listeners, *filter(None, (each.socket for each in tuple(self._shared.connections)))]
 
     async def start(self, listening: socket.socket | None = None) -> None:
-        """With ``listening``, a socket of another network, the server has no address of its own. Raises ListenError."""
+        """Starts the server. If a ``listening`` socket is given, it is used instead of binding an address.
+        Raises ListenError.
+        """
         loop = asyncio.get_running_loop()
         self._acceptor = Acceptor(
             lambda: Connection(self._shared, loop),
@@ -79,13 +81,13 @@ class Server:
             raise ListenError(self._host, self._wanted_port, why) from error
 
     def serve(self, listening: socket.socket) -> None:
-        """Accept connections from another socket too. The server closes it when it stops."""
+        """Accepts connections on an additional socket, which is closed when the server stops."""
         if self._acceptor is not None:
             self._acceptor.serve(listening)
 
     async def stop(self, grace: float = 1.0) -> None:
-        """Accept no more connections, end the streams, and wait up to `grace` seconds for the answers to open
-        requests.
+        """Stops accepting connections, closes streaming responses, and waits up to `grace` seconds for
+        in-flight requests.
 
         All connections are closed when this returns.
         """

@@ -1,4 +1,4 @@
-"""Metrics that are computed for each scrape, from data that the server has anyway. They have upstream's names."""
+"""Metrics that are computed at scrape time from existing server state. The metric names match upstream."""
 
 from collections.abc import Callable, Iterable
 
@@ -11,7 +11,9 @@ from kube.base.process_metrics import add_build_info, add_process_metrics
 def add_server_metrics(
     metrics: Metrics, services: Storage, counts: Callable[[], Iterable[tuple[tuple[str, str], int]]]
 ) -> None:
-    """``services`` has the APIServices. ``counts`` gives the number of objects by group and resource."""
+    """Registers the metrics. ``services`` stores the APIServices, and ``counts`` returns object counts by
+    group and resource.
+    """
 
     def unavailable() -> Reading:
         found = (entry.object for entry in services.peek_all())

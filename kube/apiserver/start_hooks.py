@@ -1,7 +1,7 @@
-"""The work of an API server at its start: upstream's post-start hooks, each with a health check of its name.
+"""The API server's post-start hooks. As in upstream, each hook has a health check with the same name.
 
-What users have stored, such as an admission policy, can only be removed through a running server. So work that it
-hinders is repeated in the background, and the server becomes ready without it.
+A stored object that blocks a hook, such as an admission policy, can only be removed through a running server.
+A blocked hook is therefore retried in the background, and the server becomes ready without waiting for it.
 """
 
 import asyncio
@@ -25,15 +25,17 @@ from kube.store.errors import StoreError
 
 _RETRY: Final = Backoff(initial=0.05, cap=2.0)
 _REFUSALS: Final = 3
-"""The attempts that the start waits for. The first may collide with another API server that starts at the same time."""
+"""The number of failed attempts after which startup stops waiting. The first attempt may conflict with
+another API server that starts at the same time.
+"""
 WEBHOOK_SECONDS: Final = 1.0
-"""The interval at which running work is checked for a webhook that does not answer."""
+"""How often to check whether a running hook is blocked by an unresponsive webhook."""
 
 Work = Callable[[], Awaitable[None]]
 
 
 class Hook(StrEnum):
-    """The hooks by upstream's names."""
+    """The post-start hooks, with their upstream names."""
 
     NAMESPACES = "start-system-namespaces-controller"
     ROLES = "rbac/bootstrap-roles"
@@ -51,7 +53,7 @@ class Hook(StrEnum):
 _FOR_CLIENTS: Final = frozenset(
     {Hook.FLOW_CONTROL, Hook.API_SERVICES, Hook.SERVICE_RANGE, Hook.LEGACY_TRACKING}
 )
-"""Their objects concern only clients over HTTP."""
+"""The hooks whose objects matter only to HTTP clients."""
 
 _PARTS: Final[Mapping[Hook, tuple[str, ...]]] = {
     Hook.NAMESPACES: (
@@ -69,7 +71,9 @@ _PARTS: Final[Mapping[Hook, tuple[str, ...]]] = {
         "apiservice-openapi-controller",
     ),
 }
-"""Upstream's hooks whose work belongs to one hook here. Their health checks exist, because monitoring asks for them."""
+"""Maps a hook to the other upstream hooks whose work it does. Those get health checks too, because monitoring
+tools query them.
+"""
 
 
 class StartHooks:
@@ -82,11 +86,11 @@ class StartHooks:
         *,
         listens: bool,
     ) -> None:
-        """`unanswered` returns the requests to webhooks whose answer is overdue. Without a server that `listens`, the
-        hooks for clients over HTTP are left out.
+        """`unanswered` returns the webhook requests whose response is overdue. If `listens` is false, the
+        hooks that only HTTP clients need are skipped.
         """
         self.obstacle = ""
-        """The last error of a hook, with the hook's name."""
+        """The most recent hook error, prefixed with the hook's name."""
         self._reported: LruCache[str, None] = LruCache(64)
         self._tasks = tasks
         self._unanswered = unanswered
@@ -105,7 +109,7 @@ class StartHooks:
         return "not finished" if name in self._pending else ""
 
     async def run(self, name: Hook, *works: Work) -> None:
-        """Run the parts of one hook in order. This waits for as long as the store is not available."""
+        """Runs the steps of a hook in order. Blocks for as long as the store is unavailable."""
         for work in works:
             try:
                 async with self._unless_webhook_hangs(name):
@@ -123,7 +127,9 @@ class StartHooks:
         await self._done.wait()
 
     async def _repeat(self, name: Hook, work: Work, refusals: float) -> bool:
-        """Returns whether the work was done before it was refused so many times."""
+        """Retries ``work`` and returns True on success, or False after ``refusals`` failures. Outages don't
+        count as failures.
+        """
         attempt = 0
         while True:
             try:
@@ -140,7 +146,9 @@ class StartHooks:
 
     @asynccontextmanager
     async def _unless_webhook_hangs(self, name: Hook) -> AsyncIterator[None]:
-        """A timeout only for work that waits for a webhook. Other work may be slow because the store is large."""
+        """Times out only if the block is waiting for a webhook. Other work may be slow just because the store
+        is large.
+        """
         later = asyncio.get_running_loop().call_later
         timer: asyncio.TimerHandle
 
@@ -160,7 +168,7 @@ class StartHooks:
                 timer.cancel()
 
     def _report(self, name: Hook, error: str) -> None:
-        """Each error is logged once, however often the work is repeated."""
+        """Records a hook error. Each distinct error is logged only once."""
         self.obstacle = f"{name}: {error}"
         if self.obstacle not in self._reported:
             self._reported[self.obstacle] = None

@@ -1,6 +1,6 @@
-"""Spans of the API server and of its requests to the store.
+"""Tracing spans for API requests and for the API server's requests to the store.
 
-Names and semantics: pkg/endpoints/filters/traces.go of k8s.io/apiserver, and the spans of etcd's client.
+Span names and behavior follow pkg/endpoints/filters/traces.go in k8s.io/apiserver, and the etcd client.
 """
 
 from collections.abc import Awaitable
@@ -21,13 +21,13 @@ from kube.store.kv import OptimisticResult, RangeResult, Store
 _SERVICE: Final = "apiserver"
 _STORE: Final = "etcd"
 _TRUSTED: Final = {MASTERS, MONITORING}
-"""Other clients can't decide what is traced."""
+"""Only members of these groups can control whether their requests are traced."""
 
 T = TypeVar("T")
 
 
 async def trace_request(tracer: Tracer, inner: Inner, exchange: Exchange) -> Answer:
-    """A filter of HTTP requests. Each of them may begin a trace."""
+    """An HTTP filter that may start a trace for each request."""
     request, name = exchange.request, _name(exchange.info)
     attributes = {"http.request.method": request.method, "http.target": request.target}
     if agent := request.header("User-Agent"):
@@ -49,8 +49,8 @@ def _name(info: RequestInfo) -> str:
 
 
 class TracedBackend:
-    """Implements Backend for the components of this process. Their requests belong to traces that exist, and
-    begin none: otherwise every heartbeat would.
+    """A Backend that traces the requests of in-process components. It only adds spans to existing traces,
+    because otherwise every heartbeat would start a trace.
     """
 
     def __init__(self, backend: Backend, tracer: Tracer) -> None:

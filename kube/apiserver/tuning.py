@@ -8,16 +8,18 @@ from kube.api.resources.builtin import EVENT_TTL
 
 
 class Tuning(Struct, frozen=True, kw_only=True):
-    """Times are in seconds. Raises ValueError, which names the flag."""
+    """Durations are in seconds. An invalid value raises a ValueError that names the flag."""
 
     enable_priority_and_fairness: bool = True
     max_requests_inflight: int = 400
-    """With priority and fairness, both limits add up to the server's seats. Without it, 0 means no limit."""
+    """With priority and fairness, the sum of both limits is the number of seats. Otherwise, 0 means
+    unlimited.
+    """
     max_mutating_requests_inflight: int = 200
     request_timeout: float | None = None
-    """None means a minute."""
+    """Defaults to one minute."""
     min_request_timeout: float | None = None
-    """A watch without timeoutSeconds lasts between this and twice as long. None means half an hour."""
+    """A watch without timeoutSeconds lasts between one and two times this value. Defaults to 30 minutes."""
     event_ttl: int = EVENT_TTL
     """0 keeps Events until they are deleted."""
     service_node_port_range: tuple[int, int] = (30000, 32767)

@@ -1,4 +1,4 @@
-"""Marks unneeded nodes, and drains and deletes them. Semantics: cluster-autoscaler's core/scaledown/actuation."""
+"""Taints, drains and deletes unneeded nodes, following cluster-autoscaler's core/scaledown/actuation."""
 
 from collections.abc import Iterable, Sequence
 from math import inf
@@ -23,11 +23,13 @@ from kube.controllers.nodelifecycle.pods import BY_NODE
 TO_BE_DELETED: Final = "ToBeDeletedByClusterAutoscaler"
 DELETION_CANDIDATE: Final = "DeletionCandidateOfClusterAutoscaler"
 UNREMOVABLE: Final = "autoscaler.kube-actors.dev/unremovable"
-"""The annotation that says why an underused node stays. Cluster-autoscaler only logs that."""
+"""The annotation that explains why an underutilized node is not removed. Cluster-autoscaler only logs the
+reason.
+"""
 _EFFECTS: Final = {TO_BE_DELETED: NO_SCHEDULE, DELETION_CANDIDATE: PREFER_NO_SCHEDULE}
 
 _STEP: Final = 5.0
-"""--node-delete-delay-after-taint, and the time between two looks at a node that is being drained."""
+"""The value of --node-delete-delay-after-taint, and also the interval between checks of a draining node."""
 _MAX_EVICTION_TIME: Final = 120.0
 _MAX_GRACEFUL_TERMINATION: Final = 600
 _HEADROOM: Final = 30.0
@@ -48,7 +50,9 @@ class Actuator:
         self.last_failure = -inf
 
     async def mark(self, node: Node, taint: str, unremovable: str = "") -> bool:
-        """Give the node this one of the autoscaler's taints, or none. Returns whether a write was needed and made."""
+        """Sets the node's autoscaler taint to ``taint`` ("" removes it). Returns whether the node was
+        updated.
+        """
         spec, metadata = node.spec, node.metadata
         own = [each.key for each in spec.taints if each.key in _EFFECTS]
         if own == ([taint] if taint else []) and metadata.annotations.get(UNREMOVABLE, "") == unremovable:
@@ -102,7 +106,7 @@ class Actuator:
             await self._environment.client.delete(Node, name)
 
     async def _evict(self, pods: Iterable[Pod]) -> Sequence[str]:
-        """Returns the reasons for the evictions that were refused."""
+        """Evicts the pods and returns an error message for each eviction that was rejected."""
         refusals = []
         for pod in pods:
             name, namespace, asked = (

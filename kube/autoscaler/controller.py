@@ -1,6 +1,6 @@
 """The autoscaler's scan: scale up for unschedulable pods, then scale down.
 
-Semantics: RunOnce of cluster-autoscaler 1.34, with its default flags.
+The behavior follows RunOnce in cluster-autoscaler 1.34, with its default flags.
 """
 
 from collections import Counter
@@ -25,10 +25,12 @@ from kube.controllers.nodelifecycle.pods import INDEX
 from kube.kubelet.simulated.node_groups import MAX_BOOT, AutoscalerOptions, NodeGroup, group_of
 
 SCAN: Final = "/scan"
-"""The key of a scan. The other keys are the names of nodes that are being deleted."""
+"""The work queue key that triggers a scan. All other keys are names of nodes that are being deleted."""
 SCAN_INTERVAL: Final = 10.0
 _NEW_POD_BUFFER: Final = 2.0
-"""If all unschedulable pods are younger, more are likely to follow, and the scale-up waits for the next scan."""
+"""If all unschedulable pods are younger than this, more are likely to follow, so scale-up waits for the next
+scan.
+"""
 _UNREADY_TIME: Final = 1200.0
 _DELAY_AFTER_FAILURE: Final = 180.0
 _MAX_DELETIONS: Final = 10
@@ -46,7 +48,7 @@ _READ_IN_SIMULATIONS: Final = (
 _LOG: Final = get_logger(__name__)
 
 Members = Mapping[str, Sequence[Node]]
-"""The nodes of each group, with those that are starting and without those that are being deleted."""
+"""Maps each node group to its nodes, including starting nodes and excluding nodes that are being deleted."""
 
 
 class ClusterAutoscaler:
@@ -61,7 +63,7 @@ class ClusterAutoscaler:
         options: AutoscalerOptions | None,
         **profiles: Any,
     ) -> None:
-        """``profiles`` are arguments of ``Scheduler``."""
+        """``profiles`` are keyword arguments for ``Scheduler``."""
         self._environment = environment
         self._provider = provider
         self._all_groups = groups
@@ -75,7 +77,7 @@ class ClusterAutoscaler:
         self._actuator = Actuator(environment, provider)
         self._last_scale_up = -inf
         self._unhelped: set[str] = set()
-        """The uids of the pods that have had the event NotTriggerScaleUp."""
+        """The UIDs of the pods that already received a NotTriggerScaleUp event."""
         self._has_changed = self._is_scanning = False
         self._is_healthy = True
 
@@ -102,7 +104,7 @@ class ClusterAutoscaler:
             return await self._actuator.continue_deletion(key)
         self._has_changed = False
         is_waiting = await self._scan()
-        # Scans pause while they would find nothing new, so that an idle cluster costs nothing.
+        # Stop scanning when there is nothing to do, so that an idle cluster uses no CPU.
         self._is_scanning = bool(
             is_waiting
             or self._has_changed
@@ -155,7 +157,7 @@ class ClusterAutoscaler:
         return is_healthy
 
     async def _scale_up(self, members: Members, pods: Sequence[Pod]) -> bool:
-        """Let one group grow, and return whether one did."""
+        """Scales up at most one node group, and returns whether it did."""
         now, recorder = self._environment.now(), self._environment.recorder
         pods = [pod for pod in pods if not scale_up.is_delayed(pod, now)]
         if all(scale_up.age(pod, now) < _NEW_POD_BUFFER for pod in pods):
@@ -189,7 +191,7 @@ class ClusterAutoscaler:
         return True
 
     def _restore_minimum(self, members: Members) -> None:
-        """Replace the nodes that others have deleted, as a cloud's scaling group does."""
+        """Adds nodes to groups that fell below their minimum size, as a cloud's autoscaling group does."""
         for group in self._groups:
             zones = _zones(members[group.name])
             while zones.total() < group.min:

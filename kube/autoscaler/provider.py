@@ -1,4 +1,4 @@
-"""What the autoscaler needs from a cloud."""
+"""The cloud provider interface of the autoscaler."""
 
 from collections.abc import Sequence
 from typing import Protocol
@@ -12,7 +12,7 @@ from kube.kubelet.simulated.node_groups import NodeGroup
 
 
 class Upcoming(Struct, frozen=True):
-    """A machine whose Node is not Ready yet. ``since`` is the monotonic time of the request."""
+    """A machine whose Node is not Ready yet. ``since`` is the monotonic time at which it was requested."""
 
     node: Node
     since: float
@@ -20,15 +20,15 @@ class Upcoming(Struct, frozen=True):
 
 class CloudProvider(Protocol):
     upcoming: dict[str, Upcoming]
-    """By node name. The autoscaler removes an entry when its Node is Ready."""
+    """The starting machines, by node name. The autoscaler removes an entry when its Node is Ready."""
 
     def create(self, group: NodeGroup, zones: Sequence[str]) -> None:
         """Start one machine in each of the zones."""
 
     async def delete(self, name: str) -> None:
-        """Stop a machine for good. Its Node stays."""
+        """Stops a machine permanently. Its Node object is not deleted."""
 
 
 def template(config: KubeletConfig) -> Node:
-    """The Node that a machine will register."""
+    """Returns the Node that a machine with this configuration will register."""
     return initial_node(config, "", 0.0)

@@ -1,6 +1,6 @@
-"""Which nodes are unneeded, and since when.
+"""Tracks which nodes are unneeded and for how long.
 
-Semantics: cluster-autoscaler's core/scaledown/planner and simulator/drainability.
+The behavior follows cluster-autoscaler's core/scaledown/planner and simulator/drainability.
 """
 
 from collections import Counter
@@ -26,13 +26,17 @@ _REPLICATED: Final = frozenset({"ReplicationController", "Job", "ReplicaSet", "S
 RECHECK_TIMEOUT: Final = 300.0
 """--unremovable-node-recheck-timeout"""
 SYSTEM_POD_TIMEOUT: Final = 3600.0
-"""A pod in kube-system without a PodDisruptionBudget blocks its node until it is this old."""
+"""A kube-system pod without a PodDisruptionBudget blocks the removal of its node until the pod is this
+old.
+"""
 _NEW_PER_SCAN: Final = 20
-"""The most nodes that become unneeded in one scan."""
+"""The maximum number of nodes that can become unneeded in one scan."""
 
 
 def belongs_to_node(pod: Pod) -> bool:
-    """Whether the pod ends with its node instead of moving."""
+    """Returns whether the pod is a mirror or DaemonSet pod, which is deleted with its node instead of being
+    moved.
+    """
     owner = controller_of(pod.metadata)
     return is_mirror_pod(pod) or (owner is not None and owner.kind == "DaemonSet")
 
@@ -42,7 +46,9 @@ def pods_to_move(pods: Iterable[Pod]) -> list[Pod]:
 
 
 def utilization(snapshot: Snapshot, node: Node) -> float:
-    """The requested share of a node's GPUs, or else the higher one of CPU and memory."""
+    """Returns the requested fraction of the node's GPUs or, without GPUs, the larger of the CPU and memory
+    fractions.
+    """
     allocatable = node.status.allocatable
     gpus = [name for name in allocatable if name.endswith("/gpu") and amount(allocatable, name)]
     requests = [snapshot.requests(pod) for pod in snapshot.pods_on(node.metadata.name)]
@@ -53,7 +59,9 @@ def utilization(snapshot: Snapshot, node: Node) -> float:
 
 
 def why_blocking(pod: Pod, budgets: Mapping[str, int], now: float) -> str:
-    """Why the pod must not be evicted, or "". ``budgets`` has the disruptions that each of its budgets allows."""
+    """Returns why the pod must not be evicted, or "". ``budgets`` maps its PodDisruptionBudgets to their
+    allowed disruptions.
+    """
     annotations, owner = pod.metadata.annotations, controller_of(pod.metadata)
     if annotations.get(SAFE_TO_EVICT) == "true":
         return ""
@@ -78,12 +86,18 @@ class Planner:
         self._budgets = budgets
         self._threshold = threshold
         self.unneeded: dict[str, float] = {}
-        """Since when each node is unneeded. All of them can be removed together."""
+        """Maps each unneeded node to the time when it became unneeded. All of these nodes can be removed
+        together.
+        """
         self.unremovable: dict[str, tuple[str, float]] = {}
-        """Underused nodes that must stay: the reason, and the time of the next check."""
+        """Maps each underutilized node that cannot be removed to the reason and the time of the next
+        check.
+        """
 
     async def update(self, candidates: Iterable[Node], leaving: Collection[str], now: float) -> None:
-        """``leaving`` are the nodes that are being drained. Their pods need room, too."""
+        """Recomputes the unneeded nodes. ``leaving`` lists the draining nodes, whose pods also need room
+        elsewhere.
+        """
         snapshot, before = self._snapshot, self.unneeded
         underused = [
             node.metadata.name
@@ -118,7 +132,9 @@ class Planner:
     async def _simulate_removal(
         self, name: str, destinations: set[str], disrupted: Counter[str], now: float
     ) -> str:
-        """Move the node's pods in the snapshot and count them in ``disrupted``, or return what prevents that."""
+        """Moves the node's pods in the snapshot and counts them in ``disrupted``. Returns the reason if that
+        fails, or "".
+        """
         snapshot = self._snapshot
         pods = pods_to_move(snapshot.pods_on(name))
         uids: list[str] = []

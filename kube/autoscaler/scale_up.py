@@ -1,4 +1,6 @@
-"""Which group should grow by how many nodes. Semantics: cluster-autoscaler's estimator and expander packages."""
+"""Decides which node group to grow and by how much, following cluster-autoscaler's estimator and expander
+packages.
+"""
 
 import random
 from collections import Counter
@@ -22,11 +24,13 @@ from kube.scheduler.cache.pod_facts import units
 MAX_NODES_PER_SCALE_UP: Final = 1000
 _DELAY_ANNOTATION: Final = "cluster-autoscaler.kubernetes.io/pod-scale-up-delay"
 _BYTES_PER_MILLICORE: Final = 8_000_000
-"""So much memory costs as much as a millicore, in the prices that cluster-autoscaler has for GCE."""
+"""The amount of memory that costs the same as one millicore in cluster-autoscaler's GCE prices."""
 
 
 class Option(Struct, frozen=True):
-    """A way to help ``pods``: one new node in each of ``zones``. The amounts are totals of CPU and memory."""
+    """A scale-up option that fits ``pods`` by adding a node in each of ``zones``. ``requested`` and
+    ``capacity`` are CPU and memory totals.
+    """
 
     group: NodeGroup
     zones: Sequence[str]
@@ -59,7 +63,7 @@ def amount(amounts: Mapping[str, str], resource: str) -> int:
 
 
 async def filter_out_schedulable(snapshot: Snapshot, pods: Iterable[Pod]) -> list[Pod]:
-    """Put pods on the nodes that exist or are starting, and return the others."""
+    """Places pods on existing or starting nodes in the snapshot, and returns the pods that did not fit."""
 
     def order(pod: Pod) -> tuple[int, int]:
         return -(pod.spec.priority or 0), -_worth(snapshot.requests(pod))
@@ -68,7 +72,9 @@ async def filter_out_schedulable(snapshot: Snapshot, pods: Iterable[Pod]) -> lis
 
 
 async def estimate(snapshot: Snapshot, group: NodeGroup, zones: Counter[str], pods: Iterable[Pod]) -> Option:
-    """Pack the pods into new nodes of the group, first fit decreasing. ``zones`` counts the nodes that it has."""
+    """Bin-packs the pods onto new nodes of the group (first fit decreasing). ``zones`` counts its existing
+    nodes per zone.
+    """
     assert group.max is not None
     limit = min(group.max - zones.total(), MAX_NODES_PER_SCALE_UP)
     sample = _new_node(group, 0, "").status
@@ -113,7 +119,7 @@ def _new_node(group: NodeGroup, number: int, zone: str) -> Node:
 
 
 def _worth(requests: Mapping[str, int]) -> int:
-    """CPU and memory as one number, in bytes."""
+    """Combines CPU and memory requests into one cost, expressed in bytes of memory."""
     return requests.get(CPU, 0) * _BYTES_PER_MILLICORE + requests.get(MEMORY, 0)
 
 

@@ -1,6 +1,6 @@
-"""A copy of the cluster in the scheduler's core, in which nodes and pods can be moved and the moves undone.
+"""A copy of the cluster state in a scheduler cache, for simulating and undoing changes to nodes and pods.
 
-Only the Filter plugins decide, as in cluster-autoscaler's simulator/clustersnapshot.
+Only the Filter plugins are run, as in cluster-autoscaler's simulator/clustersnapshot.
 """
 
 import random
@@ -34,7 +34,7 @@ def is_expendable(pod: Pod) -> bool:
 
 class Snapshot:
     def __init__(self, lister: ListerOf, rest: Callable[[], Awaitable[None]], **profiles: Any) -> None:
-        """``rest`` lets other tasks run. ``profiles`` are arguments of ``Scheduler``."""
+        """``rest`` yields to the event loop. ``profiles`` are keyword arguments for ``Scheduler``."""
         self._lister = lister
         self._rest = rest
         self._copies: dict[type[Any], Indexer[Any]] = {Node: Indexer(), Pod: Indexer()}
@@ -63,7 +63,9 @@ class Snapshot:
                 await self._rest()
 
     def _update_pod(self, old: Pod | None, new: Pod | None) -> None:
-        """A pod that waits for a preemption counts on its nominated node."""
+        """Updates a pod in the cache. A pod that is waiting for preemption is counted on its nominated
+        node.
+        """
         node = "" if new is None else new.spec.node_name or new.status.nominated_node_name
         if new is not None and node and not is_pod_terminal(new) and not is_expendable(new):
             self._cache.put_pod(_on_node(new, node))
@@ -85,27 +87,29 @@ class Snapshot:
         return tuple(columns.pods[columns.row_of[node]].values()) if node in columns.row_of else ()
 
     def requests(self, pod: Pod) -> Mapping[str, int]:
-        """In the scheduler's units: millicores and bytes."""
+        """Returns the pod's resource requests in the scheduler's units: millicores and bytes."""
         known = self._cache.get(pod.metadata.uid)
         return (self._cache.facts.of(pod) if known is None else known.facts).requests
 
     def signature(self, pod: Pod) -> object:
-        """Equal for pods that fit on the same nodes."""
+        """Returns a key that is equal for pods that fit on the same nodes."""
         return self._cycle(pod).framework.sign(PodInfo(pod, self._cache.facts.of(pod))) or pod.metadata.uid
 
     def _cycle(self, pod: Pod) -> SchedulingCycle:
-        """The first profile stands in for other schedulers."""
+        """Returns the scheduling cycle of the pod's profile. Pods of unknown schedulers use the first
+        profile.
+        """
         cycles = self._scheduler.cycles
         cycle = cycles.get(pod.spec.scheduler_name) or next(iter(cycles.values()))
         if cycle.framework.admit(pod):
-            self._cache.columns.structure += 1  # cached results lack the new plugins
+            self._cache.columns.structure += 1  # invalidate results cached without the new plugins
         return cycle
 
     # Simulated changes
 
     @contextmanager
     def fork(self) -> Iterator[None]:
-        """Undo the block's changes at its end."""
+        """Reverts all changes made in the ``with`` block when it exits."""
         mark = self.mark()
         try:
             yield
@@ -136,7 +140,7 @@ class Snapshot:
                 self._add_pod(Pod(metadata=metadata, spec=_with_default_requests(pod.spec)), name)
 
     def remove_node(self, name: str) -> None:
-        """Remove a node with its pods. It is no error if there is none."""
+        """Removes a node and its pods. Does nothing if the node does not exist."""
         columns = self._cache.columns
         if name in columns.row_of and (node := columns.nodes[columns.row_of[name]]) is not None:
             for pod in self.pods_on(name):
@@ -146,7 +150,9 @@ class Snapshot:
             self._undo.append(partial(self._cache.put_node, node))
 
     async def schedule(self, pod: Pod, among: Container[str] | None = None) -> str:
-        """Put a pod that is on no node of the snapshot on the first one that fits, and return its name or ""."""
+        """Places an unassigned pod on the first node that fits. Returns the node's name, or "" if no node
+        fits.
+        """
         await self._rest()
         if not self._cache.columns.count:
             return ""
@@ -161,7 +167,7 @@ class Snapshot:
         return ""
 
     async def schedule_all(self, pods: Iterable[Pod], among: Container[str]) -> Pod | None:
-        """Returns the first pod that fits nowhere."""
+        """Places the pods in order. Returns the first pod that fits on no node, or None."""
         for pod in pods:
             if not await self.schedule(pod, among):
                 return pod
@@ -177,5 +183,7 @@ def _on_node(pod: Pod, node: str) -> Pod:
 
 
 def _with_default_requests(spec: PodSpec) -> PodSpec:
-    """The API server copies limits to missing requests in pods, but not in their templates."""
+    """Defaults missing requests to the limits. The API server does this for pods, but not for pod
+    templates.
+    """
     return default(Pod(spec=spec)).spec

@@ -1,4 +1,5 @@
-"""The base of all layers: clock, chance, causes, owned tasks, back-off, logging, metrics, version.
+"""Utilities for all layers: clocks, randomness, causes, task ownership, backoff, logging, metrics and the
+version.
 
-These modules know nothing about Kubernetes and import no other folder of the project.
+These modules know nothing about Kubernetes and import no other package of the project.
 """

@@ -1,7 +1,7 @@
-"""Accepts connections, and leaves none open when it is closed.
+"""Accepts connections, and guarantees that none are leaked on shutdown.
 
-asyncio's own servers forget connections that are accepted or in their TLS handshake when the server closes.
-Those would open later and stay open. Here a task owns each connection until its protocol does.
+When an asyncio server closes, it loses track of connections that were just accepted or are in their TLS
+handshake, so they stay open. Here, a task owns each connection until it is handed to its protocol.
 """
 
 import asyncio
@@ -16,25 +16,27 @@ from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 
 TURN: Final = 1e-6
-"""Seconds. Timers run after the socket events of the same turn of the loop: asyncio reports an error if a
-connection arrives in the turn in which ``sock_accept`` is cancelled.
+"""A tiny sleep, in seconds, that resumes after the socket events of the same loop iteration. asyncio reports
+an error if a connection arrives in the iteration in which ``sock_accept`` is cancelled.
 """
 
 PLAIN_TURNS: Final = 4
-"""The number of turns of the loop after which a connection without TLS has its protocol. If uvloop is
-cancelled earlier, it never tells the protocol that the connection is closed.
+"""The number of loop iterations needed to attach a protocol to a non-TLS connection. If that is cancelled
+earlier, uvloop never notifies the protocol that the connection closed.
 """
 
 SILENCE: Final = 10.0
-"""Seconds between two log lines about connections that were refused for the same reason."""
+"""The minimum interval in seconds between identical warnings about rejected connections."""
 
 _UNTRUSTED: Final = ("CERTIFICATE_VERIFY_FAILED", "PEER_DID_NOT_RETURN_A_CERTIFICATE")
-"""OpenSSL's reasons if the client's certificate is invalid."""
+"""OpenSSL's error reasons for an invalid or missing client certificate."""
 _REMEDY: Final = (
     "give the client a valid certificate of this server's authority, such as that in the cluster's current kubeconfig;"
     " a client with a token must send no certificate"
 )
-"""Python's ssl module can't finish a handshake with a certificate of an unknown authority, so the client gets no 401."""
+"""Python's ssl module aborts the handshake for a certificate from an unknown CA, so the client never gets a
+401.
+"""
 
 log = get_logger(__name__)
 
@@ -65,8 +67,8 @@ class Acceptor:
         """``make`` creates the protocol of each connection. The protocol is connected after the TLS
         handshake.
 
-        ``handshake_timeout`` and ``shutdown_timeout`` are the seconds that a client has for its TLS
-        handshake, and for the last message when the connection closes.
+        ``handshake_timeout`` and ``shutdown_timeout`` limit the TLS handshake and the TLS shutdown, in
+        seconds.
         """
         self._make = make
         self._options: dict[str, Any] = {}
@@ -83,7 +85,7 @@ class Acceptor:
 
     @property
     def address(self) -> tuple[str, int]:
-        """Host and port; ("", 0) before ``listen`` and after ``aclose``."""
+        """The listening host and port, or ("", 0) before ``listen`` and after ``aclose``."""
         if not self._listeners:
             return "", 0
         host, port = self._listeners[0].getsockname()[:2]
@@ -106,7 +108,7 @@ class Acceptor:
                 if error.errno != errno.EADDRNOTAVAIL:
                     await self.aclose()
                     raise
-                missing = error  # localhost has an IPv6 address also where the host has no IPv6
+                missing = error  # localhost resolves to ::1 even if the host has no IPv6
         if missing is not None and not self._listeners:
             raise missing
 
@@ -117,8 +119,8 @@ class Acceptor:
         self._accepting.start(self._accept(listener), name="accept")
 
     async def aclose(self) -> None:
-        """Accept no more connections. When this returns, every protocol that was created has its transport,
-        or never gets one. Idempotent.
+        """Stops accepting connections. After this returns, no more protocols are connected to a transport.
+        Idempotent.
         """
         if not self._listeners:
             return
@@ -127,7 +129,7 @@ class Acceptor:
         for _ in range(PLAIN_TURNS):
             await asyncio.sleep(0)
         await self._connecting.aclose()
-        await asyncio.sleep(0)  # after this, the connections whose handshake was cancelled are closed
+        await asyncio.sleep(0)  # let connections with a cancelled handshake close
         for listener in self._listeners:
             for connected in (*listener.accepted, listener):
                 connected.close()
@@ -138,7 +140,7 @@ class Acceptor:
         while True:
             try:
                 connected, client = await loop.sock_accept(listener)
-            except ConnectionAbortedError:  # macOS reports a connection that was reset while it waited
+            except ConnectionAbortedError:  # on macOS, the connection was reset while in the backlog
                 continue
             if descriptors.are_scarce():
                 listener.accepted.pop(connected, None)

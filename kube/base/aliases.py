@@ -1,6 +1,6 @@
-"""Import paths that the manuals of earlier releases offered, and that keep working although the code has moved.
+"""Keeps the import paths that earlier releases documented working, although the modules have moved.
 
-The project itself uses none of them.
+The project itself does not use these paths.
 """
 
 import os
@@ -40,17 +40,19 @@ MOVED: Final = MappingProxyType(
         "kube.why.client": "kube.sdk.client",
     }
 )
-"""The earlier name of each module, and its present one."""
+"""Maps each old module name to its current name."""
 
 RENAMED: Final = (("kube.kubelet.simulation", "Simulation", "ClusterScript"),)
-"""Classes that have another name too: the earlier module, the earlier name, and the present name."""
+"""Classes that were also renamed, as (old module, old name, current name)."""
 
 
 def _present_name(earlier: str) -> str:
-    """Raises ModuleNotFoundError if the module has moved to the project's tests and this is not a checkout."""
+    """Returns a moved module's current name. Raises ModuleNotFoundError if it moved to ``tests``, which is
+    not installed.
+    """
     present = MOVED[earlier]
     source = os.path.join(os.path.dirname(__file__), "..", "..", *present.split(".")) + ".py"  # noqa: PTH118, PTH120  # pathlib would slow down `import kube`
-    if present.startswith("tests.") and not os.path.exists(source):  # noqa: PTH110  # as above
+    if present.startswith("tests.") and not os.path.exists(source):  # noqa: PTH110  # avoids importing pathlib
         raise ModuleNotFoundError(
             f"{earlier} tests kube-actors itself and is no longer installed with it. "
             f"Run `make sim` or `python -m {present}` in a checkout of its repository.",
@@ -60,14 +62,16 @@ def _present_name(earlier: str) -> str:
 
 
 class AliasFinder:
-    """It is at the end of ``sys.meta_path``, so it is asked only for modules that don't exist."""
+    """Imports moved modules by their old names. It is last in ``sys.meta_path``, so it only sees modules that
+    don't exist.
+    """
 
     @classmethod
     def find_spec(
         cls, name: str, _path: Sequence[str] | None, _target: object = None, /
     ) -> ModuleSpec | None:
         if name in MOVED or any(earlier.startswith(f"{name}.") for earlier in MOVED):
-            return ModuleSpec(name, cls, is_package=name not in MOVED)  # type: ignore[arg-type]  # a loader by its methods
+            return ModuleSpec(name, cls, is_package=name not in MOVED)  # type: ignore[arg-type]  # a duck-typed loader
         return None
 
     @staticmethod
@@ -84,7 +88,7 @@ class AliasFinder:
 
     @staticmethod
     def get_code(name: str) -> CodeType:
-        """What ``python -m`` runs."""
+        """Returns the code that ``python -m`` runs for a moved module."""
         return compile(
             f"import runpy; runpy.run_module({_present_name(name)!r}, run_name='__main__', alter_sys=True)",
             name,
@@ -93,7 +97,7 @@ class AliasFinder:
 
 
 def former_module(package: str) -> Callable[[str], Any]:
-    """The ``__getattr__`` of a package that has taken the name of a module in ``MOVED``."""
+    """Returns a ``__getattr__`` for a package that has the same name as an old module in ``MOVED``."""
 
     def find(name: str) -> Any:
         if name.startswith("__") or PathFinder.find_spec(name, sys.modules[package].__path__) is not None:

@@ -1,4 +1,4 @@
-"""Exponential back-off, as arithmetic."""
+"""Computes exponential backoff delays."""
 
 import random
 
@@ -6,10 +6,10 @@ from msgspec import Struct
 
 
 class Backoff(Struct, frozen=True):
-    """The wait before attempt number 0, 1, 2, …: `initial * factor**attempt`, at most `cap` seconds.
+    """An exponential backoff policy. The delay is `initial * factor**attempt` seconds, limited to `cap`.
 
-    `jitter` spreads each delay over [delay, delay * (1 + jitter)), as apimachinery's wait.Jitter does, so
-    that many clients do not try again together. The cap applies before the jitter.
+    `jitter` spreads each delay over [delay, delay * (1 + jitter)), like apimachinery's wait.Jitter, so that
+    clients don't all retry at the same time. The cap is applied before the jitter.
     """
 
     initial: float
@@ -22,7 +22,9 @@ class Backoff(Struct, frozen=True):
             raise ValueError(f"invalid back-off: {self}")
 
     def delay(self, attempt: int, chance: random.Random | None = None) -> float:
-        """The seconds before `attempt` (0 is the first retry). Without `chance` there is no jitter."""
+        """Returns the delay in seconds before `attempt` (0 is the first retry). Jitter is applied only if an
+        rng (`chance`) is given.
+        """
         try:
             delay = min(self.initial * self.factor**attempt, self.cap)
         except OverflowError:
@@ -33,7 +35,7 @@ class Backoff(Struct, frozen=True):
 
 
 class BackoffState:
-    """Counts the attempts of a back-off: each `next` waits longer, until `reset`."""
+    """Counts retry attempts. Each call to `next` returns a longer delay, until `reset` is called."""
 
     __slots__ = ("_backoff", "_chance", "attempts")
 

@@ -1,4 +1,4 @@
-"""The limit in bytes of a queue of watch events, whose sizes users decide."""
+"""Limits the total size of a watch event queue, because users control how large the events are."""
 
 from collections import deque
 from collections.abc import Callable, Iterable
@@ -8,13 +8,15 @@ T = TypeVar("T")
 
 MAX_BYTES: Final = 32 << 20
 FEW: Final = 16
-"""Items that join a queue of at most this length are not weighed. So a reader that keeps up costs nothing, and the
-initial state of a watch, which comes first and may have any size, does not count.
+"""Items are not measured while the queue is at most this long. This avoids overhead for a reader that keeps
+up, and exempts a watch's initial state, which arrives first and can be of any size.
 """
 
 
 class ByteLimit(Generic[T]):
-    """Tracks the sizes of the last items of a FIFO queue. It infers from the queue's length which items were read."""
+    """Tracks the sizes of the newest items in a FIFO queue. It infers from the queue's length which items
+    were consumed.
+    """
 
     __slots__ = ("_bytes", "_size_of", "_sizes")
 
@@ -24,7 +26,9 @@ class ByteLimit(Generic[T]):
         self._bytes = 0
 
     def is_exceeded(self, waiting: int, added: Iterable[T]) -> bool:
-        """Call this for all items that are added. ``waiting`` is the length of the queue without them."""
+        """Records the ``added`` items and returns whether the limit is exceeded. ``waiting`` is the queue
+        length before adding them.
+        """
         if waiting <= FEW:
             self._sizes = None
             return False

@@ -1,7 +1,8 @@
-"""The project's cache: an LRU dictionary that is limited in entries and in bytes, and decorators that memoize.
+"""An LRU cache that is bounded by both entry count and size, and memoization decorators built on it.
 
-Use it instead of ``functools.lru_cache``, which counts only entries and keeps them until the process ends.
-``functools.cache`` is for arguments that the program chooses, such as its own types.
+Use these instead of ``functools.lru_cache``, which limits only the entry count and keeps entries until the
+process exits. Use ``functools.cache`` only for arguments that users don't control, such as the program's own
+types.
 """
 
 from collections import OrderedDict
@@ -19,14 +20,14 @@ Values = TypeVarTuple("Values")
 
 MAX_BYTES: Final = 1 << 20
 _LARGEST_SHARE: Final = 64
-"""A memoized result is not kept if it weighs more than the limit divided by this number."""
+"""A result is not memoized if its size exceeds the cache's byte limit divided by this number."""
 _TEMPLATES: Final = 4
 
 _MEMOIZED: Final[WeakValueDictionary[int, "_Results | _Last"]] = WeakValueDictionary()
 
 
 def _plain(part: object) -> object:
-    """Users choose the field names of the classes of custom resources."""
+    """Counts a Struct class by its field names, because users choose those names for custom resources."""
     return getattr(part, "__struct_encode_fields__", None)
 
 
@@ -34,12 +35,12 @@ _ENCODE: Final = msgspec.msgpack.Encoder(enc_hook=_plain).encode
 
 
 def size_of(value: object) -> int:
-    """About the bytes of the texts and numbers in a value. Parts that are not plain data count as one byte."""
+    """Estimates the size in bytes of the strings and numbers in a value. Other objects count as one byte."""
     if value.__class__ is str:
         return len(value)
     try:
         return len(_ENCODE(value))
-    except (ValueError, OverflowError, TypeError):  # such as half a surrogate pair, or a very large number
+    except (ValueError, OverflowError, TypeError):  # for example, a lone surrogate or a huge integer
         return len(repr(value))
 
 
@@ -48,11 +49,12 @@ def _size_of_key(key: object, _: object) -> int:
 
 
 class LruCache(OrderedDict[K, V]):
-    """Reading is a plain lookup. Setting an entry marks it as used, and so does ``move_to_end``.
+    """An LRU cache. Setting an entry or calling ``move_to_end`` marks it as recently used, but reading it
+    does not.
 
-    It keeps up to ``size`` entries that weigh up to ``max_bytes`` together, and always the one that was set last. By
-    default only the key is weighed, since a cached value is mostly as large as what it was computed from. ``weigh`` must
-    return the same number for all values of one key. Remove entries only with ``del`` or ``clear``.
+    It holds up to ``size`` entries with a total weight of ``max_bytes``, and always keeps the newest entry.
+    By default only the key is weighed, since a cached value is usually about as large as its input. ``weigh``
+    must return the same number for all values of one key. Remove entries only with ``del`` or ``clear``.
     """
 
     __slots__ = ("_bytes", "_max_bytes", "_size", "_weigh")
@@ -90,7 +92,9 @@ class LruCache(OrderedDict[K, V]):
 
 
 class _Results(LruCache[Any, Any]):
-    """Computes what is missing. A hit runs no Python code and changes nothing, so threads need the lock only for misses."""
+    """An LRU cache that computes missing values. A hit runs no Python code and mutates nothing, so only
+    misses take the lock.
+    """
 
     __slots__ = ("_compute", "_lock")
 
@@ -119,9 +123,11 @@ class _Results(LruCache[Any, Any]):
 def memoize(
     size: int, max_bytes: int = MAX_BYTES, weigh: Callable[[Any], int] | None = None
 ) -> Callable[[F], F]:
-    """Keeps up to ``size`` results, whose arguments take up to ``max_bytes`` together. Arguments are passed by position.
+    """Memoizes up to ``size`` results whose arguments total at most ``max_bytes``. Only positional arguments
+    are supported.
 
-    ``weigh`` returns the bytes of a result. It is for results that can be far larger than their arguments.
+    ``weigh`` returns the size of a result in bytes. Pass it if results can be much larger than their
+    arguments.
     """
     weight = _size_of_key if weigh is None else lambda key, result: size_of(key) + weigh(result)
 
@@ -136,7 +142,9 @@ def memoize(
 
 
 class OneAtATime(dict[K, V]):
-    """Computes missing values in one thread at a time, and keeps them all. It is for keys that the program chooses."""
+    """An unbounded dict that computes missing values under a lock. Use it only for keys that users don't
+    control.
+    """
 
     def __init__(self, compute: Callable[[K], V]) -> None:
         super().__init__()
@@ -151,13 +159,16 @@ class OneAtATime(dict[K, V]):
 
 
 class _Last(list[tuple[Any, Any]]):
-    """Arguments with their results, the newest first. A plain list can't be referenced weakly."""
+    """A list of (arguments, result) pairs, newest first. It is a subclass because a plain list can't be
+    weakly referenced.
+    """
 
 
 def once_for_equals(function: Callable[[*Values], V]) -> Callable[[*Values], V]:
-    """Memoizes the results for the last few arguments, for a function that depends on nothing else.
+    """Memoizes the last few calls of a pure function, comparing the arguments by equality.
 
-    Many objects are made from one template, and comparing their specs takes less time than most work on them.
+    Many objects are created from the same template, and comparing their specs is cheaper than processing them
+    again.
     """
     known = _Last()
     _MEMOIZED[id(known)] = known
@@ -175,7 +186,7 @@ def once_for_equals(function: Callable[[*Values], V]) -> Callable[[*Values], V]:
 
 
 def forget_all() -> None:
-    """Empty the caches of all memoized functions. A cluster does this when it ends, so that its data ends with it."""
+    """Clears all memoization caches. A cluster calls this on shutdown so that its data is freed."""
     for reference in _MEMOIZED.valuerefs():
         if (cache := reference()) is not None:
             cache.clear()

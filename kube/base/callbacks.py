@@ -1,10 +1,12 @@
-"""Checks the functions that programs pass. A coroutine function that is called but never awaited would do nothing."""
+"""Validates user-supplied callbacks. An async function would silently do nothing if it were called but never
+awaited.
+"""
 
 import inspect
 
 
 def require_sync(what: str, function: object) -> None:
-    """Raise TypeError for an ``async`` function. ``what`` names the argument."""
+    """Raises TypeError if ``function`` is async. ``what`` is the argument's name for the error message."""
     is_object = callable(function) and not isinstance(function, type)
     forms = (function, type(function).__call__) if is_object else ()
     if any(inspect.iscoroutinefunction(each) or inspect.isasyncgenfunction(each) for each in forms):

@@ -1,4 +1,4 @@
-"""The causes of messages, tasks and log lines."""
+"""Tracks the chain of events that caused a message, task or log line."""
 
 import itertools
 from collections.abc import Iterator, Mapping
@@ -11,7 +11,9 @@ from msgspec import Struct
 
 
 class Cause(Struct, frozen=True, gc=False):
-    """One step of a chain: a request, a timer or a watch event. `parent` is the step that led to it."""
+    """One link in a causal chain: a request, a timer or a watch event. `parent` is the cause that triggered
+    it.
+    """
 
     id: str
     name: str
@@ -30,17 +32,20 @@ class Cause(Struct, frozen=True, gc=False):
 
 
 CURRENT: ContextVar[Cause | None] = ContextVar("kube_cause", default=None)
-"""The cause of the code that runs now. Tasks inherit it, as every context variable."""
+"""The cause of the currently running code. Tasks inherit it like any other context variable."""
 
 
 MAX_DEPTH: Final = 16
-"""The longest chain. A longer one keeps only its root. Otherwise effects that cause each other forever, such
-as a status that triggers a reconcile that writes a status, would keep their whole history in memory.
+"""The maximum length of a causal chain. A longer chain is truncated to its root. Otherwise an endless loop,
+such as a status update that triggers a reconcile that updates the status, would keep its whole history in
+memory.
 """
 
 
 class because:  # noqa: N801  # reads as a statement: with because(cause)
-    """Run a block under `cause`: its messages, tasks and log lines carry it."""
+    """A context manager that sets the current cause, which is attached to the block's messages, tasks and log
+    lines.
+    """
 
     __slots__ = ("_cause", "_token")
 
@@ -63,14 +68,14 @@ Attributes = dict[str, str | int]
 
 
 class Tracer(Protocol):
-    """Measures steps for OpenTelemetry (``kube.tracing``). ``span`` and ``trace`` yield the attributes of the
-    step's span, to which the block may add others.
+    """Records OpenTelemetry spans (``kube.tracing``). ``span`` and ``trace`` yield the span's attributes,
+    which the ``with`` block may extend.
     """
 
     def span(
         self, service: str, name: str, attributes: Mapping[str, str | int] = ...
     ) -> AbstractContextManager[Attributes]:
-        """Measure a block that belongs to the trace of the current cause. Without one, nothing is recorded."""
+        """Records a span in the trace of the current cause. Does nothing if there is no such trace."""
 
     def trace(
         self,
@@ -81,32 +86,36 @@ class Tracer(Protocol):
         headers: Mapping[str, str] = ...,
         trusted: bool = ...,
     ) -> AbstractContextManager[Attributes]:
-        """Measure a request from outside, which may begin a trace.
+        """Records a span for an external request, which may start a new trace.
 
-        Its ``headers`` may continue an existing trace if the client is ``trusted``.
+        If the client is ``trusted``, the request's ``headers`` may continue an existing trace.
         """
 
     def headers(self, cause: "Cause | None") -> Mapping[str, str]:
-        """Headers that name the trace of a cause for another process. Empty if it has none."""
+        """Returns the headers that propagate a cause's trace to another process. They are empty if the cause
+        is not traced.
+        """
 
     def cause(self, headers: Mapping[str, str]) -> "Cause | None":
-        """The cause that such headers stand for."""
+        """Returns the cause that is described by trace propagation headers."""
 
 
 class Causes:
-    """Makes numbered causes for one cluster, so that runs with the same seed have the same names."""
+    """Creates sequentially numbered causes for one cluster, so that runs with the same seed produce the same
+    IDs.
+    """
 
     __slots__ = ("_numbers", "_prefix")
 
     tracer: Tracer | None = None
-    """None if the cluster is not traced. Components read it once, when they start."""
+    """The cluster's tracer, or None if tracing is disabled. Components read it once at startup."""
 
     def __init__(self, prefix: str = "c") -> None:
         self._prefix = prefix
         self._numbers = itertools.count(1)
 
     def new(self, name: str, parent: Cause | None = None) -> Cause:
-        """A cause below `parent`, or below the current one."""
+        """Creates a child of `parent`, which defaults to the current cause."""
         above = parent if parent is not None else CURRENT.get()
         if above is None:
             return self.root(name)
@@ -115,5 +124,5 @@ class Causes:
         return Cause(f"{self._prefix}{next(self._numbers)}", name, above, above.depth + 1)
 
     def root(self, name: str) -> Cause:
-        """A cause without a parent: a request from outside, or a timer."""
+        """Creates a cause without a parent, for an external request or a timer."""
         return Cause(f"{self._prefix}{next(self._numbers)}", name)

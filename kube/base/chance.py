@@ -7,8 +7,8 @@ from collections.abc import Callable
 from typing import Self
 
 SAFE_ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
-"""Kubernetes' alphabet for generated names (apimachinery util/rand), without vowels and the digits 0, 1 and
-3, which look like them.
+"""Kubernetes' alphabet for generated names (apimachinery util/rand). It omits vowels and the vowel-like
+digits 0, 1 and 3.
 """
 
 _UID_MASK = ~((0xF << 76) | (0x3 << 62))
@@ -16,10 +16,10 @@ _UID_BITS = (0x4 << 76) | (0x2 << 62)
 
 
 class Chance(random.Random):
-    """A seeded random source with one owner.
+    """A seeded random number generator. Each instance should have a single owner.
 
-    Secrets come from `token`, which does not use the generator's sequence: names and uids are public, and
-    many of them reveal the state of a Mersenne Twister.
+    Use `token` for secrets. It is independent of the generator's sequence, because enough public names and
+    UIDs reveal the state of a Mersenne Twister.
     """
 
     def __init__(self, seed: int, entropy: Callable[[int], bytes] | None = None) -> None:
@@ -30,29 +30,30 @@ class Chance(random.Random):
 
     @classmethod
     def system(cls) -> Self:
-        """A source with a random seed; its tokens come from the operating system."""
+        """Returns a randomly seeded generator whose tokens come from the operating system."""
         return cls(int.from_bytes(os.urandom(32), "big"), os.urandom)
 
     def fork(self, name: str) -> "Chance":
-        """An independent source, which depends only on this one's seed and `name`.
+        """Returns an independent generator that depends only on this generator's seed and `name`.
 
-        If a component draws one more number, all others still draw the same ones.
+        With one fork per component, an extra draw in one component does not change the numbers that the other
+        components get.
         """
         seed = int.from_bytes(hashlib.blake2b(name.encode(), key=self._key).digest(), "big")
         return Chance(seed, self._entropy)
 
     def uid(self) -> str:
-        """A random UUID, version 4 of RFC 4122, as text."""
+        """Returns a random version 4 UUID (RFC 4122) as a string."""
         digits = ((self.getrandbits(128) & _UID_MASK) | _UID_BITS).to_bytes(16).hex()
         return f"{digits[:8]}-{digits[8:12]}-{digits[12:16]}-{digits[16:20]}-{digits[20:]}"
 
     def suffix(self, n: int = 5) -> str:
-        """`n` characters, as generateName appends them."""
+        """Returns `n` random characters, like the suffix that generateName appends."""
         random, letters = self.random, len(SAFE_ALPHABET)
         return "".join([SAFE_ALPHABET[int(random() * letters)] for _ in range(n)])  # faster than `choices`
 
     def token(self, nbytes: int = 32) -> bytes:
-        """Secret bytes, which can't be guessed from other output."""
+        """Returns secret bytes that cannot be predicted from the generator's other output."""
         if self._entropy is not None:
             return self._entropy(nbytes)
         self._tokens += 1

@@ -1,8 +1,8 @@
-"""Cooperative scheduling: tasks with much to do await `checkpoint` before each piece of their work.
+"""Cooperative scheduling: a busy task awaits `checkpoint` before each unit of work.
 
-One iteration of the event loop runs every task that is ready, and there may be thousands, so a limit for each task
-would not bound it. Instead, all tasks with the same kind of work share one time slice in each iteration. When it is
-used up, they go on in later iterations, in the order of their arrival.
+One event loop iteration runs every ready task, and there may be thousands, so a per-task limit would not
+bound its duration. Instead, all tasks that do the same kind of work share one time slice per iteration. When
+the slice is used up, they continue in later iterations in FIFO order.
 """
 
 import asyncio
@@ -18,22 +18,23 @@ from kube.base.cost import SLICE, per_slice
 T = TypeVar("T")
 
 Queue = Literal["requests", "informers", "controllers", "scheduler", "pods"]
-"""Each kind of work has a queue of its own, so that a list or an informer never waits for thousands of pods."""
+"""Each kind of work has its own queue, so that a list or an informer never waits behind thousands of pods."""
 
 STEP: Final = 32
-"""The default cost, for the smallest piece of work that calls the API."""
+"""The default checkpoint cost in microseconds: that of the smallest unit of work that calls the API."""
 _FEW: Final = 8
 
 QUEUE: Final[ContextVar[Queue]] = ContextVar("kube_queue", default="requests")
-"""The queue that this task has last named at a checkpoint."""
+"""The queue that the current task most recently passed to `checkpoint`."""
 
 
 async def checkpoint(cost: int = STEP, queue: Queue | None = None) -> None:
-    """Return when the next piece of work may begin, which is immediately while its queue has time left.
+    """Waits until the next unit of work may start. Returns immediately while the queue's time slice has time
+    left.
 
-    A task stays in the queue that it has last named. ``cost`` is a low estimate of the work in microseconds. A slice
-    ends when its time has passed, or when the costs of its checkpoints add up to it. The costs alone decide on virtual
-    time, which stands still during an iteration.
+    If ``queue`` is omitted, the task's previous queue is used. ``cost`` is a low estimate of the work in
+    microseconds. A slice ends when its time has elapsed or when the costs of its checkpoints add up to its
+    length. In virtual time only the costs count, because the clock does not advance during an iteration.
     """
     if queue is None:
         queue = QUEUE.get()
@@ -45,9 +46,10 @@ async def checkpoint(cost: int = STEP, queue: Queue | None = None) -> None:
 
 
 async def batches(items: Sequence[T], cost: float) -> AsyncIterator[Sequence[T]]:
-    """Split a request's items, which are too cheap for a checkpoint each, and pass a checkpoint between the batches.
+    """Yields ``items`` in batches, with a checkpoint between batches. Use it when a checkpoint per item would
+    be too expensive.
 
-    ``cost`` is that of one item.
+    ``cost`` is the cost per item, in microseconds.
     """
     size = per_slice(4 * cost)
     for start in range(0, len(items), size):
@@ -57,21 +59,23 @@ async def batches(items: Sequence[T], cost: float) -> AsyncIterator[Sequence[T]]
 
 
 class _Slice:
-    """The state of one queue."""
+    """The time slice and the waiting tasks of one queue."""
 
     __slots__ = ("end", "entered", "holder", "spent", "waiting")
 
     def __init__(self) -> None:
         self.entered = 0
-        """The checkpoints that were passed in this iteration."""
+        """The number of checkpoints passed in this loop iteration."""
         self.spent = 0
         self.end = 0.0
         self.waiting: dict[object, asyncio.Future[None]] = {}
         self.holder: asyncio.Task[object] | None = None
-        """The task that has last left the queue. If only a few others wait, it may use the rest of the slice."""
+        """The task that was woken last. If few other tasks are waiting, it may use the rest of the slice."""
 
     def renew(self) -> None:
-        """Wake more tasks than the last slice had time for. Those that come too late keep their places."""
+        """Starts a new slice and wakes more tasks than fit in the previous one. Tasks that don't fit keep
+        their queue position.
+        """
         for woken in islice(self.waiting.values(), 2 * self.entered + _FEW):
             if not woken.done():
                 woken.set_result(None)
@@ -79,20 +83,23 @@ class _Slice:
 
 
 class LoopScheduler:
-    """The queues of one event loop. ``stopwatch`` returns seconds."""
+    """The checkpoint queues of one event loop. ``stopwatch`` returns the time in seconds."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
-        # The time of asyncio's loops may be virtual. That of uvloop is real, but stands still during an iteration.
+        # An asyncio loop's time may be virtual. uvloop's time is real, but does not advance during an
+        # iteration.
         self.stopwatch: Callable[[], float] = (
             loop.time if isinstance(loop, asyncio.BaseEventLoop) else time.perf_counter
         )
         self._slices: dict[Queue, _Slice] = {}
-        """Only the queues that are in use. While there are any, a call of `_renew` is scheduled."""
+        """The queues that are in use. While this is not empty, a call to ``_renew`` is scheduled."""
         self._context = Context()
 
     def try_enter(self, cost: int, queue: Queue) -> bool:
-        """A checkpoint for code that can't wait. After False, the caller must return to the loop before it tries again."""
+        """A non-blocking checkpoint. If it returns False, the caller must yield to the event loop before
+        trying again.
+        """
         found = self._slices.get(queue)
         if found is None:
             if not self._slices:
@@ -133,7 +140,9 @@ class LoopScheduler:
 
 
 _SCHEDULERS: Final[WeakValueDictionary[int, LoopScheduler]] = WeakValueDictionary()
-"""By the id of the loop. Only its scheduled callback, its waiting tasks and actor systems keep a scheduler alive."""
+"""The schedulers by loop id. Each is kept alive only by its scheduled callback, its waiting tasks and actor
+systems.
+"""
 
 
 def loop_scheduler() -> LoopScheduler:

@@ -1,7 +1,7 @@
 """Starts subprocesses quickly, even from a large process.
 
-uvloop forks this whole process for each program. At the size of a cluster that takes 10 ms, in which the
-event loop is blocked. Python's subprocess module does without the copy (vfork).
+uvloop forks the whole process to start a subprocess, which blocks the event loop for 10 ms at the size of a
+cluster. Python's subprocess module avoids the copy by using vfork.
 """
 
 import asyncio
@@ -12,8 +12,8 @@ from typing import IO, Any, cast
 
 
 class _UvloopPipe:
-    """uvloop closes the descriptor of a pipe by itself, and then calls ``close``. At that time a thread may have opened
-    another file with the same number.
+    """A pipe wrapper that avoids a double close. uvloop closes the descriptor itself and then calls
+    ``close``, by which time another thread may have reused the number.
     """
 
     def __init__(self, pipe: IO[bytes]) -> None:
@@ -25,7 +25,7 @@ class _UvloopPipe:
         return self._number
 
     def close(self) -> None:
-        """Check that uvloop has closed the descriptor. The loop's exception handler gets the error."""
+        """Verifies that uvloop has closed the descriptor. An error goes to the loop's exception handler."""
         with suppress(OSError):
             if os.path.samestat(os.fstat(self._number), self._status):
                 raise RuntimeError(
@@ -39,7 +39,7 @@ def _is_uvloop(loop: asyncio.AbstractEventLoop) -> bool:
 
 
 class Process:
-    """Has the attributes and methods of asyncio's Process that its users need."""
+    """A subprocess with the subset of the ``asyncio.subprocess.Process`` interface that this project uses."""
 
     def __init__(self, running: subprocess.Popen[bytes]) -> None:
         self.pid = running.pid
@@ -76,7 +76,7 @@ class Process:
         self.stdout, self.stderr = await self._reader(running.stdout), await self._reader(running.stderr)
 
     def _own(self, pipe: IO[bytes]) -> IO[bytes]:
-        """The pipe, in a form that the loop closes once."""
+        """Wraps the pipe if necessary, so that the loop closes it exactly once."""
         return cast("IO[bytes]", _UvloopPipe(pipe)) if _is_uvloop(self._loop) else pipe
 
     async def _reader(self, pipe: IO[bytes] | None) -> asyncio.StreamReader | None:
@@ -93,15 +93,17 @@ class Process:
         self._running.kill()
 
     async def wait(self) -> int:
-        """Returns the exit code when the program has ended, and closes its pipes. So read its output before."""
+        """Waits for the process to exit, closes its pipes and returns the exit code. Read any output before
+        calling this.
+        """
         await asyncio.shield(self._exit)
         for transport in self._transports:
             transport.close()
         return self._exit.result()
 
     async def communicate(self, data: bytes = b"") -> tuple[bytes, bytes]:
-        """Write the data, and return the output and the errors when the program has ended. Streams that are
-        no pipes are empty.
+        """Writes ``data`` to stdin, waits for the exit and returns (stdout, stderr). Streams that aren't
+        pipes yield b"".
         """
         if self.stdin is not None:
             self.stdin.write(data)
@@ -116,8 +118,8 @@ async def _content(stream: asyncio.StreamReader | None) -> bytes:
 
 
 async def start_process(*command: str, **options: Any) -> Process:
-    """``options`` are those of ``subprocess.Popen``. Raises OSError."""
-    running = subprocess.Popen(command, **options)  # noqa: ASYNC220, S603  # it returns when the program has begun
+    """Starts a subprocess. ``options`` are passed to ``subprocess.Popen``. Raises OSError."""
+    running = subprocess.Popen(command, **options)  # noqa: ASYNC220, S603  # blocks only until the process has started
     process = Process(running)
     try:
         await process.connect()
@@ -126,13 +128,15 @@ async def start_process(*command: str, **options: Any) -> Process:
         await process.wait()
         for pipe in (running.stdin, running.stdout, running.stderr):
             if pipe is not None:
-                pipe.close()  # it may have no stream yet that would close it
+                pipe.close()  # no stream may own this pipe yet
         raise
     return process
 
 
 async def output_of(process: Process | asyncio.subprocess.Process) -> tuple[bytes, bytes]:
-    """The output and the errors, when the program has ended. A cancellation kills it."""
+    """Waits for the process to exit and returns (stdout, stderr). Kills the process if the wait is
+    cancelled.
+    """
     try:
         return await process.communicate()
     except BaseException:

@@ -1,8 +1,8 @@
 """Clocks, which are passed to all code that needs the time.
 
-`now` is for objects and people (timestamps, certificates, cron), and the administrator may change it.
-`monotonic` is for deadlines, leases and back-off, and only moves forward. A duration is the difference of two
-`monotonic` readings.
+`now` is wall-clock time for timestamps, certificates and cron, and an administrator may change it.
+`monotonic` is for deadlines, leases and backoff, and only moves forward. Always measure durations with
+`monotonic`.
 """
 
 import asyncio
@@ -30,7 +30,7 @@ class Cancellable(Protocol):
 
 
 class Timeline(Protocol):
-    """The time and the timers of an event loop, or of a `JumpingClock`."""
+    """The time and timer interface that event loops and `JumpingClock` have in common."""
 
     def time(self) -> float: ...
 
@@ -42,10 +42,9 @@ class Timeline(Protocol):
 class SystemClock:
     """The host's time: the wall clock for `now`, the running loop's time for `monotonic` and `sleep`.
 
-    `now` asks the host each time. If it were computed from the loop's time, a wall clock that was wrong at
-    the start (a virtual machine before its first NTP step) would stay wrong in certificates, tokens and
-    timestamps. No duration uses `now`, so changes of the wall clock do no harm. A simulated loop needs
-    `LoopClock`.
+    `now` reads the host's clock on every call. If it were derived from the loop's time, a clock that was
+    wrong at startup (a VM before its first NTP step) would stay wrong in certificates, tokens and timestamps.
+    Durations never use `now`, so wall-clock changes are harmless. Use `LoopClock` with a simulated loop.
     """
 
     __slots__ = ()
@@ -53,10 +52,10 @@ class SystemClock:
     now = staticmethod(time.time)
 
     def monotonic(self) -> float:
-        """The running loop's time. Outside a loop it is the host's monotonic clock, which the standard loops
-        use too.
+        """Returns the running loop's time or, outside a loop, the host's monotonic clock, which the standard
+        loops also use.
         """
-        loop = asyncio._get_running_loop()  # noqa: SLF001  # documented, and raises nothing outside of a loop
+        loop = asyncio._get_running_loop()  # noqa: SLF001  # documented, and does not raise outside a loop
         return time.monotonic() if loop is None else loop.time()
 
     async def sleep(self, seconds: float) -> None:
@@ -93,8 +92,8 @@ class _Alarm:
 
 
 class JumpingClock:
-    """The host's time plus `ahead` seconds, for a cluster whose tests may advance it. The loop's own time and timers are
-    not affected. Its timers are those of the loop, except within `jumping`.
+    """A clock that tests can advance: the host's time plus `ahead` seconds. The event loop's own time and
+    timers are not affected. This clock's timers run on the loop, except inside `jumping`.
     """
 
     __slots__ = ("_heap", "_lock", "_pending", "_sequence", "ahead", "host")
@@ -143,7 +142,9 @@ class JumpingClock:
 
     @asynccontextmanager
     async def jumping(self) -> AsyncIterator[None]:
-        """Within the block, `ahead` may grow, and timers run only in `run_due`. One task at a time gets in."""
+        """Suspends the timers so that `ahead` can be increased. In the block, timers fire only in `run_due`.
+        Only one task can enter at a time.
+        """
         async with self._lock:
             for alarm in self._pending:
                 alarm.disarm()
@@ -163,7 +164,7 @@ class JumpingClock:
         return heap[0][0] - self.monotonic() if heap else math.inf
 
     def run_due(self) -> None:
-        """Run the timers that are due in the order of their deadlines, within `jumping`."""
+        """Runs the timers that are due, in deadline order. Call it within `jumping`."""
         heap, now = self._heap, self.monotonic()
         while heap and heap[0][0] <= now:
             if (alarm := heapq.heappop(heap)[2]) in self._pending:
@@ -197,16 +198,16 @@ class LoopClock:
 
 
 class StallGuard:
-    """A `Clock` whose `monotonic` and `sleep` count a block of the loop as at most `limit` seconds.
+    """A `Clock` whose `monotonic` and `sleep` count an event loop stall as at most `limit` seconds.
 
-    It is for the store's ticks, leases and node monitors. A debugger, a suspended process or a busy host must
-    not trigger elections, expire leases or evict pods. `now` stays the real wall time, because it is written
-    into objects.
+    The store's ticks, leases and node monitors use it, so that a debugger, a suspended process or a busy host
+    does not trigger elections, expire leases or evict pods. `now` remains the real wall-clock time, because
+    it is written into objects.
 
-    After a pause, an idle loop and a blocked one look alike. A timer at half the limit tells them apart,
-    because it is late only if the loop was blocked. Only this timer adds to the counted time, so several
-    readings within one long turn count the turn once. `stop` cancels the timer, and time stands still.
-    Virtual time can't stall, so a `LoopClock` needs no timer.
+    Elapsed time alone cannot tell an idle loop from a blocked one, so a timer runs every half limit and is
+    late only if the loop was blocked. Only this timer advances the counted time, so several readings in one
+    long iteration count the stall once. `stop` cancels the timer and freezes the clock. Virtual time can't
+    stall, so a `LoopClock` needs no timer.
     """
 
     __slots__ = ("_anchor", "_clock", "_counted", "_counting", "_limit", "_lost", "_read", "_timer", "now")
@@ -229,7 +230,8 @@ class StallGuard:
         if not self._counting:
             self._counting = True
             loop = asyncio.get_running_loop()
-            # These clocks look up the loop each time, which takes a system call. `skip` reports the jumps.
+            # These clocks look up the loop on every read, which costs a system call. Jumps are reported via
+            # `skip`.
             if type(self._clock) in (SystemClock, JumpingClock):
                 self._read = loop.time
             self._anchor = self._read()
@@ -244,7 +246,7 @@ class StallGuard:
             self._count()
 
     def skip(self, seconds: float) -> None:
-        """Count a jump of a `JumpingClock`, which is no stall."""
+        """Adds a `JumpingClock` jump to the counted time, so that it is not treated as a stall."""
         self._counted += seconds
 
     @property
@@ -253,7 +255,7 @@ class StallGuard:
 
     @property
     def lost(self) -> float:
-        """The seconds that were not counted."""
+        """The total stall time that was not counted, in seconds."""
         return self._lost
 
     def monotonic(self) -> float:
@@ -269,7 +271,7 @@ class StallGuard:
         while True:
             await self._clock.sleep(remaining)
             remaining = deadline - self.monotonic()
-            if remaining <= 1e-9:  # because of rounding
+            if remaining <= 1e-9:  # tolerate rounding errors
                 return
 
     def _turn(self) -> None:
@@ -286,7 +288,9 @@ class StallGuard:
 
 
 def stopwatch_of(clock: Clock) -> Callable[[], float]:
-    """A timer for metrics: the host's performance counter if the clock shows the host's time, because it is faster to read."""
+    """Returns a time function for metrics. For clocks that follow real time, this is the faster
+    ``perf_counter``.
+    """
     source = unguarded(clock)
     return time.perf_counter if isinstance(source, SystemClock | JumpingClock) else source.monotonic
 
@@ -296,12 +300,14 @@ def unguarded(clock: Clock) -> Clock:
 
 
 def without_jumps(clock: Clock) -> Clock:
-    """The clock for times that other programs compare with their own, such as the dates of certificates."""
+    """Returns a clock that ignores jumps, for times that other programs check, such as certificate validity
+    dates.
+    """
     source = unguarded(clock)
     return source.host if isinstance(source, JumpingClock) else clock
 
 
 def timeline_of(clock: Clock) -> Timeline:
-    """For timers that need no task: those of the running loop, unless the clock can jump."""
+    """Returns the source of callback timers for a clock: the running loop, unless the clock can jump."""
     source = unguarded(clock)
     return source if isinstance(source, JumpingClock) else asyncio.get_running_loop()

@@ -1,7 +1,7 @@
-"""The time slice of `kube.base.checkpoints`, for pure code, which can't await a checkpoint.
+"""Time-slice accounting (see `kube.base.checkpoints`) for synchronous code, which cannot await a checkpoint.
 
-A check reports its cost with `spend`. One that does not fit into a slice is repeated in a thread (see `offload`), where
-it may take any time.
+A computation reports its cost with `spend`. If it exceeds one time slice, it is rerun in a thread without a
+limit (see `offload`).
 """
 
 from collections.abc import Callable, Sequence
@@ -13,17 +13,17 @@ from typing import Any, Final, TypeVar
 T = TypeVar("T")
 
 SLICE: Final = 4_000
-"""The microseconds that one kind of work gets in an iteration of the event loop."""
+"""The time in microseconds that each kind of work gets per event loop iteration."""
 UNITS: Final = 10
-"""The units of `spend` in a microsecond."""
+"""The number of `spend` units per microsecond."""
 SHORT: Final = SLICE * UNITS
-"""The most that a check may spend on the loop."""
+"""The maximum number of units that a computation may spend on the event loop."""
 ENDLESS: Final = 2**62
-"""The budget between two checks, which never runs out."""
+"""An effectively unlimited budget, used while no computation is being metered."""
 
 
 class LengthyError(Exception):
-    """The check takes too long for the loop."""
+    """A computation exceeded its time budget on the event loop."""
 
 
 class Work:
@@ -33,7 +33,7 @@ class Work:
         self.left = left
 
     def spend(self, units: int) -> None:
-        """Count work. Raises LengthyError."""
+        """Deducts work from the budget. Raises LengthyError when the budget is exhausted."""
         self.left -= units
         if self.left <= 0:
             raise LengthyError
@@ -42,11 +42,11 @@ class Work:
 _LOADED: Final[set[str]] = set()
 
 ON_LOOP: Final[ContextVar[Work | None]] = ContextVar("kube_cost", default=None)
-"""The work of the checks of this task; None before the first one, and in other threads."""
+"""The current task's work budget. It is None before the first `offload` call and in worker threads."""
 
 IS_LENGTHY: Final[ContextVar[bool]] = ContextVar("kube_is_lengthy", default=False)
-"""Whether the current request has had a check that was too long for the loop. Its further checks, which have the
-same objects, then go straight to a thread. Each request sets this to False first.
+"""Whether a computation of the current request was too slow for the event loop. If so, later computations on
+the same objects go straight to a thread. Each request resets this to False.
 """
 
 
@@ -56,25 +56,27 @@ def per_slice(cost: float) -> int:
 
 
 def current_work() -> Work:
-    """The work of the current check, for code that counts many small parts."""
+    """Returns the current work budget, for code that charges it many times."""
     return ON_LOOP.get() or Work(ENDLESS)
 
 
 def allowance() -> int | None:
-    """Returns the work that the check may still do on the loop, or None if it runs elsewhere."""
+    """Returns the remaining budget of the current computation, or None if it is not metered."""
     found = ON_LOOP.get()
     return None if found is None or found.left > SHORT else found.left
 
 
 def spend(units: int) -> None:
-    """Count work. Raises LengthyError."""
+    """Charges work to the current budget. Raises LengthyError when the budget is exhausted."""
     found = ON_LOOP.get()
     if found is not None:
         found.spend(units)
 
 
 def load(module: str) -> None:
-    """Import a large module, which takes too long for the loop. Raises LengthyError."""
+    """Imports a large module. On the event loop, the first import raises LengthyError to force a rerun in a
+    thread.
+    """
     if module not in _LOADED:
         spend(SHORT)
         import_module(module)
@@ -87,6 +89,6 @@ _SORTED_AT_ONCE: Final = per_slice(0.4)
 def in_order(items: Sequence[T], key: Callable[[T], Any] | None = None) -> list[T]:
     """Sorts in chunks, because `sorted` holds the GIL and would block the event loop even from a thread."""
     if len(items) <= _SORTED_AT_ONCE:
-        return sorted(items, key=key)  # type: ignore[type-var,arg-type]  # the caller knows that they can be compared
+        return sorted(items, key=key)  # type: ignore[type-var,arg-type]  # the caller guarantees comparable items
     starts = range(0, len(items), _SORTED_AT_ONCE)
     return list(merge(*(sorted(items[at : at + _SORTED_AT_ONCE], key=key) for at in starts), key=key))  # type: ignore[type-var,arg-type]

@@ -1,4 +1,4 @@
-"""Limits of open files, and a reserve for the process's own files.
+"""Manages the open file limit and reserves file descriptors for the process's own use.
 
 If clients took every file descriptor, a server could no longer write its log. etcd keeps the same reserve
 (``ReservedInternalFDNum``), and Go raises the soft limit as ``raise_limit`` does.
@@ -9,7 +9,7 @@ import sys
 from typing import Final
 
 RESERVED: Final = 150
-"""File descriptors that connections must leave free, or half of all if there are few."""
+"""The number of file descriptors that connections must leave free, but at most half of the limit."""
 _WITHOUT_HARD_LIMIT: Final = 2**20
 
 if sys.platform == "win32":
@@ -18,15 +18,15 @@ if sys.platform == "win32":
         """Does nothing, because Windows has no such limit."""
 
     def are_scarce() -> bool:
-        """Always False."""
+        """Returns False, because Windows has no such limit."""
         return False
 else:
     import resource
 
     def raise_limit() -> None:
-        """Raise this process's limit of open files as far as allowed."""
+        """Raises the soft limit on open files as high as the system allows."""
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-        # macOS reports no hard limit, but refuses more than kern.maxfilesperproc.
+        # macOS reports no hard limit, but rejects values above kern.maxfilesperproc.
         wanted = _WITHOUT_HARD_LIMIT if hard == resource.RLIM_INFINITY else hard
         while soft != resource.RLIM_INFINITY and wanted > soft:
             try:
@@ -36,8 +36,8 @@ else:
                 wanted //= 2
 
     def are_scarce() -> bool:
-        """Whether only the reserve is left. The system always returns the lowest free descriptor, which shows
-        how many are in use.
+        """Returns whether only the reserved descriptors are left. It relies on the OS allocating the lowest
+        free descriptor.
         """
         limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
         if limit == resource.RLIM_INFINITY:

@@ -1,10 +1,12 @@
-"""The base of exceptions whose constructors take other arguments than their message."""
+"""A base class for exceptions whose constructor takes arguments other than the message."""
 
 from typing import Any
 
 
 class PicklableError(Exception):
-    """``pickle`` and ``copy`` would call the constructor with ``args``, so a process pool could not return the error."""
+    """An exception that survives ``pickle`` and ``copy``, which would otherwise call its constructor with
+    ``args``. A process pool needs this to return the error.
+    """
 
     def __reduce__(self) -> tuple[Any, ...]:
         return _restore, (type(self), self.args), vars(self)

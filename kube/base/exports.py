@@ -1,4 +1,4 @@
-"""Public modules that import each of their names when it is first used, so that ``import kube`` stays cheap."""
+"""Lazy exports for the public modules, so that ``import kube`` stays fast."""
 
 from collections.abc import Callable, Mapping
 from importlib import import_module
@@ -6,14 +6,14 @@ from typing import Any, Final
 
 _PUBLIC: Final = ("kube", "kube.testing", "kube.simulation", "kube.actors", "kube.scheduler", "kube.store")
 _OF_PARTS: Final = ("kube.apimachinery.meta.v1", "kube.api.types.core_v1", "kube.api.types.apps_v1")
-"""The modules with the most common types that are not kinds, such as ObjectMeta and Container."""
+"""The modules that define the most common non-kind types, such as ObjectMeta and Container."""
 
 
 def lazy_exports(package: str, origins: Mapping[str, str]) -> Callable[[str], Any]:
     """Return the ``__getattr__`` of a package.
 
-    ``origins`` maps each public name to ``module``, or to ``module:name`` if it has another name there. A test
-    compares it with the imports that type checkers see.
+    ``origins`` maps each public name to ``module``, or to ``module:name`` if it is defined under another
+    name. A test checks it against the imports that type checkers see.
     """
 
     def find(name: str) -> Any:
@@ -26,9 +26,11 @@ def lazy_exports(package: str, origins: Mapping[str, str]) -> Callable[[str], An
 
 
 class HintFinder:
-    """An entry of ``sys.meta_path`` that names the right module for ``from kube import Pod``.
+    """A ``sys.meta_path`` finder that suggests the correct module for a wrong import such as ``from kube
+    import Pod``.
 
-    Python discards the message of an AttributeError there, and then looks for a submodule with that name.
+    A module's ``__getattr__`` cannot do this, because ``from ... import`` discards its AttributeError and
+    looks for a submodule.
     """
 
     @staticmethod
@@ -39,7 +41,7 @@ class HintFinder:
 
 
 def _home_of(name: str) -> str:
-    """The public module that has this name, or "" if none has."""
+    """Returns the public module that exports ``name``, or "" if there is no such module."""
     for package in _PUBLIC:
         if name in import_module(package).__all__:
             return package

@@ -1,9 +1,9 @@
-"""Structured log lines over the standard library's `kube.*` loggers.
+"""Structured logging on top of the standard library's `kube.*` loggers.
 
-This library does not configure the host's logging. The `kube` logger has only `_LastResort`, structlog's global
-configuration is neither read nor changed, and every line is an ordinary `logging.LogRecord`. Its message is
-complete, and `record.event` and `record.fields` have the parts. `configure` is for programs that own their
-process.
+This library does not configure the application's logging. The only handler on the `kube` logger is
+`_LastResort`, and structlog's global configuration is neither read nor changed. Every line is an ordinary
+`logging.LogRecord` with a fully formatted message, and with its components in `record.event` and
+`record.fields`. `configure` is for programs that own their process.
 """
 
 import json
@@ -18,13 +18,15 @@ from kube.base.cause import CURRENT
 ROOT: Final = "kube"
 
 USER: Final = f"{ROOT}.user"
-"""The logger for failures of the program's own code, such as its controllers."""
+"""The name of the logger for failures in user code, such as custom controllers."""
 
 _PACKAGE: Final = __file__[: -len("base/logging.py")]
 
 
 class _LastResort(logging.Handler):
-    """Does what Python does in a program without logging, for the program's own code. Other lines are dropped."""
+    """If logging is not configured, passes records about user code to ``logging.lastResort`` and drops all
+    others.
+    """
 
     def emit(self, record: logging.LogRecord) -> None:
         handlers = (each for name in (record.name, ROOT, None) for each in logging.getLogger(name).handlers)
@@ -34,7 +36,7 @@ class _LastResort(logging.Handler):
 
 
 def _is_about_program(record: logging.LogRecord) -> bool:
-    """Whether the program's own code has written the line or raised its exception: an actor, a handler, a plugin."""
+    """Returns whether user code (an actor, handler or plugin) logged the record or raised its exception."""
     if record.name == USER or not record.pathname.startswith(_PACKAGE):
         return True
     frames = traceback.walk_tb(record.exc_info[2] if record.exc_info else None)
@@ -46,10 +48,10 @@ logging.getLogger(ROOT).addHandler(_LastResort(logging.WARNING))
 
 
 class Logger:
-    """structlog's methods (`bind`, `info("event", key=value)`, …) on a standard logger.
+    """Provides structlog's methods (`bind`, `info("event", key=value)`, …) on top of a standard logger.
 
-    A line below the log level costs only a comparison. structlog takes 60 ms to import, so the first written
-    line imports it.
+    A call below the log level costs only a comparison. structlog takes 60 ms to import, so it is imported on
+    the first write.
     """
 
     __slots__ = ("_context", "_logger", "_structured")
@@ -76,7 +78,7 @@ class Logger:
             self._write("warning", event, fields)
 
     def error(self, event: str, **fields: Any) -> None:
-        """`exc_info=exception` adds its traceback, as in the other methods."""
+        """Logs an error. As in the other methods, `exc_info=exception` adds a traceback."""
         if self._logger.isEnabledFor(logging.ERROR):
             self._write("error", event, fields)
 
@@ -90,7 +92,7 @@ class Logger:
 
     def _write(self, method: str, event: str, fields: dict[str, Any]) -> None:
         if self._structured is None:
-            import structlog  # noqa: PLC0415  # see the class
+            import structlog  # noqa: PLC0415  # slow to import
 
             self._structured = structlog.wrap_logger(
                 self._logger,
@@ -99,13 +101,14 @@ class Logger:
                 context_class=dict,
                 **self._context,
             )
-        self._structured._proxy_to_logger(method, event, **fields)  # noqa: SLF001  # made for wrappers
+        self._structured._proxy_to_logger(method, event, **fields)  # noqa: SLF001  # intended for wrapper classes
 
 
 def get_logger(name: str) -> Logger:
-    """The logger `kube.NAME` (`name` may be a module's `__name__`). Its owner calls this once.
+    """Returns the logger `kube.NAME`. `name` may be a module's `__name__`. Call this once and keep the
+    result.
 
-    Every line gets the current cause as `cause`.
+    Every log line includes the current cause in its `cause` field.
     """
     full_name = name if f"{name}.".startswith(f"{ROOT}.") else f"{ROOT}.{name}"
     return Logger(logging.getLogger(full_name), {})
@@ -115,9 +118,10 @@ def configure(stream: IO[str] | None = None, level: int | str = logging.INFO) ->
     """Write the lines of `kube.*` to `stream` (standard error by default). This replaces an earlier
     configuration.
 
-    It is for the owner of the process (`kube up`), never for an embedded cluster. `unconfigure` undoes it.
+    Only a program that owns the process (`kube up`) should call this, never an embedded cluster.
+    `unconfigure` undoes it.
     """
-    _import_structlog()  # now, because the first line may say that no file can be opened
+    _import_structlog()  # import now, in case the first log line reports that descriptors ran out
     unconfigure()
     handler = _OwnHandler(stream if stream is not None else sys.stderr)
     handler.setFormatter(logging.Formatter("%(asctime)s %(levelname).1s %(name)s: %(message)s"))
@@ -128,21 +132,21 @@ def configure(stream: IO[str] | None = None, level: int | str = logging.INFO) ->
 
 
 def _import_structlog() -> None:
-    """Import structlog without rich, which it would import for coloured tracebacks. Nothing here uses them, and rich
-    takes three times as long as structlog.
+    """Imports structlog without its optional dependency rich, which is unused here and takes three times as
+    long to import.
     """
     is_unknown = "rich" not in sys.modules
     if is_unknown:
-        sys.modules["rich"] = None  # type: ignore[assignment]  # Python's sign for a module that can't be imported
+        sys.modules["rich"] = None  # type: ignore[assignment]  # None makes the import fail
     try:
-        import structlog  # noqa: F401, PLC0415  # as above
+        import structlog  # noqa: F401, PLC0415  # imported while rich is blocked
     finally:
         if is_unknown:
             del sys.modules["rich"]
 
 
 def unconfigure() -> None:
-    """Reset the loggers to their state after the import."""
+    """Undoes `configure`, restoring the loggers to their initial state."""
     root = logging.getLogger(ROOT)
     for handler in [handler for handler in root.handlers if isinstance(handler, _OwnHandler)]:
         root.removeHandler(handler)
@@ -151,7 +155,7 @@ def unconfigure() -> None:
 
 
 class _OwnHandler(logging.StreamHandler[IO[str]]):
-    """A class of its own, so that `unconfigure` does not remove the host's handlers."""
+    """A marker subclass, so that `unconfigure` does not remove the application's handlers."""
 
 
 def _add_cause(_: Any, __: str, event: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
@@ -162,7 +166,7 @@ def _add_cause(_: Any, __: str, event: MutableMapping[str, Any]) -> MutableMappi
 
 
 def _to_record(_: Any, __: str, event: MutableMapping[str, Any]) -> tuple[tuple[str], dict[str, Any]]:
-    """Turn the event into the arguments of the standard logger's method."""
+    """Converts a structlog event to the arguments of a standard logger method."""
     message = str(event.pop("event", ""))
     arguments = {key: event.pop(key) for key in ("exc_info", "stack_info") if key in event}
     fields = dict(event)
@@ -178,4 +182,6 @@ def _quote(value: object) -> str:
 _PROCESSORS: Final = (_add_cause, _to_record)
 
 _FRAMES: Final = 4
-"""The stack frames between the standard logger and the caller: structlog's proxy, `_write` and the method."""
+"""The number of stack frames up to the caller, skipping structlog's proxy, ``_write`` and the logging
+method.
+"""

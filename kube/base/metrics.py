@@ -1,7 +1,7 @@
-"""The metrics of one cluster: plain numbers, which a scrape reads in Prometheus' text format.
+"""A cluster's metrics, stored as plain numbers and rendered in the Prometheus text format.
 
-Code on a hot path keeps a child (`family.child("pods", "create")`) and calls `inc`, `set` or `observe` on it.
-That is an addition without a lock, because a cluster runs in one loop.
+Hot paths should keep a reference to a child (`family.child("pods", "create")`) and call `inc`, `set` or
+`observe` on it. These need no lock, because a cluster runs in one event loop.
 """
 
 from bisect import bisect_left
@@ -13,25 +13,27 @@ from typing import Any, Final, Generic, TypeVar
 from kube.base.logging import get_logger
 
 DEFAULT_BUCKETS: Final = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
-"""Prometheus' default, in seconds."""
+"""Prometheus' default histogram buckets, in seconds."""
 
 MOST_RECENT: Final = 1000
 
 MAX_FAMILY_BYTES: Final = 8 << 20
-"""The limit for the children of one metric. Users choose many label values, such as the names of their webhooks."""
+"""The memory limit for all series of one metric. It is needed because users control many label values, such
+as webhook names.
+"""
 _CHILD_BYTES: Final = 512
-"""About the memory of a histogram without its label values."""
+"""The approximate memory size of a histogram, excluding its label values."""
 
 _ESCAPES: Final = str.maketrans({"\\": r"\\", "\n": r"\n", '"': r"\""})
 
 Labels = tuple[str, ...]
 Sample = tuple[Labels, float] | tuple[Labels, float, float]
-"""Label values, a value, and when it was measured in Unix time if that was not just now."""
+"""Label values, a value, and optionally the Unix time of the measurement."""
 Reading = Iterable[Sample]
 
 
 class Counter:
-    """A number that grows."""
+    """A monotonically increasing metric."""
 
     __slots__ = ("value",)
 
@@ -69,15 +71,15 @@ class Reader(Gauge):
         self._read = read
 
     @property
-    def value(self) -> float:  # type: ignore[override]  # computed where the others store
+    def value(self) -> float:  # type: ignore[override]  # a property instead of an attribute
         return self._read()
 
 
 class Histogram:
-    """Counts observations by upper bounds. The last count is for values above all bounds.
+    """Counts observations in buckets by upper bound. The last bucket holds values above all bounds.
 
-    ``recent`` is for code that observes several values for each request, because appending one to a list takes a fifth of
-    the time. That code calls ``Metrics.settle`` after at most ``MOST_RECENT`` requests.
+    Code that observes several values per request can append them to ``recent``, which is five times faster.
+    It must then call ``Metrics.settle`` at least every ``MOST_RECENT`` requests.
     """
 
     __slots__ = ("bounds", "counts", "recent", "total")
@@ -93,9 +95,10 @@ class Histogram:
         self.total += value
 
     def observe_all(self, values: Sequence[float]) -> None:
-        """Count values that are not negative."""
+        """Observes a batch of non-negative values."""
         total, first = sum(values), self.bounds[0]
-        if total <= first or max(values, default=0.0) <= first:  # often, and much faster
+        # Fast path: all values are in the first bucket.
+        if total <= first or max(values, default=0.0) <= first:
             self.counts[0] += len(values)
         else:
             for index, number in Tally(map(partial(bisect_left, self.bounds), values)).items():
@@ -103,7 +106,7 @@ class Histogram:
         self.total += total
 
     def settle(self) -> None:
-        """Count the recent values."""
+        """Moves the values buffered in ``recent`` into the buckets."""
         self.observe_all(self.recent)
         self.recent.clear()
 
@@ -113,7 +116,7 @@ class Histogram:
         return sum(self.counts)
 
     def cumulative(self) -> list[tuple[str, float]]:
-        """For each upper bound, as Prometheus writes it, the number of observations up to it."""
+        """Returns (``le`` label, cumulative count) for each bucket."""
         self.settle()
         pairs: list[tuple[str, float]] = []
         below = 0
@@ -127,7 +130,7 @@ C = TypeVar("C", Counter, Gauge, Histogram)
 
 
 class Family(Generic[C]):
-    """The children of one metric, by label values."""
+    """A metric with one child (time series) per combination of label values."""
 
     __slots__ = ("_bytes", "_children", "_has_warned", "_make", "help", "kind", "labels", "name")
 
@@ -142,7 +145,7 @@ class Family(Generic[C]):
         self._has_warned = False
 
     def child(self, *values: str) -> C:
-        """The child with these label values, which the first call creates. Keep it on a hot path.
+        """Returns the child with these label values, creating it if needed. Hot paths should keep the result.
 
         If the family is full, the child works but is not exported.
         """
@@ -165,14 +168,14 @@ class Family(Generic[C]):
             )
 
     def read_from(self: "Family[Gauge]", read: Callable[[], float], *values: str) -> None:
-        """Compute the value of the child with these label values at each scrape. The child keeps `read` alive
-        until `remove`.
+        """Adds a child whose value is computed by `read` at each scrape. It holds a reference to `read` until
+        `remove` is called.
         """
         self.remove(*values)
         self._add(values, Reader(read))
 
     def remove(self, *values: str) -> None:
-        """Remove a child whose subject no longer exists. Unknown ones are ignored."""
+        """Removes the child with these label values, if it exists."""
         if self._children.pop(values, None) is not None:
             self._bytes -= _weight(values)
 
@@ -189,7 +192,7 @@ def _weight(values: Labels) -> int:
 
 
 class Metrics:
-    """All metrics of one cluster. Two calls with the same name return the same family."""
+    """The metrics registry of one cluster. Registering the same name twice returns the same family."""
 
     def __init__(self) -> None:
         self._families: dict[str, Family[Any]] = {}
@@ -198,7 +201,7 @@ class Metrics:
         self._forgetters: dict[str, Callable[[], None]] = {}
 
     def counter(self, name: str, help_: str, labels: Sequence[str] = ()) -> Family[Counter]:
-        """`name` ends in `_total`, as upstream's do."""
+        """Registers a counter. By upstream convention, `name` ends in `_total`."""
         return self._family(Family(name, help_, tuple(labels), "counter", Counter))
 
     def gauge(self, name: str, help_: str, labels: Sequence[str] = ()) -> Family[Gauge]:
@@ -222,9 +225,10 @@ class Metrics:
         labels: Sequence[str] = (),
         kind: str = "gauge",
     ) -> None:
-        """A counter or gauge whose values are computed at each scrape.
+        """Registers a counter or gauge whose values are computed by ``read`` at each scrape.
 
-        This is for numbers that exist anyway. Another call with the same name replaces it.
+        Use this for numbers that are already tracked elsewhere. Registering the same name again replaces the
+        metric.
         """
         if kind not in ("counter", "gauge"):
             raise ValueError(f"{name}: a reading is a counter or a gauge, not a {kind}")
@@ -233,15 +237,15 @@ class Metrics:
         self._readings[name] = (kind, help_, tuple(labels), read)
 
     def collect(self, name: str, add: Callable[[], None]) -> None:
-        """Call ``add`` before recent values are counted. It adds values that are derived on demand. Another call with
-        the same name replaces it.
+        """Registers ``add``, which records lazily derived values before each flush. It replaces any collector
+        of the same name.
         """
         if name in self._collectors:
             self._collectors[name]()
         self._collectors[name] = add
 
     def forget(self, **labels: str) -> None:
-        """Remove the children with these label values from all metrics, because their subject no longer exists."""
+        """Removes the children with these label values from all metrics."""
         for family in self._families.values():
             if labels.keys() <= set(family.labels):
                 wanted = [(family.labels.index(name), value) for name, value in labels.items()]
@@ -252,8 +256,8 @@ class Metrics:
             drop()
 
     def on_forget(self, name: str, drop: Callable[[], None]) -> None:
-        """``forget`` calls ``drop``, so that code which keeps children asks for them again. Another call with the same
-        name replaces it.
+        """Registers ``drop`` to be called by ``forget``, so that cached children can be discarded. It
+        replaces any callback of the same name.
         """
         self._forgetters[name] = drop
 
@@ -266,7 +270,7 @@ class Metrics:
                     child.settle()
 
     def render(self) -> bytes:
-        """Prometheus' text format, version 0.0.4. Metrics without values are left out."""
+        """Renders the Prometheus text format, version 0.0.4. Metrics without values are omitted."""
         self.settle()
         lines: list[str] = []
         for family in self._families.values():

@@ -1,7 +1,7 @@
-"""Runs checks on the event loop, and long ones in a thread, so that no other task waits for them.
+"""Runs computations on the event loop, and moves slow ones to a thread so that they don't block other tasks.
 
-A check reports its cost with `cost.spend`. If it does not fit into a time slice, it is repeated in a thread. So a check
-must have no effects, and the objects that it reads must not change.
+A computation reports its cost with `cost.spend`. If it exceeds a time slice, it is rerun in a thread. It must
+therefore have no side effects, and the objects that it reads must not change.
 """
 
 import asyncio
@@ -18,19 +18,24 @@ T = TypeVar("T")
 Values = TypeVarTuple("Values")
 
 _NEGLIGIBLE: Final = SHORT // 8
-"""The checks of ordinary objects cost less. In a client's request they need no checkpoint, because priority and fairness
-limits the requests of an iteration."""
+"""Ordinary objects cost less than this. Such computations need no checkpoint in a client request, because
+priority and fairness already limits the requests per loop iteration.
+"""
 _TURNS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]] = WeakKeyDictionary()
-"""Only one long check runs at a time. Several would slow down the loop, because threads share the interpreter."""
+"""Allows one offloaded computation at a time per loop. More threads would compete with the event loop for the
+GIL.
+"""
 _RUNNING: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, int]] = WeakKeyDictionary()
-"""The number of calls of `in_thread` that wait."""
+"""The number of pending `in_thread` calls per loop."""
 
 
 async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
-    """The result of a check of these values. It is charged to the time slice, so other tasks may run before this returns."""
+    """Returns ``check(*values)``, run in a thread if it is slow. Its cost is charged to the time slice, so
+    this may yield.
+    """
     if not IS_LENGTHY.get():
         work = ON_LOOP.get()
-        if work is None:  # one for all checks of this task, because setting it takes longer than most of them
+        if work is None:  # reuse one Work per task, because setting a ContextVar costs more than most checks
             ON_LOOP.set(work := Work())
         work.left = SHORT
         try:
@@ -50,14 +55,15 @@ async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
 
 
 async def in_thread(work: Callable[[], T]) -> T:
-    """The result of work that would block the loop.
+    """Runs blocking work in a thread and returns its result.
 
-    A loop in virtual time runs it itself, because its clock does not advance meanwhile. Such a loop has no thread pool.
+    A virtual-time loop has no thread pool and runs the work inline, since its clock does not advance in the
+    meantime.
     """
     loop = asyncio.get_running_loop()
     try:
         result = loop.run_in_executor(None, work)
-    except NotImplementedError:  # a loop on virtual time
+    except NotImplementedError:  # a virtual-time loop
         result = None
     if result is None:
         return work()
@@ -69,5 +75,5 @@ async def in_thread(work: Callable[[], T]) -> T:
 
 
 def is_in_thread(loop: asyncio.AbstractEventLoop) -> bool:
-    """Whether a task of this loop waits for `in_thread`."""
+    """Returns whether any task of this loop is waiting for `in_thread`."""
     return bool(_RUNNING.get(loop))

@@ -1,7 +1,8 @@
-"""Modules that are imported, and objects that are made, when they are first used.
+"""Lazily imported modules and lazily created objects.
 
-An import is lazy, here or inside a function, only if it needs an extra or one platform, or belongs to a row of this table.
-The figures are what the import would add to the processor time of ``from kube import Cluster`` with a first cluster.
+An import should be lazy (here or inside a function) only if it needs an optional dependency, is
+platform-specific, or is listed in this table. The figures show how much CPU time the import would add to
+``from kube import Cluster`` plus starting a first cluster.
 
     aiohttp 24 %, gRPC and protobuf 12 %, dnspython 10 %, CEL 6 %, rich 6 %, structlog 4 %, YAML 3 %
     the scheduler and NumPy, for a cluster that has no scheduler                                          29 %
@@ -11,9 +12,10 @@ The figures are what the import would add to the processor time of ``from kube i
     logs, commands, ports and statistics of pods                                                           3 %
     the users' client, kubeconfig files, ``kube why``                                                      3 %
 
-The pytest plugin, and the commands ``up``, ``simulate``, ``shake`` and ``envtest`` with their flags, import the cluster
-only when they run one. Otherwise their help, the waiting process of ``kube up --detach`` and every run of pytest would each
-cost 80 % of a start more. ``kube --help`` imports no command, and the table of resources no API type.
+The pytest plugin and the commands ``up``, ``simulate``, ``shake`` and ``envtest`` (with their flags) import
+the cluster only when they run one. Otherwise their help, the parent process of ``kube up --detach`` and every
+pytest run would each take longer by 80 % of a cluster start. ``kube --help`` imports no command, and the
+resource table imports no API type.
 """
 
 import sys
@@ -22,12 +24,12 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING or sys.version_info >= (3, 12):
-    from functools import cached_property as cached_property  # noqa: PLC0414  # it is exported
+    from functools import cached_property as cached_property  # noqa: PLC0414  # re-export
 else:
 
     class cached_property:  # noqa: N801  # the standard library's name
-        """That of Python 3.11 has one lock for all instances, so a thread that compiles one CRD's pattern would block
-        the event loop at any other pattern.
+        """A lock-free ``cached_property``. Python 3.11's version shares one lock across instances, so a
+        thread compiling one CRD's pattern would block the event loop on any other pattern.
         """
 
         def __init__(self, compute: Callable[[Any], Any]) -> None:
@@ -44,7 +46,7 @@ else:
 
 
 class OnDemand:
-    """Stands for the module with this name. Type checkers get the real import beside it::
+    """A proxy that imports the named module on first use. Give type checkers the real import::
 
     if TYPE_CHECKING:
         from kube.api import protobuf
@@ -64,7 +66,7 @@ class OnDemand:
 
 
 class Deferred:
-    """Stands for the object that ``make`` returns."""
+    """A proxy for the object that ``make`` returns, which is created on first use."""
 
     def __init__(self, make: Callable[[], object]) -> None:
         self._make = make

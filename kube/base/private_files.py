@@ -5,11 +5,13 @@ from pathlib import Path
 
 
 def write_private(path: Path, data: bytes) -> None:
-    """Replace the file atomically by one that only its owner can read. A symbolic link is followed. Raises OSError."""
-    from tempfile import mkstemp  # noqa: PLC0415  # with all of shutil
+    """Atomically replaces the file with one that only its owner can read. Follows symbolic links. Raises
+    OSError.
+    """
+    from tempfile import mkstemp  # noqa: PLC0415  # tempfile also imports shutil
 
     target = path.resolve() if path.is_symlink() else path
-    handle, temporary = mkstemp(prefix=f".{target.name}.", dir=target.parent)  # made with mode 0600
+    handle, temporary = mkstemp(prefix=f".{target.name}.", dir=target.parent)  # created with mode 0600
     try:
         with os.fdopen(handle, "wb") as file:
             file.write(data)

@@ -1,4 +1,4 @@
-"""Metrics of this process: its build, and its resources under the names that Prometheus' client libraries use."""
+"""Build information and resource usage metrics for this process, named as in Prometheus' client libraries."""
 
 import platform
 import time
@@ -22,11 +22,11 @@ BUILD: Final = {
     "compiler": platform.python_implementation().lower(),
     "platform": f"{platform.system().lower()}/{platform.machine()}",
 }
-"""What ``/version`` says, by the names of the metric's labels."""
+"""The values that ``/version`` reports, keyed by metric label."""
 
 _OWN: Final = Path("/proc/self")
 _TICKS: Final = 100
-"""The ticks of a second in Linux' files (USER_HZ)."""
+"""Clock ticks per second in Linux's /proc files (USER_HZ)."""
 _NAMES: Final = {
     "process_cpu_seconds_total": "Seconds of processor time.",
     "process_resident_memory_bytes": "Resident memory.",
@@ -47,7 +47,9 @@ def add_build_info(metrics: Metrics) -> None:
 
 
 def add_process_metrics(metrics: Metrics, *wanted: str) -> None:
-    """Add all of them, or those that are ``wanted``. Systems without /proc have only the processor time."""
+    """Registers the ``wanted`` process metrics, or all by default. Systems without /proc report only CPU
+    time.
+    """
     reads: dict[str, Callable[[], float]] = {"process_cpu_seconds_total": time.process_time}
     if _OWN.exists():
         reads |= {
@@ -79,7 +81,7 @@ def _max_files() -> float:
 
 @cache
 def _start_time() -> float:
-    """The boot time plus the ticks from it to the start. The program's name may contain blanks."""
+    """Returns the process start time as Unix time. The parsing allows for spaces in the program name."""
     boot = next(line for line in Path("/proc/stat").read_text().splitlines() if line.startswith("btime"))
     ticks = int((_OWN / "stat").read_text().rpartition(")")[2].split()[19])
     return float(boot.split()[1]) + ticks / _TICKS

@@ -1,4 +1,4 @@
-"""Ends other processes on this host, and tells whether they have ended."""
+"""Kills other processes on this host and checks whether they have exited."""
 
 import os
 import signal
@@ -12,10 +12,10 @@ _PROC: Final = Path("/proc")
 
 
 def process_mark(pid: int | None = None) -> str:
-    """An identifier of a process (by default this one) that is unique on its host: the host's boot, the pid
-    namespace, the pid and the start time.
+    """Returns a host-wide unique ID for a process (default: this one), built from the boot ID, PID namespace,
+    PID and start time.
 
-    Empty if the system does not provide these, or if there is no such process.
+    Returns "" if the system does not provide this information or the process does not exist.
     """
     try:
         boot = (_PROC / "sys/kernel/random/boot_id").read_text().strip()
@@ -29,7 +29,7 @@ def process_mark(pid: int | None = None) -> str:
 
 
 def has_ended(mark: str) -> bool | None:
-    """Whether the process has ended. None if it is unknown, because the process ran on another host or in
+    """Returns whether the process has exited, or None if that is unknown because it ran on another host or in
     another container.
     """
     parts, own = mark.split(" "), process_mark().split(" ")
@@ -39,33 +39,37 @@ def has_ended(mark: str) -> bool | None:
 
 
 def kill_group(pid: int) -> None:
-    """Kill a process that leads a session, and all that it has started. Raises OSError."""
+    """Kills a session leader and its whole process group. Raises OSError."""
     if sys.platform == "win32":
-        os.kill(pid, signal.SIGTERM)  # which ends this process at once; Windows knows no groups
+        os.kill(pid, signal.SIGTERM)  # Windows has no process groups, so this kills only the process
     else:
         os.killpg(pid, signal.SIGKILL)
 
 
 def kill_all(pids: Iterable[int]) -> None:
-    """Kill those of the processes that still exist and that this user may kill."""
+    """Kills the processes, ignoring any that have exited or that this user may not kill."""
     for pid in pids:
         with suppress(ProcessLookupError, PermissionError):
             os.kill(pid, getattr(signal, "SIGKILL", signal.SIGTERM))
 
 
 def descendants(pid: int) -> list[int]:
-    """The children of a process, their children, and so on. Only Linux names them; elsewhere the list is empty."""
+    """Returns the PIDs of all descendants of a process. The list is empty on systems other than Linux."""
     children = [int(word) for text in _of_threads(pid, "children") for word in text.split()]
     return [each for child in children for each in (child, *descendants(child))]
 
 
 def is_running(pid: int) -> bool:
-    """Whether a thread of the process computes, or waits for a processor or the disk. False on other systems than Linux."""
+    """Returns whether any thread of the process is runnable or waiting for disk I/O. Always False on systems
+    other than Linux.
+    """
     return any(text.rpartition(b")")[2][1:2] in (b"R", b"D") for text in _of_threads(pid, "stat"))
 
 
 def _of_threads(pid: int, name: str) -> list[bytes]:
-    """The content of a file that each thread has. Threads and processes that end meanwhile are left out."""
+    """Reads the /proc file ``name`` of each thread of a process, skipping threads that exit in the
+    meantime.
+    """
     found = []
     with suppress(OSError):
         for thread in (_PROC / str(pid) / "task").iterdir():

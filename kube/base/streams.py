@@ -1,4 +1,4 @@
-"""Writes to asyncio's streams that fail in the same way on every event loop.
+"""Stream write helpers that raise the same errors on every event loop implementation.
 
 uvloop raises RuntimeError for a connection that the peer has reset, where asyncio raises ConnectionError.
 """
@@ -7,14 +7,14 @@ from asyncio import StreamWriter
 
 
 async def write_and_drain(writer: StreamWriter, data: bytes) -> None:
-    """Write, and wait until there is room for more. Raises OSError."""
+    """Writes the data and waits for the buffer to drain. Raises OSError."""
     _check_open(writer)
     writer.write(data)
     await writer.drain()
 
 
 def write_eof(writer: StreamWriter) -> None:
-    """Does nothing with TLS, which can't close one direction. Raises OSError."""
+    """Half-closes the connection. Does nothing for TLS, which does not support that. Raises OSError."""
     _check_open(writer)
     if writer.can_write_eof():
         writer.write_eof()

@@ -1,4 +1,4 @@
-"""Tables as kubectl prints them."""
+"""Formats tables in kubectl's style."""
 
 from collections.abc import Iterable, Sequence
 

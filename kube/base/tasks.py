@@ -1,4 +1,4 @@
-"""Tasks with an owner, who names them, handles their exceptions and ends them."""
+"""Tasks with an owner that names them, handles their exceptions and cancels them."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine
@@ -18,8 +18,8 @@ _TURNS: Final = 5
 class TaskOwner:
     """Starts tasks on the running loop and is responsible for them.
 
-    An exception in a task goes to `on_error(task, exception)`. Without that it is logged, and the first one
-    is kept as `failure`. Cancelled tasks are no errors.
+    A task's exception is passed to `on_error(task, exception)`. By default it is logged, and the first
+    exception is stored in `failure`. Cancellation is not an error.
     """
 
     __slots__ = ("_loop", "_on_error", "_tasks", "closed", "failure", "name")
@@ -34,18 +34,18 @@ class TaskOwner:
 
     @property
     def loop(self) -> asyncio.AbstractEventLoop:
-        """The running loop. It is asked for once, because that takes as long as half the start of a task."""
+        """The running loop. It is cached because the lookup costs half as much as starting a task."""
         if self._loop is None:
             self._loop = asyncio.get_running_loop()
         return self._loop
 
     def start(self, coro: Coroutine[Any, Any, T], *, name: str) -> asyncio.Task[T]:
-        """Run `coro` as a task named `OWNER/name`, from the loop's next turn on.
+        """Runs `coro` as a task named `OWNER/name`, starting in the next loop iteration.
 
-        That is so even if the host has set an eager task factory, which would run the first step within this
-        call, possibly in the middle of a change.
+        This bypasses any eager task factory, which would run the first step inside this call, possibly while
+        the caller's state is inconsistent.
 
-        Raises RuntimeError if the owner is closed; then the coroutine is closed too.
+        If the owner is closed, closes the coroutine and raises RuntimeError.
         """
         if self.closed:
             coro.close()
@@ -59,12 +59,11 @@ class TaskOwner:
         return len(self._tasks)
 
     def names(self) -> tuple[str, ...]:
-        """The names of the running tasks, in the order of their start."""
+        """Returns the names of the running tasks, in the order in which they were started."""
         return tuple(task.get_name() for task in self._tasks)
 
     async def aclose(self) -> None:
-        """Cancel all tasks, the last started first, and wait until they have ended. Afterwards no task can
-        start.
+        """Cancels all tasks, newest first, and waits for them to finish. No task can be started afterwards.
 
         The wait may be cancelled if a task ignores its cancellation. A task that closes its own owner is not
         cancelled. Exceptions of cancelled tasks go to `on_error` as usual.
@@ -76,7 +75,7 @@ class TaskOwner:
                 task.cancel(f"{self.name} closes")
             for task in reversed(pending):
                 await ended(task)
-                self._done(task)  # because the task's callback may run only in the next turn
+                self._done(task)  # the done callback may not run until the next loop iteration
 
     async def __aenter__(self) -> Self:
         return self
@@ -98,7 +97,7 @@ class TaskOwner:
 
 
 async def ended(task: "asyncio.Task[Any]", seconds: float | None = None) -> bool:
-    """Wait until a task has ended, at most so many seconds. Returns whether it has ended.
+    """Waits for a task to finish, for at most ``seconds``. Returns whether it finished.
 
     Cancelling the wait does not cancel the task, and its exception is not raised here.
     """
@@ -125,7 +124,7 @@ async def ended(task: "asyncio.Task[Any]", seconds: float | None = None) -> bool
 
 @asynccontextmanager
 async def lenient_timeout(seconds: float) -> AsyncIterator[None]:
-    """Like `asyncio.timeout`, but see `_LenientTimer`."""
+    """Like `asyncio.timeout`, but does not expire until the event loop has also run several iterations."""
     async with asyncio.timeout(None) as limit:
         timer = _LenientTimer(seconds, lambda: limit.reschedule(0))
         try:
@@ -135,8 +134,8 @@ async def lenient_timeout(seconds: float) -> AsyncIterator[None]:
 
 
 class _LenientTimer:
-    """Calls a function after some seconds and some turns of the loop. If thousands of tasks end at once, a turn takes so
-    long that a plain timer would expire before the tasks have run.
+    """Calls a function once both a delay and several loop iterations have passed. When thousands of tasks
+    finish together, one iteration takes so long that a plain timer would expire before they have run.
     """
 
     __slots__ = ("_call", "_left", "_step", "_timer")

@@ -1,4 +1,6 @@
-"""Decodes text files: with or without a byte order mark, in UTF-8, UTF-16 or UTF-32, with any line ends."""
+"""Decodes text files in UTF-8, UTF-16 or UTF-32, with or without a byte order mark, and with any line
+endings.
+"""
 
 import codecs
 import re
@@ -6,7 +8,7 @@ from typing import Final
 
 
 class EncodingError(ValueError):
-    """The bytes are not Unicode text. The message names the line, the byte and the remedy."""
+    """The bytes are not valid Unicode text. The message gives the line, the byte and a suggested fix."""
 
     def __init__(self, line: int, why: str) -> None:
         super().__init__(f"line {line}: {why}")
@@ -16,7 +18,7 @@ class EncodingError(ValueError):
 
 _MARKS: Final = (
     (codecs.BOM_UTF8, "utf-8"),
-    (codecs.BOM_UTF32_LE, "utf-32-le"),  # before UTF-16, whose mark begins the same
+    (codecs.BOM_UTF32_LE, "utf-32-le"),  # check before UTF-16, whose BOM is a prefix of this one
     (codecs.BOM_UTF32_BE, "utf-32-be"),
     (codecs.BOM_UTF16_LE, "utf-16-le"),
     (codecs.BOM_UTF16_BE, "utf-16-be"),
@@ -35,9 +37,10 @@ _INNER_MARK: Final = re.compile(f"^{_MARK}", re.MULTILINE)
 
 
 def decode(data: bytes | str) -> str:
-    r"""The text without byte order marks, its lines ended by ``\n``. Raises EncodingError.
+    r"""Returns the text with byte order marks removed and line endings normalized to ``\n``. Raises
+    EncodingError.
 
-    Marks go from the beginning of every line: files that were joined have them inside.
+    A byte order mark is removed from the start of every line, because concatenated files contain several.
     """
     text = _checked(data) if isinstance(data, str) else _decode(data)
     if "\r" in text:
@@ -46,7 +49,9 @@ def decode(data: bytes | str) -> str:
 
 
 def decode_table(data: bytes) -> tuple[str, int]:
-    """Like ``decode``, for CSV, which Excel saves in Windows-1252. Also returns the first line that is not UTF-8, or 0."""
+    """Like ``decode``, but falls back to Windows-1252, which Excel uses for CSV. Also returns the first
+    non-UTF-8 line number, or 0.
+    """
     try:
         return decode(data), 0
     except EncodingError as error:
@@ -56,7 +61,7 @@ def decode_table(data: bytes) -> tuple[str, int]:
 
 
 def _checked(text: str) -> str:
-    """Check a text that the caller has decoded: it may have used a wrong encoding."""
+    """Raises EncodingError if the caller decoded the string with the wrong encoding."""
     place = text.find(_MISREAD_MARK, 0, len(_MISREAD_MARK))
     if place < 0:
         try:
@@ -72,7 +77,7 @@ def _checked(text: str) -> str:
 
 
 def encoding_of(data: bytes) -> str:
-    """The encoding of a text that begins with these bytes."""
+    """Detects the encoding from the first bytes of the data."""
     marked = next((name for mark, name in _MARKS if data.startswith(mark)), "")
     return marked or next((name for pattern, name in _UNMARKED if pattern.match(data)), "utf-8")
 

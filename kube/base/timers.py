@@ -13,11 +13,11 @@ from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
 
 _TIDY_ABOVE: Final = 64
-"""Cancelled timers are removed from the heap when there are more than this and more than half of all."""
+"""The heap is compacted when cancelled timers exceed both this number and half of its entries."""
 
 
 class Timer:
-    """A pending call. `cancel` has no effect after the call was made."""
+    """A scheduled call. `cancel` has no effect once the timer has fired."""
 
     __slots__ = ("_timers", "call", "deadline")
 
@@ -25,12 +25,12 @@ class Timer:
         self._timers = timers
         self.deadline = deadline
         self.call: Callable[[], object] | None = call
-        """None when the call was made or cancelled."""
+        """The callback, or None after the timer has fired or was cancelled."""
 
     def cancel(self) -> None:
         if self.call is not None:
             self.call = None
-            self._timers._bury()  # noqa: SLF001  # the two classes belong together
+            self._timers._bury()  # noqa: SLF001  # Timer and Timers are tightly coupled
 
     @property
     def active(self) -> bool:
@@ -38,31 +38,33 @@ class Timer:
 
 
 class Timers:
-    """Calls functions at times of a clock, in the order of their deadlines.
+    """Schedules callbacks on a clock and runs them in deadline order.
 
-    Unlike `loop.call_later` it works with any `Clock`, and each timer costs one heap
-    entry instead of a task. A call runs in a copy of the context in which `after` was called, and so with the
-    same cause. If a call raises, the task's owner gets the exception, and later timers still work.
+    Unlike `loop.call_later`, this works with any `Clock`, and each timer costs one heap entry instead of a
+    task. A callback runs in a copy of the context in which `after` was called, so it has the same cause. If a
+    callback raises, the TaskOwner gets the exception, and later timers still fire.
     """
 
     def __init__(self, clock: Clock, owner: TaskOwner) -> None:
         self._clock = clock
         self._owner = owner
         self._heap: list[tuple[float, int, Timer, Context]] = []
-        """Deadlines, serial numbers, timers, and the contexts of their calls. Cancelled timers are dead entries."""
+        """A heap of (deadline, sequence number, timer, context). Cancelled timers remain in it as dead
+        entries.
+        """
         self._sequence = itertools.count()
         self._dead = 0
         self._sleeping_until: float | None = None
         self._sleeper: Any = None
         self._turns: dict[float, list[asyncio.Future[float]]] = {}
-        """The futures that `turn` has returned, by the time at which they will be done."""
+        """The futures returned by ``turn``, keyed by their deadline."""
 
     def __len__(self) -> int:
         """The number of pending timers."""
         return len(self._heap) - self._dead
 
     def after(self, seconds: float, call: Callable[..., object], *arguments: Any) -> Timer:
-        """Call `call(*arguments)` after so many seconds, but never within this call."""
+        """Schedules `call(*arguments)` after a delay. The callback never runs synchronously."""
         deadline = self._clock.monotonic() + max(seconds, 0.0)
         timer = Timer(self, deadline, partial(call, *arguments) if arguments else call)
         heapq.heappush(self._heap, (deadline, next(self._sequence), timer, copy_context()))
@@ -71,9 +73,10 @@ class Timers:
         return timer
 
     def turn(self, moment: float, period: float) -> asyncio.Future[float]:
-        """Return a future that is done at a moment of the clock, or up to a period later. Its result is the time then.
+        """Returns a future that resolves to the current time at ``moment``, rounded up to a multiple of
+        ``period``.
 
-        All that are due in the same period are done at the same time, and share one timer.
+        All futures that are due in the same period share one timer.
         """
         deadline = math.ceil(moment / period) * period
         waiting = self._turns.get(deadline)
@@ -106,7 +109,7 @@ class Timers:
         self._sleeper = None
 
     def _fire(self, now: float, fence: int) -> None:
-        """Make the calls that are due and were added before `fence`."""
+        """Runs the due callbacks whose sequence number is below `fence`."""
         while self._heap and self._heap[0][0] <= now and self._heap[0][1] < fence:
             _, _, timer, context = heapq.heappop(self._heap)
             call, timer.call = timer.call, None
@@ -120,14 +123,14 @@ class Timers:
                 raise
 
     def _carry_on(self) -> None:
-        """Start another task after a call has raised, which ends this one."""
+        """Starts a new timer task, because a callback's exception is terminating the current one."""
         self._sleeper = None
         self._sleeping_until = None
         if self._heap:
             self._sleep_until(self._heap[0][0])
 
     def _bury(self) -> None:
-        """Count one more dead entry, and remove them when they are many."""
+        """Counts a cancelled timer, and compacts the heap when there are many."""
         self._dead += 1
         if self._dead > _TIDY_ABOVE and self._dead * 2 > len(self._heap):
             self._heap = [entry for entry in self._heap if entry[2].call is not None]

@@ -10,7 +10,9 @@ KUBERNETES_VERSIONS = ("1.33", "1.34", "1.35", "1.36", "1.37")
 
 
 def minor_version(text: str) -> str:
-    """Return ``1.34`` for ``1.34``, ``v1.34.3`` or ``1.34.x``. Raises ValueError unless it can be emulated."""
+    """Returns ``1.34`` for ``1.34``, ``v1.34.3`` or ``1.34.x``. Raises ValueError if that version cannot be
+    emulated.
+    """
     version = ".".join(text.removeprefix("v").split(".")[:2])
     if version not in KUBERNETES_VERSIONS:
         raise ValueError(f"the Kubernetes version is one of {', '.join(KUBERNETES_VERSIONS)}, not {text!r}")

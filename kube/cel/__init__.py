@@ -1,6 +1,5 @@
 """The Common Expression Language, with the functions, limits and messages of Kubernetes' API server.
 
-The package is pure: it compiles a source text to a program, and evaluates programs over JSON trees.
-Validation rules of custom resources, admission policies, match conditions and device selectors all use
-`environment.Environment`.
+This package does no I/O. It compiles expressions to programs and evaluates them against JSON values. CRD
+validation rules, admission policies, match conditions and device selectors all use `environment.Environment`.
 """

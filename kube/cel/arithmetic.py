@@ -1,4 +1,4 @@
-"""Arithmetic with numbers of 64 bits. An overflow is an error, while Python's numbers would just grow."""
+"""64-bit arithmetic. Overflow is an error in CEL, whereas Python integers are unbounded."""
 
 import math
 from collections.abc import Callable
@@ -47,7 +47,7 @@ def divide(left: int, right: int) -> int:
 
 
 def modulo(left: int, right: int) -> int:
-    """The remainder has the sign of the dividend."""
+    """Returns the remainder, which has the sign of the dividend."""
     if right == 0:
         raise EvaluationError("modulus by zero")
     if left == _LEAST and right == -1:
@@ -57,7 +57,7 @@ def modulo(left: int, right: int) -> int:
 
 
 def for_unsigned(operation: Callable[[int, int], int]) -> Callable[[Uint, Uint], Uint]:
-    """Make an operation on plain numbers return an unsigned one."""
+    """Wraps an integer operation so that it returns a range-checked ``Uint``."""
 
     def apply(left: Uint, right: Uint) -> Uint:
         return unsigned(operation(int(left), int(right)))
@@ -98,20 +98,20 @@ def double_to_uint(value: float) -> Uint:
 
 
 def format_double(value: float) -> str:
-    """The shortest text that means the number, as Go's `%g` prints it."""
+    """Returns the shortest representation of the number, like Go's `%g`."""
     if math.isfinite(value):
         return general(value)
     return "NaN" if math.isnan(value) else "+Inf" if value > 0 else "-Inf"
 
 
 def format_fixed(value: float) -> str:
-    """The shortest text that means the number, without an exponent."""
+    """Returns the shortest representation of the number that has no exponent."""
     text = format(Decimal(repr(value)), "f")
     return text.removesuffix(".0")
 
 
 def parse_double(text: str) -> float | None:
-    """Returns None if Go's `strconv.ParseFloat` refuses the text."""
+    """Parses a float like Go's `strconv.ParseFloat`. Returns None if the string is invalid."""
     if not text.isascii() or text != text.strip():
         return None
     try:
@@ -122,7 +122,7 @@ def parse_double(text: str) -> float | None:
 
 
 def parse_int(text: str, least: int, most: int) -> int | None:
-    """Returns None if the text is no decimal number within the limits."""
+    """Parses a decimal integer. Returns None if the string is invalid or out of range."""
     digits = text[1:] if text[:1] in ("+", "-") and least < 0 else text
     if not digits.isdecimal() or not digits.isascii() or len(digits.lstrip("0")) > 20:
         return None
@@ -135,7 +135,7 @@ def failed(source: str, target: str) -> EvaluationError:
 
 
 def from_text(parse: Callable[[str], Any], target: str) -> Callable[[str], Any]:
-    """A conversion that fails if the parser returns None."""
+    """Builds a string conversion function that raises EvaluationError if ``parse`` returns None."""
 
     def convert(text: str) -> Any:
         value = parse(text)

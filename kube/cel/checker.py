@@ -1,4 +1,4 @@
-"""The type checker, which finds declarations, the overloads that fit, and the type of each expression."""
+"""The type checker. It resolves names and overloads, and infers the type of each expression."""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
@@ -12,7 +12,7 @@ from kube.cel.values import type_of as type_of_value
 
 
 class Checker:
-    """Checks one expression, and writes types and overloads into its tree."""
+    """Checks one expression and annotates its syntax tree with types and overloads."""
 
     def __init__(
         self,
@@ -57,7 +57,7 @@ class Checker:
         return parameter(f"_var{self.fresh - 1}")
 
     def declared(self, name: str) -> Type | None:
-        """The type of a variable, or of the name of a type."""
+        """Returns the type of a variable or a type name, or None if the name is undeclared."""
         name = name.removeprefix(".")
         if (variable := self.variables.get(name)) is not None:
             return variable
@@ -87,7 +87,7 @@ class Checker:
         elif target.kind is Kind.PARAMETER:
             self.assignable(DYN, target)
         elif target.name.startswith("kubernetes."):
-            # cel-go treats these types as objects without a declaration.
+            # cel-go treats these types as undeclared object types.
             found = self.complain(node, f"unexpected failed resolution of '{target.name}'")
         elif target.kind not in (Kind.DYN, Kind.ERROR):
             self.complain(node, f"type '{target}' does not support field selection")
@@ -128,7 +128,7 @@ class Checker:
             if overload.member != member:
                 continue
             if _unlike(given, overload.arguments):
-                self.fresh += len(overload.parameters)  # Messages show the numbers of parameters.
+                self.fresh += len(overload.parameters)  # Keep the numbering that error messages show.
                 continue
             wanted, returned = self.instance(overload)
             if not self.bindings.unify(given, wanted):
@@ -147,7 +147,7 @@ class Checker:
         return self.complain(node, f"found no matching overload for '{name}' applied to '{signature}'")
 
     def instance(self, overload: Overload) -> tuple[tuple[Type, ...], Type]:
-        """The signature, with new parameters in place of the overload's own."""
+        """Returns the overload's signature with its type parameters replaced by fresh type variables."""
         if not overload.parameters:
             return overload.arguments, overload.result
         fresh = {name: self.unbound() for name in overload.parameters}
@@ -163,15 +163,17 @@ class Checker:
         return result
 
     def joined(self, previous: Type | None, current: Type) -> Type:
-        """The common type of an element and those before it."""
+        """Returns the common type of an element and the preceding elements."""
         if previous is None:
             return current
         if self.assignable(previous, current):
             return general(previous, current)
-        return DYN  # `validators` refuses mixed literals, except in the arguments of `format`.
+        return DYN  # `validators` rejects mixed literals, except in the arguments of `format`.
 
     def present(self, node: syntax.Node, *, optional: bool) -> Type:
-        """Returns the type of an element. After a question mark, this is the type inside an optional value."""
+        """Checks an element of a literal and returns its type. For an optional (`?`) element, the type is
+        unwrapped.
+        """
         found = self.check(node)
         if not optional or found.kind is Kind.DYN:
             return found
@@ -264,7 +266,9 @@ def is_optional(subject: Type) -> bool:
 
 
 def _unlike(given: Sequence[Type], wanted: Sequence[Type]) -> bool:
-    """Whether the types obviously don't fit. This quick test excludes most overloads of an operator."""
+    """Returns whether the types obviously don't match. This quick test rules out most overloads of an
+    operator.
+    """
     return len(given) != len(wanted) or any(
         left.kind is not right.kind and left.kind not in _ADAPTABLE and right.kind not in _ADAPTABLE
         for left, right in zip(given, wanted, strict=True)

@@ -1,6 +1,7 @@
-"""Estimates the highest cost of an expression before any value is known.
+"""Statically estimates the worst-case cost of an expression.
 
-Semantics: cel-go's `checker/cost.go`, also where it is odd. Lengths come from the schema of `self`.
+The behavior follows cel-go's `checker/cost.go`, including its quirks. Size limits come from the schema of
+`self`.
 """
 
 from collections.abc import Callable
@@ -19,7 +20,7 @@ _SCALARS: Final = frozenset((Kind.BOOL, Kind.DOUBLE, Kind.DURATION, Kind.INT, Ki
 
 
 class _Entries(NamedTuple):
-    """Lengths of the keys and values in a list or map."""
+    """The size ranges of the keys and values in a list or map."""
 
     kind: Kind
     keys: Range
@@ -38,7 +39,7 @@ def estimate(tree: syntax.Node, root: Type | None = None) -> Range:
 
 
 class Sizes:
-    """Costs and lengths of the nodes of one tree."""
+    """Estimates the cost and result size of each node in one syntax tree."""
 
     def __init__(self, root: Type | None) -> None:
         self._root = root
@@ -48,11 +49,13 @@ class Sizes:
         self._entries: dict[syntax.Node, _Entries] = {}
 
     def size(self, node: syntax.Node) -> Range:
-        """Returns the length of a text, list or map. Everything else has the length 1, or 0 if a schema declares it."""
+        """Returns the size range of a string, list or map. Other values have size 1, or 0 if a schema
+        declares them.
+        """
         return self._known_size(node) or UNKNOWN
 
     def element_size(self, node: syntax.Node) -> Range:
-        """Returns the length of each element in a list."""
+        """Returns the size range of a list's elements."""
         path = self._path(node)
         return (self._declared_size((*path, "@items")) if path else None) or UNKNOWN
 
@@ -86,7 +89,7 @@ class Sizes:
         return self._parts([entry.value for entry in node.entries])[0].plus(_NEW_OBJECT)
 
     def _parts(self, nodes: list[syntax.Node]) -> tuple[Range, Range]:
-        """Returns the sum of the costs, and the union of the lengths."""
+        """Returns the sum of the nodes' costs and the union of their size ranges."""
         costs, sizes = _NOTHING, Range(UNLIMITED if nodes else 0, 0)
         for node in nodes:
             costs = costs.plus(self.cost(node))
@@ -213,7 +216,7 @@ class Sizes:
         return variable.size if variable else None
 
     def _declared_size(self, path: tuple[str, ...]) -> Range | None:
-        """Returns the length that the schema allows. Every path is assumed to start at `self`."""
+        """Returns the size range that the schema allows at ``path``, which is assumed to start at `self`."""
         declared = self._root
         if not path or declared is None:
             return None
@@ -237,7 +240,7 @@ def _inside(declared: Type, name: str) -> Type | None:
     if name == "@keys":
         return declared.parameters[0] if declared.kind is Kind.MAP else None
     field = declared.fields.get(name)
-    # The schema's lengths are looked up by the escaped name, of which a reserved word is an alias.
+    # Size limits are looked up by escaped name only, so the unescaped alias of a reserved word has no limit.
     return None if field is None or f"__{name}__" in declared.fields else field.type
 
 

@@ -20,7 +20,7 @@ from kube.cel.validators import findings
 PER_CALL_LIMIT: Final = 1_000_000
 """The cost limit of one evaluation, as in Kubernetes."""
 _COMPILATION: Final = 50
-"""The time that one character takes to compile, in the units of `kube.base.cost`."""
+"""The compile time per source character, in `kube.base.cost` units."""
 
 
 def _by_name(functions: Iterable[Overload]) -> dict[str, tuple[Overload, ...]]:
@@ -36,7 +36,7 @@ def _functions() -> dict[str, tuple[Overload, ...]]:
 
 
 def _named(types: Mapping[str, Type]) -> dict[str, Step]:
-    """Returns the constants that the names of types stand for in expressions."""
+    """Returns the constant that each type name evaluates to in an expression."""
     return {name: constant(Type(named.kind, named.name)) for name, named in types.items()}
 
 
@@ -59,8 +59,8 @@ class Program:
     def evaluate(self, values: Mapping[str, Any], budget: int = PER_CALL_LIMIT) -> tuple[Any, int]:
         """Returns the value and its cost. Raises EvaluationError, or CostExceeded if the budget is too small.
 
-        The variables' values are JSON trees. They are not copied or changed. Inside `offload`, raise
-        LengthyError if the event loop would wait too long.
+        The variables are JSON values, which are neither copied nor modified. Inside `offload`, raises
+        LengthyError if the evaluation would block the event loop for too long.
         """
         short = allowance()
         if short is None:
@@ -85,7 +85,8 @@ class Program:
         except KeyError as error:
             raise EvaluationError(f"no such attribute(s): {error.args[0]}") from None
         except (AttributeError, TypeError):
-            # The literal `[]` fits every type, so a value can have another type than the checker found.
+            # The literal `[]` matches any list type, so a value's runtime type can differ from its checked
+            # type.
             raise EvaluationError("no such overload") from None
         except RecursionError:
             raise EvaluationError("expression recursion limit exceeded") from None
@@ -96,7 +97,7 @@ class Program:
 
 
 class Environment:
-    """The variables and types that expressions can name, and Kubernetes' functions."""
+    """The variables, types and functions that are available to expressions."""
 
     def __init__(
         self,
@@ -106,7 +107,7 @@ class Environment:
         *,
         binds: bool = False,
     ) -> None:
-        """`functions` are added to the usual ones. With `binds`, expressions can use the macro `cel.bind`."""
+        """`functions` are added to the built-in functions. `binds` enables the `cel.bind` macro."""
         self._binds = binds
         self.variables = dict(variables)
         self._functions = _functions() | _by_name(functions) if functions else _functions()
@@ -119,9 +120,10 @@ class Environment:
         return extended
 
     def compile(self, source: str, without: Collection[str] = ()) -> Program:
-        """Raise CompileError if the text is no valid expression, its types don't fit, or it calls one of ``without``.
+        """Compiles an expression. Raises CompileError for a syntax or type error, or a call to a function in
+        ``without``.
 
-        Inside `offload`, raise LengthyError if the event loop would wait too long.
+        Inside `offload`, raises LengthyError if compiling would block the event loop for too long.
         """
         spend(_COMPILATION * len(source))
         tree = parse(source, binds=self._binds)
@@ -137,6 +139,6 @@ class Environment:
         except RecursionError:
             raise report(source, [Issue(-1, "max recursion depth exceeded")]) from None
         except EvaluationError as error:
-            # The planner has computed a constant, such as `int('x')`.
+            # Constant folding failed, as in `int('x')`.
             raise CompileError(str(error)) from None
         return Program(tree, step, list(self.variables), planner.size)

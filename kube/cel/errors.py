@@ -1,4 +1,4 @@
-"""Errors of expressions, with the messages of cel-go."""
+"""CEL compile and evaluation errors, with cel-go's messages."""
 
 from typing import NamedTuple
 
@@ -7,11 +7,11 @@ _LONGEST_SNIPPET = 16384
 
 
 class CompileError(Exception):
-    """The text is no valid CEL, or its types don't fit. The message shows each finding below its line."""
+    """The expression has a syntax or type error. The message shows each issue with its source line."""
 
 
 class EvaluationError(Exception):
-    """The program has no value for this input, such as `no such key: spec`.
+    """Evaluation failed for this input, for example with `no such key: spec`.
 
     `Program.evaluate` sets `cost` to the amount that the evaluation had spent before it failed.
     """
@@ -20,18 +20,20 @@ class EvaluationError(Exception):
 
 
 class CostExceeded(EvaluationError):  # noqa: N818 - upstream calls it a limit, not an error
-    """The evaluation was stopped at its budget. The operators `&&` and `||` don't absorb this error."""
+    """The evaluation exceeded its cost budget. Unlike other errors, `&&` and `||` never ignore this one."""
 
 
 class Issue(NamedTuple):
-    """One finding in a source text. `position` is the index of a character, or -1 if the finding concerns the whole text."""
+    """One compile error. `position` is a character offset in the source, or -1 if the error applies to the
+    whole expression.
+    """
 
     position: int
     message: str
 
 
 def report(source: str, issues: list[Issue]) -> CompileError:
-    """The error that lists issues in the order of the text, each under its line with a caret."""
+    """Builds a CompileError that lists the issues in source order, each with its line and a caret."""
     lines = source.split("\n")
     starts = [0]
     for line in lines:
@@ -52,7 +54,7 @@ def _display(lines: list[str], starts: list[int], issue: Issue) -> str:
     line = lines[row - 1].replace("\t", " ")
     if len(line) > _LONGEST_SNIPPET:
         return message
-    # Wide characters get wide dots, so that the caret stays under its place.
+    # Use full-width dots for wide characters, so that the caret stays aligned.
     dots = "".join("." if character.isascii() else "\uff0e" for character in line[:column])
     caret = "^" if line[column : column + 1].isascii() else "\uff3e"
     return f"{message}\n | {line}\n | {dots}{caret}"

@@ -1,4 +1,4 @@
-"""The format in which libraries declare functions: a row for each overload."""
+"""The declaration format for CEL functions, with one entry per overload."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -11,15 +11,15 @@ from kube.cel.types import Kind, Type
 class Overload:
     """One signature of a function.
 
-    The implementation takes CEL values and returns one, or raises EvaluationError. The first argument of a
-    member function is its receiver. CEL values are Python's bool, int, float, str, bytes, None, list and
-    dict, and `values.Uint`, `values.Timestamp`, `values.Duration`, `values.Optional` and `types.Type`. The
-    value of an opaque type is an object with the attribute `cel_type` and an `__eq__` of its own.
+    The implementation takes CEL values and returns a CEL value, or raises EvaluationError. The first argument
+    of a member function is its receiver. CEL values are Python's bool, int, float, str, bytes, None, list and
+    dict, plus `values.Uint`, `values.Timestamp`, `values.Duration`, `values.Optional` and `types.Type`. A
+    value of an opaque type is an object with a `cel_type` attribute and its own `__eq__`.
     """
 
     name: str
     id: str
-    """cel-go's name of the overload, such as `string_lower_ascii`."""
+    """cel-go's overload ID, such as `string_lower_ascii`."""
     arguments: tuple[Type, ...]
     result: Type
     implementation: Callable[..., Any]
@@ -27,7 +27,7 @@ class Overload:
     cost: Callable[..., int] | int = 1
     """The cost at run time: a number, or a function of the arguments and the result."""
     estimate: Callable[..., Any] | None = None
-    """Estimates the cost of a call before its values are known. Without it, the estimate is 1."""
+    """A function that statically estimates the cost of a call. If it is None, the estimate is 1."""
     parameters: tuple[str, ...] = field(init=False)
     """The names of the type parameters, such as A in `list(A)`."""
 

@@ -1,6 +1,6 @@
 """Limits for functions whose result or running time can be far larger than their arguments.
 
-Upstream charges such a call when it is done, which is too late for `text.replace('', text)`.
+Upstream charges for a call only after it returns, which is too late for `text.replace('', text)`.
 """
 
 from collections.abc import Mapping, Sequence
@@ -12,13 +12,17 @@ _MOST: Final = 10_000_000
 
 
 def limit(steps: int) -> None:
-    """Raise CostExceeded if a call would make too many characters, or take too many steps of about 100 ns."""
+    """Raises CostExceeded if ``steps`` is too large. A step is one output character or about 100 ns of
+    work.
+    """
     if steps > _MOST:
         raise CostExceeded("operation cancelled: actual cost limit exceeded")
 
 
 def extent(value: Any, known: dict[int, int] | None = None) -> int:
-    """Count the elements of a list or map at all depths. A list that occurs several times counts each time."""
+    """Counts the elements of a list or map recursively. A list that appears several times is counted each
+    time.
+    """
     if isinstance(value, (str, bytes)) or not isinstance(value, (Mapping, Sequence)):
         return 1
     known = {} if known is None else known

@@ -1,4 +1,4 @@
-"""The functions of optional values. `or`, `orValue` and the operators `?` are closures of the planner."""
+"""Functions on optional values. The planner implements `or`, `orValue` and the `?` operators itself."""
 
 from typing import Any, Final
 

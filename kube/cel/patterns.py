@@ -1,4 +1,4 @@
-"""Regular expressions in RE2's syntax, which need linear time and bounded memory."""
+"""RE2 regular expressions, which run in linear time and bounded memory."""
 
 from typing import Any
 
@@ -7,7 +7,7 @@ from kube.cel.errors import EvaluationError
 
 
 def compiled(pattern: str) -> Regexp:
-    """Compile a pattern. Raises EvaluationError if it is wrong."""
+    """Compiles a pattern. Raises EvaluationError if it is invalid."""
     try:
         return compile_regexp(pattern)
     except RegexpError as error:

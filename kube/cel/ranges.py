@@ -1,4 +1,4 @@
-"""Ranges of costs and lengths, with which estimates are computed."""
+"""Ranges of costs and sizes, used for static cost estimation."""
 
 import math
 from typing import Final, NamedTuple, Self
@@ -39,8 +39,10 @@ UNKNOWN: Final = Range(0, UNLIMITED)
 TRAVERSAL: Final = 0.1
 """The cost of reading one character."""
 PATTERN: Final = 0.25
-"""The cost of each character of a regular expression, for each unit of the text."""
+"""The cost factor per character of a regular expression. It is multiplied by the cost of traversing the
+input.
+"""
 
 
 Estimate = tuple[Range, Range | None]
-"""The cost of a call without its arguments, and the length of its result if it is known."""
+"""The cost of a call, excluding its arguments, and the size of its result if known."""

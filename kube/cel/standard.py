@@ -1,7 +1,7 @@
 """The functions and operators of CEL's standard library.
 
-Some operators have closures of their own in `planner`, `calls` and `access`, because they don't evaluate all
-arguments, or for speed. Their rows only give the types.
+Some operators are implemented directly in `planner`, `calls` and `access`, either to short-circuit or for
+speed. Their overloads here only declare the types.
 """
 
 import operator
@@ -36,7 +36,7 @@ _MAP: Final = map_of(_A, _B)
 
 
 def traversal(length: int) -> int:
-    """Returns the cost of reading a text of this length, which is a tenth for each character, rounded up."""
+    """Returns the cost of traversing a string of this length: 0.1 per character, rounded up."""
     return -(-length // 10)
 
 
@@ -57,12 +57,12 @@ def _search(subject: str, wanted: str, _: Any) -> int:
 
 
 def unevaluated(*_: Any) -> Any:
-    """A placeholder in rows whose calls the planner implements itself."""
+    """A placeholder implementation for overloads that the planner implements itself."""
     raise EvaluationError("no such overload")
 
 
 def _comparisons() -> list[Overload]:
-    """All pairs of types that can be ordered, for each of the four operators."""
+    """Returns the overloads of the four ordering operators for all comparable pairs of types."""
     names = {BOOL: "bool", INT: "int64", UINT: "uint64", DOUBLE: "double"}
     others = {STRING: "string", BYTES: "bytes", TIMESTAMP: "timestamp", DURATION: "duration"}
     numbers = (INT, UINT, DOUBLE)
@@ -120,7 +120,9 @@ def _arithmetic() -> list[Overload]:
 
 
 def _time_parts() -> list[Overload]:
-    """The getters of timestamps, each also with a time zone, and those of durations."""
+    """Returns the overloads of the timestamp getters (with and without a time zone) and the duration
+    getters.
+    """
     parts: list[tuple[str, str, Callable[..., int]]] = [
         ("getFullYear", "year", times.part(lambda day: day.year)),
         ("getMonth", "month", times.part(lambda day: day.month - 1)),
@@ -162,10 +164,10 @@ def _in_map(key: Any, entries: Mapping[Any, Any]) -> bool:
 
 
 def find_key(entries: Mapping[Any, Any], key: Any) -> bool:
-    """Whether the map has the key. Python takes `True` for 1, and CEL doesn't."""
+    """Returns whether the map has the key. Unlike Python, CEL does not treat `True` and 1 as the same key."""
     try:
         return key in entries and (key not in (0, 1) or any(equal(key, found) for found in entries))
-    except TypeError:  # Lists and maps are no keys.
+    except TypeError:  # Lists and maps cannot be keys.
         return False
 
 
@@ -206,7 +208,9 @@ _ARITHMETIC: Final = sorted(
     ),
     key=lambda row: row.id,
 )
-"""The rows have cel-go's order, because the first overload that fits determines an unknown type."""
+"""The arithmetic overloads, in cel-go's order. The order matters because the first match binds an unknown
+type.
+"""
 
 FUNCTIONS: Final = (
     Overload("_?_:_", "conditional", (BOOL, _A, _A), _A, unevaluated),

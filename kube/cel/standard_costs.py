@@ -1,6 +1,6 @@
 """Estimated costs of the standard library's functions.
 
-Semantics: cel-go's checker/cost.go.
+The estimates follow cel-go's checker/cost.go.
 """
 
 from collections.abc import Callable
@@ -13,7 +13,7 @@ from kube.cel.types import Kind
 
 class Sizes(Protocol):
     def size(self, node: Node) -> Range:
-        """The length of a text, list or map."""
+        """Returns the size range of a string, list or map."""
 
 
 def _to_bytes(sizes: Sizes, text: Node) -> Estimate:
@@ -58,7 +58,7 @@ def _compare(sizes: Sizes, left: Node, right: Node) -> Estimate:
 
 
 def _equal(sizes: Sizes, left: Node, right: Node) -> Estimate:
-    """Values of opaque types are compared in one step."""
+    """Estimates the cost of `==`. Comparing values of opaque types has a constant cost."""
     name = left.type.name
     if left.type == right.type and left.type.kind is Kind.OPAQUE and name not in _MEASURED:
         return Range(1, _LONGEST_FORMAT if name == "kubernetes.NamedFormat" else 1).scaled(TRAVERSAL), None
@@ -87,4 +87,4 @@ STANDARD: Final[dict[str, "Callable[..., Estimate]"]] = {
         for kind in ("string", "bytes")
     },
 }
-"""The functions of the standard library that cost more than 1."""
+"""The cost estimators, by overload ID, for the standard functions that cost more than 1."""

@@ -1,4 +1,4 @@
-"""Times and durations: parsing, printing, and parts such as the month."""
+"""Parsing, formatting and field access for timestamps and durations."""
 
 import re
 import zoneinfo
@@ -21,7 +21,7 @@ _RFC3339: Final = re.compile(
 
 
 def timestamp(nanoseconds: int, offset: int = 0) -> Timestamp:
-    """Raise EvaluationError outside the years from 1 to 9999."""
+    """Creates a timestamp. Raises EvaluationError unless the year is between 1 and 9999."""
     if not _FIRST * _SECOND <= nanoseconds < (_LAST + 1) * _SECOND:
         raise EvaluationError("timestamp overflow")
     return Timestamp(nanoseconds, offset)
@@ -34,7 +34,7 @@ def duration(nanoseconds: int) -> Duration:
 
 
 def parse_timestamp(text: str) -> Timestamp | None:
-    """The time that an RFC 3339 text means, or None."""
+    """Parses an RFC 3339 string. Returns None if it is invalid."""
     match = _RFC3339.fullmatch(text)
     if match is None:
         return None
@@ -54,7 +54,7 @@ def parse_timestamp(text: str) -> Timestamp | None:
 
 
 def parse_duration(text: str) -> Duration | None:
-    """The span that a text such as `1h30m` means, or None."""
+    """Parses a duration string such as `1h30m`. Returns None if it is invalid."""
     try:
         return Duration(duration_nanoseconds(text))
     except TimeError:
@@ -62,7 +62,7 @@ def parse_duration(text: str) -> Duration | None:
 
 
 def local(moment: Timestamp, offset: int) -> datetime:
-    """The date and time at an offset from UTC, without the fraction of the second."""
+    """Converts a timestamp to a datetime at a UTC offset, dropping fractional seconds."""
     seconds = moment.nanoseconds // _SECOND
     try:
         return (_EPOCH + timedelta(seconds=seconds)).astimezone(timezone(timedelta(seconds=offset)))
@@ -80,7 +80,7 @@ def format_timestamp(moment: Timestamp) -> str:
 
 
 def _zone_offset(moment: Timestamp, zone: str) -> int:
-    """Seconds east of UTC of a zone's name, or of a text such as `-08:00`."""
+    """Returns the UTC offset in seconds for a time zone name or an offset string such as `-08:00`."""
     hours, colon, minutes = zone.partition(":")
     if colon:
         try:
@@ -99,7 +99,9 @@ def _zone_offset(moment: Timestamp, zone: str) -> int:
 
 
 def part(read: Callable[[datetime], int]) -> Callable[..., int]:
-    """A function that reads a part of a timestamp, in UTC or in the zone that is its second argument."""
+    """Builds a getter for one timestamp field. The getter takes an optional time zone, which defaults to
+    UTC.
+    """
 
     def get(moment: Timestamp, zone: str = "UTC") -> int:
         return read(local(moment, _zone_offset(moment, zone)))
@@ -113,7 +115,7 @@ def milliseconds(moment: Timestamp, zone: str = "UTC") -> int:
 
 
 def in_units(unit: int) -> Callable[[Duration], int]:
-    """A function that counts the whole units in a duration, towards zero."""
+    """Builds a function that converts a duration to whole units, rounding towards zero."""
 
     def get(span: Duration) -> int:
         return span // unit if span >= 0 else -(-span // unit)

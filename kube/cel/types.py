@@ -25,7 +25,7 @@ class Kind(enum.Enum):
     UINT = enum.auto()
 
 
-# The names of types in messages, where they differ from those in expressions.
+# The names that error messages use for types, where they differ from the names in expressions.
 _DISPLAY = {
     Kind.DURATION: "duration",
     Kind.ERROR: "!error!",
@@ -39,16 +39,16 @@ class Field(NamedTuple):
 
     type: "Type"
     key: str
-    """The key in the JSON object. It differs from the name in expressions where that is escaped."""
+    """The key in the JSON object. It differs from the CEL field name if that name is escaped."""
 
 
 class Type:
     """A type. Two types are equal if their kinds, names and parameters are.
 
-    A schema can declare more about the values of a type. `convert` turns a JSON value into the CEL value, for
-    example a text into a timestamp. It is None if every JSON value of the type is a CEL value already.
-    `max_elements` is the greatest number of elements, keys, characters or bytes, and `min_size` the least
-    number of bytes in JSON. Cost estimates need both.
+    A schema can add more information. `convert` turns a JSON value into the CEL value, such as a string into
+    a timestamp, and is None if no conversion is needed. `max_elements` is the maximum number of elements,
+    keys, characters or bytes. `min_size` is the minimum size of the JSON in bytes. Cost estimation uses both
+    bounds.
     """
 
     __slots__ = ("convert", "fields", "kind", "max_elements", "min_size", "name", "parameters")
@@ -117,15 +117,15 @@ def optional_of(value: Type) -> Type:
 
 
 def type_of(value: Type) -> Type:
-    """The type of a type: `int` in an expression is a value of the type `type(int)`."""
+    """Returns the type of a type. For example, `int` in an expression is a value of type `type(int)`."""
     return Type(Kind.TYPE, "type", (value,))
 
 
 def opaque(name: str) -> Type:
-    """A type whose values only functions can use, such as `kubernetes.Quantity`."""
+    """Returns a type whose values are accessible only through functions, such as `kubernetes.Quantity`."""
     return Type(Kind.OPAQUE, name)
 
 
 def parameter(name: str) -> Type:
-    """Returns a type parameter, as A in `list(A)`. Each call of a function chooses the type anew."""
+    """Returns a type parameter, such as A in `list(A)`. It is bound separately for each function call."""
     return Type(Kind.PARAMETER, name)

@@ -1,4 +1,4 @@
-"""Finds out whether types fit each other, and which types the parameters of a call stand for."""
+"""Type unification: checks whether types are compatible, and binds the type parameters of a call."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
@@ -11,7 +11,7 @@ _COMPOUND: Final = (Kind.LIST, Kind.MAP, Kind.OPAQUE)
 
 
 class Bindings(dict[str, Type]):
-    """The types that parameters stand for, by name."""
+    """Maps each type parameter's name to the type that it is bound to."""
 
     def __init__(self, *args: Any) -> None:
         super().__init__(*args)
@@ -22,7 +22,9 @@ class Bindings(dict[str, Type]):
         self[name] = subject
 
     def unify(self, given: Sequence[Type], wanted: Sequence[Type]) -> bool:
-        """Bind parameters so that the given types fit the wanted ones. If they can't fit, bind nothing."""
+        """Binds parameters so that the ``given`` types match the ``wanted`` types. On failure, binds nothing
+        and returns False.
+        """
         self._changes.clear()
         if _all_fit(self, given, wanted):
             return True
@@ -35,7 +37,7 @@ class Bindings(dict[str, Type]):
 
 
 def substitute(bindings: Mapping[str, Type], subject: Type, *, rest_dyn: bool = False) -> Type:
-    """The type with its bound parameters replaced, and the unbound ones by `dyn` if `rest_dyn`."""
+    """Replaces the bound parameters in a type. If `rest_dyn` is true, unbound parameters become `dyn`."""
     if subject.kind is Kind.PARAMETER:
         bound = bindings.get(subject.name)
         if bound is not None:
@@ -45,7 +47,7 @@ def substitute(bindings: Mapping[str, Type], subject: Type, *, rest_dyn: bool = 
         return subject
     replaced = tuple(substitute(bindings, inner, rest_dyn=rest_dyn) for inner in subject.parameters)
     if all(map(_is, replaced, subject.parameters)):
-        return subject  # A type that a schema declares keeps its fields and limits.
+        return subject  # Preserve the fields and limits of a schema type.
     return Type(subject.kind, subject.name, replaced)
 
 
@@ -54,7 +56,7 @@ def _is(left: object, right: object) -> bool:
 
 
 def general(left: Type, right: Type) -> Type:
-    """The less specific of two types that fit each other."""
+    """Returns the more general of two compatible types."""
     return left if _no_more_specific(left, right) else right
 
 
@@ -98,7 +100,9 @@ def _fits(bindings: Bindings, given: Type, wanted: Type) -> bool:
 
 
 def _binds(bindings: Bindings, subject: Type, parameter: Type) -> tuple[bool, bool]:
-    """Whether the parameter can stand for the subject, and whether it stood for something before."""
+    """Tries to bind ``parameter`` to ``subject``. Returns (success, whether the parameter was already
+    bound).
+    """
     if subject == parameter:
         return True, True
     bound = bindings.get(parameter.name)

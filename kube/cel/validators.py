@@ -1,6 +1,6 @@
-"""Checks of literals in an expression whose types fit.
+"""Validates the literals in an expression that has passed type checking.
 
-Semantics: cel-go's `cel/validator.go`, and the one for `format` in `ext/formatting.go`.
+The behavior follows cel-go's `cel/validator.go` and the `format` validator in `ext/formatting.go`.
 """
 
 from collections.abc import Callable, Iterator
@@ -18,7 +18,7 @@ def findings(tree: Node) -> list[Issue]:
 
 
 def _literals(node: Node) -> Iterator[Issue]:
-    """Finds texts that a function can't read, such as `duration('x')`."""
+    """Finds invalid literal arguments, such as in `duration('x')`."""
     if isinstance(node, Call) and node.arguments:
         if node.function == "format":
             yield from _format(node)
@@ -43,7 +43,7 @@ _CHECKS: Final[dict[str, Callable[[Call, str], object]]] = {
 
 
 def _mixtures(node: Node) -> Iterator[Issue]:
-    """Finds lists and maps whose elements have different types. Only `format` accepts them."""
+    """Finds list and map literals with mixed element types, which are allowed only in `format` arguments."""
     if isinstance(node, Call) and node.function == "format":
         return
     if isinstance(node, ListLiteral):
@@ -76,14 +76,14 @@ def _equivalent(left: Type, right: Type) -> bool:
     )
 
 
-class _Refused(Exception):  # noqa: N818 - it carries a finding, which isn't an error of the program
+class _Refused(Exception):  # noqa: N818 - carries an issue and is not a program error
     def __init__(self, node: Node, reason: EvaluationError) -> None:
         super().__init__()
         self.issue = Issue(node.position, str(reason))
 
 
 def _format(node: Call) -> Iterator[Issue]:
-    """Check the arguments of `'...'.format([...])` if they are written there."""
+    """Checks the arguments of `'...'.format([...])` if both the string and the list are literals."""
     text, values = node.target, node.arguments[0]
     if not (isinstance(text, Literal) and isinstance(text.value, str) and isinstance(values, ListLiteral)):
         return
@@ -109,7 +109,7 @@ def _format(node: Call) -> Iterator[Issue]:
 
 
 def _unfit(node: Node, verb: str) -> Node | None:
-    """Returns the argument, or the value inside it, that can't be printed."""
+    """Returns the argument or nested element that ``verb`` cannot format, or None."""
     if node.type.kind is not Kind.DYN and node.type.kind not in ACCEPTED[verb][0]:
         return node
     if verb != "s" or not isinstance(node, ListLiteral | MapLiteral):

@@ -1,7 +1,7 @@
-"""The values of CEL, and how they are compared.
+"""CEL values and their comparison.
 
-Most values are those of JSON. This module has classes for the others. Lists and maps can also be a `Sequence`
-or a `Mapping` that converts its elements when they are read, as a schema declares them.
+Most CEL values are plain JSON values, and this module defines classes for the rest. A list or map can also be
+a `Sequence` or `Mapping` that converts its elements on access, according to a schema.
 """
 
 from collections.abc import Mapping, Sequence
@@ -13,13 +13,13 @@ from kube.cel.types import Kind, Type
 
 
 class Uint(int):
-    """An unsigned integer of 64 bits."""
+    """An unsigned 64-bit integer."""
 
     __slots__ = ()
 
 
 class Duration(int):
-    """Nanoseconds."""
+    """A duration in nanoseconds."""
 
     __slots__ = ()
 
@@ -45,7 +45,7 @@ class Timestamp:
 
 
 class DefaultMap(dict[str, Any]):
-    """A map that gives ``default`` for missing keys, although the operator ``in`` doesn't find them."""
+    """A map that returns ``default`` for missing keys, although ``in`` still reports them as absent."""
 
     __slots__ = ("default",)
 
@@ -55,7 +55,7 @@ class DefaultMap(dict[str, Any]):
 
 
 class Optional:
-    """A value or its absence. `NONE` is the absent one."""
+    """A CEL optional value. `NONE` is the empty optional."""
 
     __slots__ = ("value",)
     cel_type: Final = Type(Kind.OPAQUE, "optional_type")
@@ -92,7 +92,7 @@ _LIST: Final = _TYPES[list]
 
 
 def type_of(value: Any) -> Type:
-    """Returns the type at run time. It doesn't include the types of elements, keys and values."""
+    """Returns the runtime type of a value, without element, key or value types."""
     found = _TYPES.get(type(value))
     if found is not None:
         return found
@@ -103,10 +103,10 @@ def type_of(value: Any) -> Type:
 
 
 class Seen:
-    """The lists and maps that a comparison has found to be equal, and how many elements it looked at.
+    """Tracks the pairs of lists and maps that an equality check has visited, and counts their elements.
 
-    Expressions can make lists that contain another one many times, to any depth. Each pair is compared only
-    once.
+    An expression can build a deeply nested list that contains the same list many times, so each pair is
+    compared only once.
     """
 
     __slots__ = ("elements", "pairs")
@@ -116,7 +116,9 @@ class Seen:
         self.pairs: dict[tuple[int, int], tuple[Any, Any]] = {}
 
     def before(self, left: Any, right: Any) -> bool:
-        """Whether the pair was compared before. It is kept, so that no other value gets its address."""
+        """Records the pair and returns whether it was already visited. It keeps a reference so that the ids
+        are not reused.
+        """
         key = id(left), id(right)
         if key in self.pairs:
             return True
@@ -126,7 +128,9 @@ class Seen:
 
 
 def equal(left: Any, right: Any, seen: Seen | None = None) -> bool:
-    """CEL's `==`, which compares numbers of different types, and is false for other different types."""
+    """Implements CEL's `==`. Numbers of different types compare by value, and any other type mismatch is
+    false.
+    """
     kind = type(left)
     if left is right:
         return kind is not float or left == left  # noqa: PLR0124 - NaN differs from itself
@@ -146,7 +150,7 @@ def equal(left: Any, right: Any, seen: Seen | None = None) -> bool:
     if isinstance(left, Mapping) and isinstance(right, Mapping):
         return equal(dict(left), dict(right), seen)
     if _is_view(left) and _is_view(right):
-        # Lists that a schema declares as sets or maps have an equality of their own, but only on the left side.
+        # Set and map lists define their own equality, which applies only when they are the left operand.
         return equal(left, list(right), seen) if kind is list else bool(left == right)
     return False
 
@@ -156,7 +160,7 @@ def _is_view(value: Any) -> bool:
 
 
 def less(left: Any, right: Any) -> bool:
-    """CEL's `<`, which compares numbers, texts, bytes, booleans, times and durations."""
+    """Implements CEL's `<` for numbers, strings, bytes, booleans, timestamps and durations."""
     kind = type(left)
     if (kind is type(right) and kind in _ORDERED) or (kind in _NUMBERS and type(right) in _NUMBERS):
         return bool(left < right)
@@ -167,7 +171,9 @@ _ORDERED: Final = frozenset((bool, bytes, Duration, float, int, str, Timestamp, 
 
 
 def size(value: Any) -> int:
-    """Returns the length of a text, bytes, list or map for the calculation of costs, and 1 for other values."""
+    """Returns a value's size for cost calculation: the length of a string, bytes, list or map, and otherwise
+    1.
+    """
     kind = type(value)
     if kind in _SIZED:
         return len(value)

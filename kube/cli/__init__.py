@@ -1,6 +1,7 @@
-"""The command ``kube``: a module or package for each command, imported when it is called.
+"""The ``kube`` command. Each subcommand has its own module or package, which is imported on demand.
 
-Commands parse, print and set exit codes. The packages below do the work.
+Commands only parse arguments, print output and set exit codes. The lower layers do the work.
 
-A new flag belongs in the module of its command (``command.py`` in a package), unless ``flags`` has its subject.
+A new flag belongs in its command's module (``command.py`` in a package), unless ``flags`` has a module for
+its topic.
 """

@@ -1,4 +1,4 @@
-"""``kube bench``: finds the benchmarks, and hands its arguments to their command."""
+"""``kube bench``: locates the benchmarks package and passes the arguments to its command."""
 
 import sys
 from importlib import import_module
@@ -12,7 +12,9 @@ PACKAGE = Path(__file__).parents[1]
 
 class _Unparsed(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Click's parser would drop the ``--`` before an operator's command."""
+        """Passes the arguments through, because click's parser would drop the ``--`` before an operator's
+        command.
+        """
         ctx.params["arguments"] = tuple(args)
         return []
 
@@ -26,8 +28,8 @@ def bench(arguments: tuple[str, ...]) -> None:
 
 
 def _import_benchmarks() -> None:
-    """Import the package ``benchmarks`` from its folder, whatever else has that name on ``sys.path``."""
-    # A wheel keeps the folder inside this package, so that it takes no name in the user's environment.
+    """Imports the ``benchmarks`` package by path, ignoring any other package of that name on ``sys.path``."""
+    # In a wheel the directory is inside this package, so that it does not occupy a top-level name.
     bundled = PACKAGE / "bundled"
     folder = (bundled if bundled.is_dir() else PACKAGE.parent) / "benchmarks"
     spec = spec_from_file_location("benchmarks", folder / "__init__.py")

@@ -1,8 +1,8 @@
-"""``kube list``, ``kube down``, and the names that clusters have on this machine.
+"""``kube list``, ``kube down``, and the registry of named clusters on this machine.
 
-Each name has a folder below ``~/.kube/kube-actors``, which the cluster's process keeps locked. The system
-releases that lock when the process ends for whatever reason, so a cluster that was killed, or that ran before
-the machine restarted, never counts as running.
+Each name has a directory under ``~/.kube/kube-actors``, which the cluster's process keeps locked. The OS
+releases the lock when the process exits for any reason, so a cluster that was killed or predates a reboot
+never counts as running.
 """
 
 import contextlib
@@ -33,11 +33,13 @@ GUARD_SECONDS: Final = 10
 COLUMNS: Final = ("name", "status", "server", "nodes", "store", "kubeconfig")
 
 Facts = dict[str, Any]
-"""What ``kube up --output json`` prints, and the ``process_mark`` of the cluster's process as ``process``."""
+"""The output of ``kube up --output json``, plus the ``process_mark`` of the cluster's process under the key
+``process``.
+"""
 
 
 class NamedCluster:
-    """A name, and the files that belong to it."""
+    """A cluster name and the files that belong to it."""
 
     def __init__(self, name: str = DEFAULT) -> None:
         self.name = name
@@ -55,8 +57,8 @@ class NamedCluster:
         return self._lock is not None
 
     def take(self) -> None:
-        """Reserve the name until this process ends or calls ``leave``. Raises DirectoryLockedError with the
-        id of the process that has it.
+        """Reserves the name until this process exits or calls ``leave``. Raises DirectoryLockedError, with
+        the owner's PID, if it is taken.
         """
         disk = OsDisk(self.folder)
         with self._guarded():
@@ -66,8 +68,8 @@ class NamedCluster:
 
     @contextlib.contextmanager
     def _guarded(self) -> Iterator[None]:
-        """Hold a second, short-lived lock. ``runs`` tests the name's lock by taking it, which a cluster that starts at
-        that moment must not mistake for another cluster. Raises CommandError.
+        """Holds a short-lived guard lock. ``runs`` probes the name's lock by acquiring it, and the guard
+        keeps a starting cluster from mistaking that for another cluster. Raises CommandError.
         """
         with contextlib.closing(OsDisk(self.folder / "guard")) as guard:
             for attempts_left in reversed(range(GUARD_SECONDS * 100)):
@@ -83,21 +85,21 @@ class NamedCluster:
             yield
 
     def leave(self) -> None:
-        """Let another process take the name."""
+        """Releases the name."""
         if self._lock is not None:
             self._lock.close()
 
     @contextlib.contextmanager
     def listed(self, facts: Facts) -> Iterator[None]:
-        """Show the cluster in ``kube list`` during the block, unless it has no name because only --kubeconfig was
-        given.
+        """Shows the cluster in ``kube list`` for the duration of the block. An unnamed cluster (only
+        --kubeconfig was given) is not listed.
         """
         if self._lock is None:
             yield
             return
         new = self.folder / "new"
         new.write_text(json.dumps({**facts, "process": process_mark()}))
-        new.replace(self.folder / FACTS)  # other processes never read half a file
+        new.replace(self.folder / FACTS)  # atomic, so that readers never see a partial file
         try:
             yield
         finally:
@@ -108,7 +110,9 @@ class NamedCluster:
         (self.folder / FACTS).unlink(missing_ok=True)
 
     def facts(self) -> Facts | None:
-        """None unless a cluster of this name is running, or has died without being stopped."""
+        """Returns the recorded cluster info. Returns None unless the cluster is running or died without being
+        stopped.
+        """
         try:
             facts: Facts = json.loads((self.folder / FACTS).read_bytes())
         except FileNotFoundError:
@@ -116,7 +120,7 @@ class NamedCluster:
         return facts
 
     def runs(self, facts: Facts) -> bool:
-        """Whether the process that wrote the facts still holds the name's lock."""
+        """Returns whether the process that recorded ``facts`` still holds the name's lock."""
         with self._guarded(), contextlib.closing(OsDisk(self.folder)) as disk:
             try:
                 disk.lock()
@@ -125,14 +129,16 @@ class NamedCluster:
         return False
 
     def forget_ended(self, facts: Facts) -> None:
-        """Remove an ended cluster from ``kube list``, unless a new one has taken its name."""
+        """Removes an exited cluster from ``kube list``, unless a new cluster has taken its name."""
         with self._guarded():
             if self.facts() == facts:
                 self.forget()
 
 
 def take(name: str | None) -> NamedCluster:
-    """Take the given name, or the first of default, default-2, … that is free. Raises CommandError."""
+    """Reserves the given name, or else the first free name out of default, default-2, and so on. Raises
+    CommandError.
+    """
     for number in count(1):
         cluster = NamedCluster(name or (DEFAULT if number == 1 else f"{DEFAULT}-{number}"))
         try:
@@ -153,7 +159,7 @@ def take(name: str | None) -> NamedCluster:
 
 
 def check_name(_context: click.Context, _parameter: click.Parameter, value: Any) -> Any:
-    """A click callback that accepts the same names as kind. Raises click.BadParameter."""
+    """A click callback that accepts the same cluster names as the kind tool. Raises click.BadParameter."""
     for name in (value,) if isinstance(value, str) else value or ():
         if not re.fullmatch(r"[a-z0-9]([a-z0-9.-]{0,48}[a-z0-9])?", name):
             raise click.BadParameter(
@@ -163,13 +169,13 @@ def check_name(_context: click.Context, _parameter: click.Parameter, value: Any)
 
 
 def _known() -> list[tuple[NamedCluster, Facts]]:
-    """Every cluster that runs or has died."""
+    """Returns all recorded clusters, whether running or dead."""
     clusters = [NamedCluster(path.parent.name) for path in sorted(FOLDER.expanduser().glob(f"*/{FACTS}"))]
     return [(cluster, facts) for cluster in clusters if (facts := cluster.facts())]
 
 
 def running() -> list[Facts]:
-    """The clusters that run, the one with the default name first."""
+    """Returns the running clusters, with the default cluster first."""
     found = [facts for cluster, facts in _known() if cluster.runs(facts)]
     return sorted(found, key=lambda facts: facts["name"] != DEFAULT)
 
@@ -179,7 +185,7 @@ def running() -> list[Facts]:
 def list_(output: str) -> None:
     """List the clusters of this user on this machine.
 
-    A cluster whose status is "died" has ended without being stopped. kube down removes it from the list.
+    A cluster with the status "died" exited without being stopped. kube down removes it from the list.
     """
     known = [{**facts, "status": "running" if cluster.runs(facts) else "died"} for cluster, facts in _known()]
     if output == "json":
@@ -195,9 +201,9 @@ def list_(output: str) -> None:
 @click.argument("names", metavar="[NAME]...", nargs=-1, callback=check_name)
 @click.option("--all", "everything", is_flag=True, help="Stop all clusters of this user on this machine.")
 def down(names: tuple[str, ...], everything: bool) -> None:
-    """Stop clusters, and wait until they have ended. Without a NAME, stop the one with the name default.
+    """Stop clusters and wait for them to exit. Without a NAME, stop the cluster named default.
 
-    A cluster in memory loses everything. One with --data-dir or --store has everything again at its next
+    An in-memory cluster loses all its data. A cluster with --data-dir or --store keeps its data for the next
     start.
     """
     if everything:
@@ -221,7 +227,7 @@ def _stop(cluster: NamedCluster) -> None:
         return
     pid = facts["pid"]
     ended = has_ended(facts["process"]) if facts["process"] else False
-    if ended is None:  # the home directory is shared, and here the id may belong to any other process
+    if ended is None:  # with a shared home directory, the PID may belong to an unrelated local process
         raise CommandError(f'"{cluster.name}" runs on another machine or in another container: stop it there')
     if not ended:
         with contextlib.suppress(ProcessLookupError):

@@ -1,4 +1,4 @@
-"""``kube doctor``."""
+"""``kube doctor``: checks which container runtimes work on this machine."""
 
 import json
 
@@ -12,10 +12,10 @@ from kube.cri.runtimes import AUTO, NAMES, Choice, Verdict, best, examine
 @click.command()
 @output_option
 def doctor(output: str) -> None:
-    """Try each runtime on this machine, and say what would make it work.
+    """Test each container runtime on this machine, and suggest fixes for those that fail.
 
-    Each runtime runs one container as your user, in namespaces of its own. Nothing is left behind, and nothing is
-    installed or changed. The exit code is 0 even if a runtime does not work.
+    Each runtime runs one container as your user, in separate namespaces. Nothing is installed, changed or
+    left behind. The exit code is 0 even if a runtime does not work.
     """
     verdicts, auto = run(_examine_all())
     if output == "json":

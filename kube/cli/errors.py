@@ -1,4 +1,4 @@
-"""The error of a command: one clear line on standard error, and exit code 1. Its warnings go there too."""
+"""Command errors and warnings. An error prints one line to standard error and exits with code 1."""
 
 from collections.abc import Iterable
 
@@ -6,7 +6,7 @@ import click
 
 
 class CommandError(click.ClickException):
-    """The message says what is wrong and, if that is known, what to do."""
+    """An error whose message says what is wrong and, if known, how to fix it."""
 
 
 def warn(warnings: Iterable[str]) -> None:

@@ -1,11 +1,11 @@
-"""Packages that only some commands need."""
+"""Checks for the optional dependencies that only some commands need."""
 
 from kube.cli.errors import CommandError
 from kube.etcd.protobuf.extra import MESSAGES, MissingExtraError, require_etcd_extra
 
 
 def require_etcd(modules: tuple[str, ...] = MESSAGES) -> None:
-    """Raises CommandError with the command that installs what is missing."""
+    """Raises CommandError, with the install command, if the etcd dependencies are missing."""
     try:
         require_etcd_extra(modules)
     except MissingExtraError as error:

@@ -1,7 +1,8 @@
-"""Tunes the garbage collector and gives freed memory back to the system, in a process that belongs to the cluster.
+"""Tunes the garbage collector and returns freed memory to the OS, in a process that is dedicated to the
+cluster.
 
-The C library keeps free memory that lies between objects in use. After a compaction of the store's history,
-that is a good part of it. An embedded cluster does not touch its program's heap.
+The C allocator retains free memory between live objects, which is a large share after the store's history is
+compacted. An embedded cluster leaves its host program's heap alone.
 """
 
 import asyncio
@@ -10,24 +11,30 @@ from collections.abc import Callable
 from typing import Final
 
 GC_THRESHOLDS: Final = (20_000, 125, 100)
-"""A server with many long-lived objects pays for each collection, and all requests wait for it: 5 ms for 20,000 young
-objects.
+"""High thresholds make collections rare, because each one pauses all requests (5 ms for 20,000 young
+objects).
 """
 TRIM_SECONDS: Final = 30.0
-"""A trim takes up to 10 ms if it frees tens of megabytes, and next to nothing if there is nothing to free."""
+"""The interval between heap trims. A trim takes up to 10 ms to free tens of megabytes, and almost no time
+otherwise.
+"""
 
 
 def trimmer() -> Callable[[int], int] | None:
-    """Returns glibc's malloc_trim, which takes the bytes to leave at the top of the heap. None without glibc."""
+    """Returns glibc's malloc_trim, or None without glibc. Its argument is the number of bytes to leave at the
+    top of the heap.
+    """
     try:
         trim: Callable[[int], int] = ctypes.CDLL(None).malloc_trim
-    except (AttributeError, OSError, TypeError):  # the last one on Windows
+    except (AttributeError, OSError, TypeError):  # TypeError is raised on Windows
         return None
     return trim
 
 
 async def tend_heap() -> None:
-    """Trim regularly until cancelled. Returns at once if the C library has no malloc_trim."""
+    """Trims the heap periodically until cancelled. Exits after the first interval if the C library has no
+    malloc_trim.
+    """
     await asyncio.sleep(TRIM_SECONDS)
     trim = trimmer()
     while trim is not None:

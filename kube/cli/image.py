@@ -1,4 +1,4 @@
-"""``kube image``: the images of the real nodes on this machine."""
+"""``kube image``: manages the images of the real nodes on this machine."""
 
 import asyncio
 import shutil
@@ -94,9 +94,9 @@ def ls(output: str, folder: Path) -> None:
 @click.argument("names", metavar="IMAGE...", nargs=-1, required=True)
 @image_directory_option
 def rm(names: tuple[str, ...], folder: Path) -> None:
-    """Remove images, given by name or id, with all of their names.
+    """Remove images by name or ID, including all of their tags.
 
-    Layers that a container or another image needs stay until that is removed too.
+    Layers that a container or another image still uses are kept until that is removed too.
     """
 
     async def run(store: "ImageStore") -> None:
@@ -115,9 +115,9 @@ def rm(names: tuple[str, ...], folder: Path) -> None:
 @click.option("--name", default="", help="The name of the image, if the archive has none or another one.")
 @image_directory_option
 def import_(file: Path, name: str, folder: Path) -> None:
-    """Add the images of an archive, which docker save or an OCI tool has written.
+    """Import the images in an archive written by docker save or an OCI tool.
 
-    The FILE - is standard input: docker save app | kube image import -
+    Use - as the FILE to read standard input: docker save app | kube image import -
     """
     with _seekable(file, folder.expanduser()) as archive:
         for record in _run(folder, lambda store: store.import_archive(archive, name)):
@@ -126,8 +126,8 @@ def import_(file: Path, name: str, folder: Path) -> None:
 
 @contextmanager
 def _seekable(file: Path, folder: Path) -> Iterator[Path | IO[bytes]]:
-    """The file itself, or a copy of what a pipe brings, because an archive lists its contents at the end. The copy is
-    in ``folder``, since /tmp may be in memory. Raises CommandError.
+    """Yields the file, or a temporary copy of piped input, because an archive's index is at its end. The copy
+    goes in ``folder``, since /tmp may be in memory. Raises CommandError.
     """
     if str(file) != "-" and file.is_file():
         yield file
@@ -187,7 +187,7 @@ def _credentials(authfile: Path | None, name: str) -> tuple[AuthConfig, ...]:
 async def _try_each(
     credentials: tuple[AuthConfig, ...], pull: Callable[[AuthConfig | None], Awaitable[T]]
 ) -> T:
-    """Pull with the first credentials that work, as kubelets do."""
+    """Tries each credential in turn until the pull succeeds, as the kubelet does."""
     for auth in credentials[:-1]:
         try:
             return await pull(auth)
@@ -198,7 +198,7 @@ async def _try_each(
 
 @contextmanager
 def _progress() -> Iterator["Watcher"]:
-    """A bar for each layer on standard error, if that is a terminal."""
+    """Shows a progress bar for each layer if standard error is a terminal."""
     console = Console(stderr=True)
     columns = (
         TextColumn("{task.description}"),
@@ -218,7 +218,7 @@ def _progress() -> Iterator["Watcher"]:
 
 
 def _rows(image: Image) -> Iterator[tuple[str, str, str, str]]:
-    """A row for each name."""
+    """Yields one table row for each of the image's names."""
     size = f"{image.size / 1e6:.3g}MB"
     names = [each.rpartition(":")[::2] for each in image.repo_tags]
     names = (

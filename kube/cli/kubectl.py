@@ -1,4 +1,4 @@
-"""What ``kube get pods`` answers: that is a command of kubectl, and this is the line to use."""
+"""Detects kubectl commands such as ``kube get pods`` and suggests the correct command line."""
 
 import shlex
 import shutil
@@ -20,7 +20,7 @@ _DOWNLOAD: Final = "https://kubernetes.io/docs/tasks/tools/"
 
 
 def refuse_kubectl(arguments: Sequence[str]) -> None:
-    """Raises CommandError if the arguments are kubectl's, whose flags may come before the verb."""
+    """Raises CommandError if the arguments look like a kubectl command, where flags may precede the verb."""
     verb = next((each for each in arguments if each in VERBS), None)
     if verb is None or not (arguments[0] == verb or arguments[0].startswith("-")):
         return

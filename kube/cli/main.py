@@ -1,4 +1,4 @@
-"""``kube``: the group of commands."""
+"""The top-level ``kube`` command group."""
 
 import os
 import signal
@@ -68,11 +68,13 @@ COMMANDS: Final = {
     ),
     "store": ("kube.cli.store", "Run the store alone, and look after it."),
 }
-"""Name to module and one-line help. ``kube --help`` shows them without importing anything."""
+"""Maps each command to its module and one-line help, so that ``kube --help`` needs no imports."""
 
 
 def _imported(name: str) -> ModuleType:
-    """Ctrl-C ends the process meanwhile, because the import system could lose a KeyboardInterrupt in its callbacks."""
+    """Imports a module with SIGINT set to kill the process, because the import system can swallow a
+    KeyboardInterrupt.
+    """
     if os.name == "nt" or threading.current_thread() is not threading.main_thread():
         return import_module(name)
     handler = signal.signal(signal.SIGINT, signal.SIG_DFL)
@@ -83,7 +85,9 @@ def _imported(name: str) -> ModuleType:
 
 
 class LazyGroup(click.Group):
-    """Imports a command's module when the command is called. ``table`` is like ``COMMANDS``."""
+    """Imports a command's module only when the command is invoked. ``table`` has the format of
+    ``COMMANDS``.
+    """
 
     def __init__(self, *args: Any, table: Mapping[str, tuple[str, str]] = COMMANDS, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
@@ -91,7 +95,7 @@ class LazyGroup(click.Group):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         if ctx.parent is None and args and args[0] not in (*self._table, *ctx.help_option_names, "--version"):
-            from kube.cli.kubectl import refuse_kubectl  # noqa: PLC0415  # only mistakes need it
+            from kube.cli.kubectl import refuse_kubectl  # noqa: PLC0415  # only needed for unknown commands
 
             refuse_kubectl(args)
         return super().parse_args(ctx, args)
@@ -99,14 +103,14 @@ class LazyGroup(click.Group):
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002  # click's signature
         return list(self._table)
 
-    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:  # noqa: ARG002  # as above
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:  # noqa: ARG002  # click's signature
         if cmd_name not in self._table:
             return None
         objects = vars(_imported(self._table[cmd_name][0])).values()
         command = next(each for each in objects if isinstance(each, click.Command) and each.name == cmd_name)
         return with_checked_texts(command)
 
-    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002  # as above
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002  # click's signature
         with formatter.section("Commands"):
             formatter.write_dl([(name, text) for name, (_, text) in self._table.items()])
 
@@ -122,8 +126,8 @@ def kube() -> None:
 
 
 def main() -> None:
-    """The console script. A user's mistake ends with one line and exit code 1 or 2, never a traceback."""
-    if sys.stdout is None:  # it was closed, and the next file that is opened would get its number
+    """The console script. A user error prints one line and exits with code 1 or 2, without a traceback."""
+    if sys.stdout is None:  # stdout is closed, so the next opened file would get its descriptor
         sys.stdout = Path(os.devnull).open("w", encoding="utf-8")  # noqa: SIM115  # it stays open
     try:
         kube.main(prog_name="kube", standalone_mode=False)

@@ -20,19 +20,19 @@ T = TypeVar("T")
 
 
 def end_at_ctrl_c() -> None:
-    """Let Ctrl-C end the process at once until ``at_signals`` is called: before that, nothing has to be
-    stopped.
+    """Makes Ctrl-C kill the process immediately, until ``at_signals`` is called. Nothing needs cleanup before
+    then.
 
-    Python's exception for Ctrl-C could be lost, because it ignores exceptions in callbacks of the import
-    system. On Windows there is only that exception.
+    A KeyboardInterrupt could be lost, because Python ignores exceptions in import system callbacks. Windows
+    still uses KeyboardInterrupt.
     """
     if sys.platform != "win32":
         signal.signal(signal.SIGINT, signal.SIG_DFL)
 
 
 def at_signals(stop: Callable[[], object]) -> None:
-    """From now on, Ctrl-C and SIGTERM call ``stop`` on the running loop, but not on Windows. So does the end
-    of a program that reads standard output through a pipe, as in ``kube up | head -1``.
+    """Calls ``stop`` on the running loop on SIGINT or SIGTERM, or when the reader of a stdout pipe exits
+    (``kube up | head -1``). Does nothing on Windows.
     """
     if sys.platform != "win32":
         loop = asyncio.get_running_loop()
@@ -44,21 +44,22 @@ def at_signals(stop: Callable[[], object]) -> None:
                 pipe = select.poll()
                 pipe.register(1, select.POLLHUP)
                 pipe.poll()
-                with suppress(RuntimeError):  # the loop has ended
+                with suppress(RuntimeError):  # the loop is already closed
                     loop.call_soon_threadsafe(stop)
 
-            # uvloop's add_reader would make the pipe non-blocking, also for the other programs that write to it.
+            # Use a thread, because uvloop's add_reader would make the pipe non-blocking for its other writers
+            # too.
             threading.Thread(target=wait_for_closed_pipe, name="stdout", daemon=True).start()
 
 
 def run(main: Coroutine[Any, Any, T]) -> T:
-    """asyncio.run with as many open files as the system allows, and on uvloop except on Windows. Raises CommandError if
-    an actor does not stop in time.
+    """Like asyncio.run, but raises the open file limit and uses uvloop (except on Windows). Raises
+    CommandError if an actor does not stop in time.
     """
     descriptors.raise_limit()
     factory: Callable[[], asyncio.AbstractEventLoop] | None = None
     with suppress(ImportError):
-        import uvloop  # noqa: PLC0415  # see above
+        import uvloop  # noqa: PLC0415  # not available on Windows
 
         factory = uvloop.new_event_loop
     try:
@@ -71,14 +72,15 @@ def run(main: Coroutine[Any, Any, T]) -> T:
 async def until(
     stopped: asyncio.Event, work: Coroutine[Any, Any, object], *beside: Coroutine[Any, Any, None]
 ) -> bool:
-    """Run ``work`` until it ends (True) or ``stopped`` is set (False), with ``beside`` running concurrently.
+    """Runs ``work`` until it finishes (returns True) or ``stopped`` is set (returns False). The ``beside``
+    coroutines run concurrently.
 
-    Raises what ``work`` raises; actors that have failed for good become a CommandError.
+    Exceptions from ``work`` propagate, except that a permanent actor failure becomes a CommandError.
     """
     working = asyncio.ensure_future(work)  # noqa: TID251  # awaited below
     waiting = asyncio.ensure_future(stopped.wait())  # noqa: TID251  # cancelled below
     waiting.add_done_callback(lambda _: working.cancel())
-    others = [asyncio.ensure_future(each) for each in (tend_heap(), *beside)]  # noqa: TID251  # as above
+    others = [asyncio.ensure_future(each) for each in (tend_heap(), *beside)]  # noqa: TID251  # cancelled below
     try:
         await working
     except (HopelessError, RestartIntensityError) as error:  # the log has the details

@@ -1,4 +1,4 @@
-"""Writes a folder of shell scripts that stand in for other tools' programs."""
+"""Writes a directory of shell scripts that replace other tools' binaries."""
 
 import os
 import shlex
@@ -11,12 +11,12 @@ from typing import Final
 from kube.cli.errors import CommandError
 
 PYTHON: Final = (sys.executable, "-P", "-m")
-"""With -P, a folder named kube beside the user's tests can't hide this package."""
+"""-P keeps a directory named kube in the user's working directory from shadowing this package."""
 _HEAD: Final = b"#!/bin/sh\nexec "
 
 
 def is_foreign(path: Path) -> bool:
-    """Whether there is a file that ``write_programs`` has not written."""
+    """Returns whether ``path`` is an existing file that ``write_programs`` did not write."""
     try:
         with path.open("rb") as file:
             text = file.read(8192)
@@ -28,12 +28,15 @@ def is_foreign(path: Path) -> bool:
 
 
 def write_programs(tool: str, programs: Mapping[str, Sequence[str]], folder: Path | None = None) -> Path:
-    """``programs`` has the command that each script runs. Returns the folder, by default in the cache. Raises CommandError."""
+    """Writes a wrapper script for each command in ``programs``. Returns the directory, which is under
+    ~/.cache by default. Raises CommandError.
+    """
     if os.name == "nt":
         raise CommandError(f"kube {tool} writes shell scripts, which Windows can't start: use it in WSL")
     remedy = "set HOME to a writable folder" if folder is None else "choose another --dir"
     if folder is None:
-        # Suites with other options may run at the same time, so each choice has a folder of its own.
+        # Test suites with different options may run concurrently, so each set of options gets its own
+        # directory.
         choice = sha256(repr(programs).encode()).hexdigest()[:12]
         folder = Path("~/.cache/kube-actors", tool).expanduser() / choice
     elif taken := [folder / name for name in programs if is_foreign(folder / name)]:

@@ -1,7 +1,7 @@
-"""The rule by which commands find their cluster.
+"""Determines which cluster a command operates on.
 
-The first of these that is there counts: ``--kubeconfig``, ``--name``, ``$KUBECONFIG``, the running cluster with the name
-default, and the only running cluster.
+The order of precedence is ``--kubeconfig``, ``--name``, ``$KUBECONFIG``, the running cluster named default,
+and the only running cluster.
 """
 
 import os
@@ -23,13 +23,16 @@ name_option: Final = click.option(
 
 
 def find_kubeconfig(given: Path | None) -> Path | None:
-    """Return the kubeconfig of any cluster, or None for the files of $KUBECONFIG. Raises CommandError."""
+    """Returns the kubeconfig path for any kind of cluster, or None to use $KUBECONFIG. Raises
+    CommandError.
+    """
     return None if given is None and os.environ.get("KUBECONFIG") else find_own_kubeconfig(given, None)
 
 
 def find_own_kubeconfig(given: Path | None, name: str | None) -> Path:
-    """The same rule for commands that create or print credentials. $KUBECONFIG often names a production cluster, so it
-    counts only for a cluster of ``kube up``. The file may not exist. Raises CommandError.
+    """Returns the kubeconfig path for commands that create or print credentials. $KUBECONFIG often points to
+    a production cluster, so it is used only if it selects a ``kube up`` cluster. The file may not exist.
+    Raises CommandError.
     """
     if given is not None:
         return given.expanduser()

@@ -1,4 +1,4 @@
-"""The routes of the test bench as commands: ``kube fault``, ``requests``, ``settled``, ``advance`` and ``snapshot``."""
+"""The test bench commands: ``kube fault``, ``requests``, ``settled``, ``advance`` and ``snapshot``."""
 
 import json
 from collections.abc import Mapping
@@ -30,7 +30,9 @@ _agent_option = click.option("--agent", help="Only requests of this program, as 
 
 @click.group()
 def fault() -> None:
-    """Let requests and watches fail. The cluster needs --test-bench, or must come from kube envtest."""
+    """Inject faults into requests and watches. The cluster needs --test-bench, or must come from kube
+    envtest.
+    """
 
 
 @fault.command()
@@ -50,7 +52,7 @@ def fault() -> None:
 @click.option("--seconds", metavar="DURATION", help="For delays: their length, such as 2 or 500ms.")
 @kubeconfig_option
 def add(kubeconfig: Path | None, **fields: Any) -> None:
-    """Set a rule, and print its number.
+    """Add a rule and print its number.
 
     ACTION is fail, delay, drop, lose-answer, delay-watches, break-watches or expire-watches.
     """
@@ -62,7 +64,7 @@ def add(kubeconfig: Path | None, **fields: Any) -> None:
 @kubeconfig_option
 @output_option
 def list_(kubeconfig: Path | None, output: str) -> None:
-    """List the rules with their hits."""
+    """List the rules and their hit counts."""
     answer, first = call(kubeconfig, "GET", "faults"), ("id", "hits", "action")
     rows = (
         [*(str(rule.pop(key)) for key in first), " ".join(f"{key}={value}" for key, value in rule.items())]
@@ -93,7 +95,9 @@ def delete(number: int | None, everything: bool, kubeconfig: Path | None) -> Non
 def requests(
     *, writes: bool, role: str | None, clear: bool, kubeconfig: Path | None, output: str, **who: str | None
 ) -> None:
-    """List the requests of outside clients. The cluster needs --test-bench, or must come from kube envtest."""
+    """List the requests of external clients. The cluster needs --test-bench, or must come from kube
+    envtest.
+    """
     if (clear and (role or writes or any(who.values()))) or (role and (writes or output == "json")):
         raise click.UsageError("--clear takes no other options, and --role only --user and --agent")
     if clear:
@@ -112,17 +116,18 @@ def requests(
 @click.option("--timeout", default="30s", show_default=True, help="The longest wait.")
 @kubeconfig_option
 def settled(quiet: str, timeout: str, kubeconfig: Path | None) -> None:
-    """Wait until nothing writes to the cluster, or else say who keeps writing what."""
+    """Wait until writes to the cluster stop. On timeout, report which clients keep writing what."""
     call(kubeconfig, "GET", "settled", {"quiet": quiet, "within": timeout})
 
 
-@click.command(context_settings={"ignore_unknown_options": True})  # so that -5m gets its own answer
+# So that -5m is reported as a negative duration.
+@click.command(context_settings={"ignore_unknown_options": True})
 @click.argument("duration", nargs=-1, required=True)
 @kubeconfig_option
 def advance(duration: tuple[str, ...], kubeconfig: Path | None) -> None:
-    """Let the cluster's clock jump by DURATION, such as 90s, 2h or 1d12h, and print its new time.
+    """Advance the cluster's clock by DURATION, such as 90s, 2h or 1d12h, and print its new time.
 
-    Everything that falls due happens in order. The cluster needs --test-bench, or must come from kube envtest.
+    All timers that become due fire in order. The cluster needs --test-bench, or must come from kube envtest.
     """
     click.echo(json.loads(call(kubeconfig, "POST", "advance", {"by": " ".join(duration)}))["now"])
 
@@ -131,10 +136,10 @@ def advance(duration: tuple[str, ...], kubeconfig: Path | None) -> None:
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False))
 @kubeconfig_option
 def snapshot(file: Path, kubeconfig: Path | None) -> None:
-    """Save the cluster's objects and nodes in FILE, from which kube up --from FILE starts copies.
+    """Save the cluster's objects and nodes to FILE. kube up --from FILE starts a copy of the cluster.
 
-    The file has the Secrets and the cluster's keys, so only you can read it. The cluster needs --test-bench, or must come
-    from kube envtest.
+    The file contains the Secrets and the cluster's keys, so it is readable only by you. The cluster needs
+    --test-bench, or must come from kube envtest.
     """
     try:
         write_private(file.expanduser(), call(kubeconfig, "GET", "snapshot"))

@@ -1,4 +1,4 @@
-"""``kube version``."""
+"""The ``kube version`` command."""
 
 import json
 import platform
@@ -12,7 +12,7 @@ from kube.cli.flags.options import output_option
 @click.command()
 @output_option
 def version(output: str) -> None:
-    """Print the version of this program and of the Kubernetes it is."""
+    """Print the version of this program and the Kubernetes version that it implements."""
     if output == "json":
         facts = {
             "version": VERSION,

@@ -1,5 +1,5 @@
-"""Kubernetes' storage layer over ``kube.store.kv``: objects as JSON under keys, with a watch cache for each
-resource.
+"""The Kubernetes storage layer on top of ``kube.store.kv``. It stores objects as JSON and has a watch cache
+per resource.
 
-What the objects of a resource mean (strategies, admission) does not live here.
+Resource-specific logic, such as strategies and admission, does not belong here.
 """

@@ -1,4 +1,6 @@
-"""Upstream's metrics of watch caches and lists (k8s.io/apiserver/pkg/storage, cacher/metrics and etcd3/metrics)."""
+"""Upstream's watch cache and list metrics (k8s.io/apiserver/pkg/storage, cacher/metrics and
+etcd3/metrics).
+"""
 
 from collections.abc import Callable, Mapping
 from typing import Final, Protocol
@@ -10,20 +12,24 @@ from kube.base.metrics import Metrics, Reading
 
 
 class CacheCounts(Struct, frozen=True, kw_only=True):
-    """What a watch cache and its storage have done. Plain numbers are counted all the time, and read by a scrape."""
+    """A snapshot of the counters of a watch cache and its storage, taken when metrics are scraped."""
 
     revision: int
     starts: int
-    """How often the cache was filled with a new list."""
+    """The number of times that the cache was initialized from a list."""
     loaded: int
-    """The objects of these lists."""
+    """The total number of objects that were loaded to initialize the cache."""
     changes: int
     lists: Mapping[str, tuple[int, int]]
-    """By index, the number of lists from the cache, and of the objects that it looked at."""
+    """Maps each index to the number of lists served from the cache and the number of objects examined for
+    them.
+    """
     returned: int
-    """The objects in lists from the cache."""
+    """The number of objects returned by lists that were served from the cache."""
     stored_lists: int
-    """Lists from the store. The next numbers are those of their objects."""
+    """The number of lists that were read from the store. The next two fields count the objects in those
+    lists.
+    """
     stored_fetched: int
     stored_returned: int
 
@@ -77,7 +83,9 @@ _BY_INDEX: Final = {
 
 
 def add_cache_metrics(metrics: Metrics, caches: Mapping[tuple[str, str], Counted]) -> None:
-    """``caches`` are by group and resource, and may change later. Those that were never started have no metrics."""
+    """Registers metrics for ``caches``, a live mapping keyed by group and resource. Caches that never started
+    are skipped.
+    """
 
     def counted() -> list[tuple[tuple[str, str], CacheCounts]]:
         return [(name, counts) for name, cache in caches.items() if (counts := cache.counts).starts]

@@ -1,7 +1,7 @@
 """The watch cache of one resource, in front of its storage (k8s.io/apiserver/pkg/storage/cacher).
 
-The cache starts when it is first needed. One watch of the store (``store_follower``) brings it every change, and
-``Cacher._dispatch`` sends that to all watches of the resource.
+The cache starts lazily. It receives every change through a single store watch (``store_follower``), and
+``Cacher._dispatch`` forwards the change to all watchers of the resource.
 
 Lists come from the cache once it has reached the store's revision (KEP-2340).
 """
@@ -45,9 +45,9 @@ from kube.store.kv import Event, EventType, WatchBatch
 class Cacher:
     """Implements ``storage.interface.Storage``.
 
-    ``open_storage`` makes the storage behind the cache, which reads the cache through its argument ``peek``.
-    ``fields`` maps the indexed fields to functions that read them from an object. ``tasks`` owns the
-    background work: the start of the cache, and its restart when the store's watch breaks.
+    ``open_storage`` creates the underlying storage, which reads the cache through its ``peek`` argument.
+    ``fields`` maps each indexed field to a function that reads it from an object. ``tasks`` owns the
+    background tasks that start the cache and restart it when the store watch fails.
     """
 
     def __init__(
@@ -63,7 +63,7 @@ class Cacher:
     ) -> None:
         self._zero = objects.zero
         self._clock = clock
-        self._cache = WatchCache(prefix, fields, lambda: self._follower.update_presence())  # noqa: PLW0108  # it is made below
+        self._cache = WatchCache(prefix, fields, lambda: self._follower.update_presence())  # noqa: PLW0108  # _follower is assigned below
         self._storage = storage = open_storage(peek=self._cache.get)
         self._watchers = Watchers(self._cache, self._bookmark)
         self._follower = StoreFollower(
@@ -86,7 +86,7 @@ class Cacher:
         self._returned = 0
         self._lists: dict[str, tuple[int, int]] = {}
 
-    # -- from the store to the watchers
+    # -- event dispatch
 
     def _dispatch(self, batch: WatchBatch) -> None:
         """Apply the store's events to the cache, and send each one to the watchers that select its object."""
@@ -103,44 +103,50 @@ class Cacher:
         self._watchers.dispatch(changes)
 
     def _entry_of(self, event: Event) -> Entry:
-        """The writer's own entry if the put came from this process, or else the decoded value."""
+        """Returns the writer's entry if this process made the write, and otherwise decodes the stored
+        value.
+        """
         note = event.note
         if type(note) is Entry and note.key == event.kv.key:
             note.seal(event.kv.mod_revision, event.kv)
             return note
         return self._storage.entry(event.kv)
 
-    # -- the state of the cache
+    # -- cache state
 
     @property
     def ready(self) -> bool:
-        """Whether the cache follows the store."""
+        """Whether the cache has an active watch on the store."""
         return self._follower.is_following
 
     @property
     def holds_state(self) -> bool:
-        """Whether ``peek`` has the present state, or the last one before a value became unreadable."""
+        """Whether ``peek`` returns the current state, or the last state before a corrupt value stopped the
+        cache.
+        """
         return self._follower.holds_state
 
     @property
     def revision(self) -> int:
-        """The store's revision that the cache has reached; 0 before it has started."""
+        """The store revision that the cache has reached, or 0 if the cache has not started."""
         return self._cache.revision
 
     def __len__(self) -> int:
         return len(self._cache)
 
     def peek_all(self, namespace: str = "") -> Sequence[Entry]:
-        """The entries of a namespace, or all of them, as the cache has them now; sorted by key."""
+        """Returns the cached entries of one namespace, or of all namespaces, sorted by key."""
         return self._cache.entries(namespace.encode())
 
     def peek_indexed(self, field: str, value: str, namespace: str = "") -> Sequence[Entry]:
-        """The entries with this value of a field that has an index, as the cache has them now."""
+        """Returns the cached entries whose indexed ``field`` equals ``value``."""
         found, _ = self._cache.candidates(Selection(namespace=namespace, index=(field, value)))
         return found
 
     def peek_path(self, path: str) -> Entry | None:
-        """The entry of ``namespace/name``, or of the name of a cluster-scoped object."""
+        """Returns the cached entry for ``namespace/name``, or for ``name`` if the resource is
+        cluster-scoped.
+        """
         return self._cache.get(self._cache.prefix + path.encode())
 
     @property
@@ -163,7 +169,7 @@ class Cacher:
         return len(self._watchers)
 
     def close(self) -> None:
-        """End all watches. The background work ends with its task owner."""
+        """Closes all watches. Background tasks stop when their TaskOwner is closed."""
         self._follower.close()
 
     # -- reading
@@ -186,7 +192,7 @@ class Cacher:
         return entry
 
     async def _get_past_cache(self, key: bytes, revision: int) -> Entry:
-        """Raises ApiError (504) if the store has not reached the revision."""
+        """Reads directly from the store. Raises ApiError (504) if the store has not reached the revision."""
         now = await self._storage.current_revision()
         if revision > now:
             raise too_large_resource_version(revision, now, 1)
@@ -207,7 +213,7 @@ class Cacher:
             try:
                 await self._follower.reach(await self._storage.current_revision())
             except ApiError as error:
-                if is_timeout(error):  # the store's watches lag behind it: read the store
+                if is_timeout(error):  # the cache is lagging, so read from the store
                     return await self._storage.get_list(options)
                 raise
         at = self._cache.revision
@@ -249,7 +255,7 @@ class Cacher:
         return watcher
 
     async def _initial(self, options: WatchOptions, asked: int, watcher: Watcher) -> Sequence[StoredEvent]:
-        """The first events of a watch. Meanwhile the watcher collects new ones."""
+        """Returns the initial events of a watch. The watcher buffers new events in the meantime."""
         with_state = options.send_initial_events
         if with_state is None:
             with_state = not asked
@@ -269,7 +275,9 @@ class Cacher:
         return events
 
     async def _select(self, selection: Selection, *, is_list: bool = False) -> Sequence[Entry]:
-        """The entries that are selected now. Filtering many takes several turns of the event loop."""
+        """Returns the cached entries that match the selection. Yields to the event loop while filtering a
+        large set.
+        """
         found, matches = self._cache.candidates(selection)
         if is_list:
             index = f"f:{selection.index[0]}" if selection.index is not None else ""
@@ -289,7 +297,9 @@ class Cacher:
         return events
 
     async def _replay(self, after: int) -> list[CacheEvent]:
-        """The changes between a revision and the cache's, from the store's history. Raises ApiError (410)."""
+        """Reads the changes between ``after`` and the cache's revision from the store's history. Raises
+        ApiError (410).
+        """
         upto = self._cache.revision
         known: dict[bytes, Entry] = {}
         changes: list[CacheEvent] = []
@@ -299,7 +309,7 @@ class Cacher:
                 prev = known.pop(kv.key, None)
                 if prev is None and event.prev_kv is not None:
                     prev = self._storage.entry(event.prev_kv)
-                if prev is None and kv.version != 1:  # its earlier versions are compacted
+                if prev is None and kv.version != 1:  # the key's earlier versions were compacted
                     raise too_old_resource_version(after, kv.mod_revision)
                 entry = None if event.type is EventType.DELETE else self._storage.entry(kv)
                 if entry is not None:
@@ -309,30 +319,36 @@ class Cacher:
                 await checkpoint(DECODE_COST)
         except CompactedError as error:
             raise too_old_resource_version(after, error.compact_revision) from None
-        except CorruptObjectError as error:  # the value existed for a while
+        except CorruptObjectError as error:  # the history contains a corrupt value
             raise too_old_resource_version(after, error.revision) from None
         return changes
 
     def _bookmark(self, initial_events_end_at: int = 0) -> StoredEvent:
-        """A bookmark for the present revision, or the one bookmark that ends the initial events."""
+        """Returns a bookmark for the current revision, or the bookmark that marks the end of the initial
+        events.
+        """
         at = initial_events_end_at or self._cache.revision
         annotations = {INITIAL_EVENTS_END: "true"} if initial_events_end_at else {}
         meta = ObjectMeta(resource_version=str(at), annotations=annotations)
         return StoredEvent("BOOKMARK", Entry(b"", at, replace(self._zero, metadata=meta)))
 
     def forget_old_events(self) -> None:
-        """Call this regularly, or the history of a burst would stay in memory until the next change."""
+        """Drops expired history. Call this periodically, or a burst of events stays in memory until the next
+        change.
+        """
         self._cache.forget(self._clock.monotonic())
 
     def send_bookmarks(self) -> None:
-        """Send bookmarks to the watchers that want them. To be called about once a minute."""
+        """Sends bookmarks to the watchers that requested them. Call this about once a minute."""
         if self._follower.is_following and len(self._watchers):
             self._follower.request_progress()
             self._watchers.bookmark()
 
 
 def _is_of_one_revision(options: ListOptions) -> bool:
-    """Whether a list must be read at a given revision: a later page, or an exact resourceVersion."""
+    """Returns whether a list must be read at an exact revision, because of a continue token or an exact
+    resourceVersion.
+    """
     if options.continue_ or options.match == "Exact":
         return True
     return not options.match and options.limit > 0 and options.resource_version not in ("", "0")

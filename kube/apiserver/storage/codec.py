@@ -1,4 +1,4 @@
-"""How the objects of one resource become stored bytes, and bytes objects."""
+"""Encodes the objects of one resource for storage, and decodes stored values."""
 
 from typing import Any, Final
 
@@ -13,20 +13,20 @@ from kube.apiserver.storage.nil_lists import with_nulls, without_nulls
 from kube.base.cache import once_for_equals
 
 LARGE: Final = 64 * 1024
-"""A buffer that has held an object of more bytes is not used again."""
+"""The encode buffer is not reused after it has held an object larger than this many bytes."""
 
 
 @once_for_equals
 def _encoded_spec(spec: PodSpec) -> Raw:
-    """The JSON of a spec, which the new pods of one template share."""
+    """Encodes a pod spec. The result is cached because new pods from the same template have equal specs."""
     return Raw(encode(spec))
 
 
 class Codec:
-    """Stored bytes have no resourceVersion.
+    """Converts between objects and stored bytes, which contain no resourceVersion.
 
-    Reading fills in defaults that the version of Kubernetes which wrote the object did not know yet. It also
-    accepts the formats of kube-apiserver.
+    Decoding applies defaults that were added after the object was written. It also accepts kube-apiserver's
+    storage formats.
     """
 
     def __init__(self, objects: Objects) -> None:
@@ -34,10 +34,12 @@ class Codec:
         self._buffer = bytearray()
 
     def encode(self, obj: Any) -> bytes:
-        """The JSON in as much memory as it needs. The encoder's own result takes up to half as much again."""
-        if obj.__class__ is Pod and not obj.spec.node_name:  # each binding makes a spec of its own
+        """Returns the object's JSON in an exactly sized buffer. The encoder's own result can use up to 50%
+        more memory.
+        """
+        if obj.__class__ is Pod and not obj.spec.node_name:  # bound pods don't share their spec
             obj = replace(obj, spec=_encoded_spec(obj.spec))
-        buffer, self._buffer = self._buffer, bytearray()  # another thread may encode meanwhile
+        buffer, self._buffer = self._buffer, bytearray()  # another thread may encode concurrently
         encode_into(obj, buffer)
         value = with_nulls(obj, bytes(buffer))
         if len(value) <= LARGE:
@@ -45,11 +47,13 @@ class Codec:
         return value
 
     def decode(self, value: bytes) -> tuple[Any, bool]:
-        """The object, and whether ``value`` is exactly its JSON: no default was missing. Raises DecodeError."""
+        """Returns the object, and whether ``value`` is exactly its JSON (no defaults were added). Raises
+        DecodeError.
+        """
         objects, is_own = self._objects, value[:3] != b"k8s"
         read = objects.decode(without_nulls(objects.zero, value)) if is_own else None
         if read is None or objects.misfit(read):
-            from kube.apiserver.storage.upstream_values import as_served  # noqa: PLC0415  # most stores have none
+            from kube.apiserver.storage.upstream_values import as_served  # noqa: PLC0415  # rarely needed
 
             read, is_own = objects.decode(as_served(value)), False
             if misfit := objects.misfit(read):
@@ -58,6 +62,6 @@ class Codec:
             raise DecodeError("metadata.name is missing")
         try:
             obj = objects.default(read)
-        except ApiError as error:  # the CRD has got defaults that make this object too large
+        except ApiError as error:  # new defaults in the CRD make this object too large
             raise DecodeError(str(error)) from None
         return obj, is_own and obj is read

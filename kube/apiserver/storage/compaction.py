@@ -1,8 +1,9 @@
 """Compaction of the store's history, by age and by size (k8s.io/apiserver/pkg/storage/etcd3/compact.go).
 
-By age: the revision of one interval ago is compacted now. So every revision can be read for at least one
-interval and at most two. Several API servers over one store all do this, and only the first one has an
-effect. By size: a store in this process keeps its history in memory, so the oldest part is compacted when the
+By age: each run compacts the revision that was current one interval ago, so a revision stays readable for one
+to two intervals. If several API servers share a store, all of them compact, and only the first request has an
+effect.
+By size: an in-process store keeps its history in memory, so the oldest revisions are compacted when the
 history exceeds its limit.
 """
 
@@ -20,19 +21,19 @@ log = get_logger(__name__)
 INTERVAL_SECONDS: Final = 300.0
 """Upstream's --etcd-compaction-interval."""
 CHECK_SECONDS: Final = 10.0
-"""The interval between checks of the size of the history."""
+"""The interval between checks of the history size."""
 BUSY_CHECK_SECONDS: Final = 2.0
-"""The interval while the history takes more than half of its limit."""
+"""The check interval while the history uses more than half of its limit."""
 PRUNED_SECONDS: Final = 5.0
-"""The interval after a compaction by size, because the store frees memory gradually."""
+"""The check interval after a compaction by size. It gives the store time to free the memory."""
 MAX_HISTORY_BYTES: Final = 128 * 1024 * 1024
-"""The limit for the memory of the history, in all members of the store together."""
+"""The memory limit for the history, summed over all store members."""
 KEPT_SHARE: Final = 0.75
-"""The part of ``MAX_HISTORY_BYTES`` that remains after a compaction by size."""
+"""The fraction of ``MAX_HISTORY_BYTES`` that remains after a compaction by size."""
 
 
 class Compactor:
-    """``run`` is for an owned task."""
+    """Compacts the store's history. Start ``run`` as a background task."""
 
     def __init__(
         self,
@@ -51,9 +52,10 @@ class Compactor:
         self._pause = CHECK_SECONDS
 
     async def run(self, grown: asyncio.Event | None = None) -> None:
-        """Compact until cancelled. Errors of the store are logged, and the next check retries.
+        """Compacts until cancelled. Store errors are logged, and the next check retries.
 
-        ``grown`` is set when much was written. With it, the size of a small history needs no regular checks.
+        The caller sets ``grown`` after a large volume of writes. If it is given, the size of a small history
+        is not polled.
         """
         async with TaskOwner("compaction") as tasks:
             if grown is not None:
@@ -76,13 +78,14 @@ class Compactor:
             log.warning("compaction failed", error=str(error))
 
     async def check(self) -> None:
-        """Compact if it is time, or if the history has grown too large. Raises StoreError."""
+        """Compacts if the interval has passed or the history is too large. Raises StoreError."""
         due = self._clock.monotonic() - self._seen_at >= self._interval
         status = await self._store.status()
         history = status.history_bytes
         self._pause = CHECK_SECONDS if history <= self._max_history_bytes // 2 else BUSY_CHECK_SECONDS
         if history > self._max_history_bytes:
-            # This assumes versions of equal size. If the newest are the largest, the next checks compact more.
+            # This assumes that all revisions have the same size. If the newest are larger, later checks
+            # compact more.
             kept = int(
                 (status.revision - status.compact_revision) * KEPT_SHARE * self._max_history_bytes / history
             )

@@ -1,8 +1,8 @@
-"""Continue tokens of paged lists: the key at which a list continues, and its revision.
+"""Continue tokens for paginated lists. A token holds the next key and the revision of the list.
 
-Format and errors are those of k8s.io/apiserver/pkg/storage/continue.go: unpadded URL-safe base64 of a JSON
-object with ``v``, ``rv`` and ``start``, the key relative to the resource's prefix. The revision -1 continues
-with the present state (an inconsistent continuation).
+The format and errors match k8s.io/apiserver/pkg/storage/continue.go: unpadded URL-safe base64 of a JSON
+object with ``v``, ``rv`` and ``start`` (the key relative to the resource's prefix). Revision -1 continues at
+the latest state, which gives an inconsistent list.
 """
 
 import posixpath
@@ -31,14 +31,16 @@ _GO_ON: Final = (
 )
 
 
-class continueToken(msgspec.Struct):  # noqa: N801  # upstream's name, which its errors show
+class continueToken(msgspec.Struct):  # noqa: N801  # upstream's name appears in error messages
     v: str = ""
     rv: int = 0
     start: str = ""
 
 
 class ContinueExpiredError(ApiError):
-    """410: the revision of a continue token is compacted. ``continue_`` continues with the present state."""
+    """A 410 error: the token's revision was compacted. ``continue_`` is a new token that continues at the
+    latest state.
+    """
 
     def __init__(self, continue_: str) -> None:
         super().__init__(410, EXPIRED, _GO_ON)
@@ -49,13 +51,13 @@ class ContinueExpiredError(ApiError):
 
 
 def encode(start: bytes, prefix: bytes, revision: int) -> str:
-    """The token of a list that continues with ``start``, a key below ``prefix``."""
+    """Returns the token for a list that continues at ``start``, a key under ``prefix``."""
     token = continueToken(VERSION, revision, start[len(prefix) :].decode(errors="replace"))
     return urlsafe_b64encode(msgspec.json.encode(token)).rstrip(b"=").decode()
 
 
 def decode(token: str, prefix: bytes) -> tuple[bytes, int]:
-    """The key at which the list continues, below ``prefix``, and the revision. Raises ApiError (400)."""
+    """Returns the next key (under ``prefix``) and the revision from a token. Raises ApiError (400)."""
     data = _decode_base64(token.encode("utf-8", "surrogateescape"))
     try:
         found = serializer.decode(continueToken, data)
@@ -68,7 +70,7 @@ def decode(token: str, prefix: bytes) -> tuple[bytes, int]:
     if not found.start:
         raise bad_request(f"{_NOT_VALID}: encoded start key empty (version meta.k8s.io/v1)")
     key = found.start if found.start.startswith("/") else f"/{found.start}"
-    if key.startswith("//") or posixpath.normpath(key) != key:  # a client must not leave the prefix
+    if key.startswith("//") or posixpath.normpath(key) != key:  # the key must not escape the prefix
         raise bad_request(f"{_NOT_VALID}: {found.start}")
     return prefix + key[1:].encode(), found.rv
 
@@ -84,7 +86,7 @@ def _decode_base64(raw: bytes) -> bytes:
 
 
 def parse_revision(text: str) -> int:
-    """The resourceVersion of a list. Raises ApiError (400)."""
+    """Parses the resourceVersion of a list request. Raises ApiError (400)."""
     try:
         return single_revision(text)
     except ApiError as error:
@@ -92,7 +94,7 @@ def parse_revision(text: str) -> int:
 
 
 def single_revision(text: str) -> int:
-    """The resourceVersion of a watch, or of a request for one object. Raises ApiError (500, as upstream)."""
+    """Parses the resourceVersion of a watch or get request. Raises ApiError (500, like upstream)."""
     if not text:
         return 0
     if text.isascii() and text.isdecimal() and len(text) <= 20 and int(text) < 2**64:

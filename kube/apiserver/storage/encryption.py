@@ -1,6 +1,6 @@
 """Encrypts values in the store, in upstream's formats, so that a real API server could read them.
 
-Semantics: k8s.io/apiserver/pkg/storage/value, and its folder `encrypt`.
+The behavior follows k8s.io/apiserver/pkg/storage/value and its `encrypt` subpackage.
 """
 
 from collections.abc import Callable, Sequence
@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.padding import PKCS7
 from kube.apimachinery.serializer import DecodeError
 
 Random = Callable[[int], bytes]
-"""Returns so many random bytes."""
+"""A function that returns the given number of random bytes."""
 
 _ENCRYPTED: Final = b"k8s:enc:"
 _TOO_SHORT: Final = "the stored data was shorter than the required size"
@@ -23,7 +23,9 @@ _GCM_NONCE: Final = 12
 
 
 class _Scheme(NamedTuple):
-    """`seal` gets the secret, the text, the key in the store and the random source; `unseal` gets no random source."""
+    """A cipher. `seal` takes (secret, plaintext, storage key, rng), and `unseal` takes (secret, ciphertext,
+    storage key).
+    """
 
     seal: Callable[[bytes, bytes, bytes, Random], bytes]
     unseal: Callable[[bytes, bytes, bytes], bytes]
@@ -63,14 +65,14 @@ def _unseal_gcm(secret: bytes, sealed: bytes, key: bytes) -> bytes:
 
 
 def _seal_box(secret: bytes, text: bytes, _: bytes, random: Random) -> bytes:
-    from nacl.secret import SecretBox  # noqa: PLC0415  # an extra
+    from nacl.secret import SecretBox  # noqa: PLC0415  # optional dependency
 
     return bytes(SecretBox(secret).encrypt(text, random(SecretBox.NONCE_SIZE)))
 
 
 def _unseal_box(secret: bytes, sealed: bytes, _: bytes) -> bytes:
-    from nacl.exceptions import CryptoError  # noqa: PLC0415  # an extra
-    from nacl.secret import SecretBox  # noqa: PLC0415  # as above
+    from nacl.exceptions import CryptoError  # noqa: PLC0415  # optional dependency
+    from nacl.secret import SecretBox  # noqa: PLC0415  # optional dependency
 
     if len(sealed) < SecretBox.NONCE_SIZE + SecretBox.MACBYTES:
         raise DecodeError(_TOO_SHORT)
@@ -95,7 +97,7 @@ SCHEMES: Final = {
 
 
 class Key(NamedTuple):
-    """A key of a provider. `identity` has one without a secret, and stores values as they are."""
+    """An encryption key. The key of the `identity` provider has no secret and leaves values unencrypted."""
 
     scheme: str
     name: str = ""
@@ -103,24 +105,24 @@ class Key(NamedTuple):
 
     @property
     def prefix(self) -> bytes:
-        """The bytes with which every value of this key begins in the store."""
+        """The prefix of every stored value that was encrypted with this key."""
         return b"" if self.scheme == "identity" else f"k8s:enc:{self.scheme}:v1:{self.name}:".encode()
 
 
 class Transformer:
-    """The first key encrypts, and all keys decrypt."""
+    """Encrypts values with the first key, and decrypts them with whichever key matches."""
 
     def __init__(self, keys: Sequence[Key], random: Random) -> None:
         self._keys = keys
         self._random = random
 
     def to_storage(self, text: bytes, key: bytes) -> bytes:
-        """Returns the encrypted text. `key` is the value's key in the store."""
+        """Returns the encrypted value. `key` is the value's key in the store."""
         first = self._keys[0]
         return first.prefix + SCHEMES[first.scheme].seal(first.secret, text, key, self._random)
 
     def from_storage(self, stored: bytes, key: bytes) -> tuple[bytes, bool]:
-        """Returns the text, and whether the first key encrypted it. Raises DecodeError."""
+        """Returns the plaintext, and whether it was encrypted with the first key. Raises DecodeError."""
         wrong: DecodeError | None = None
         for index, each in enumerate(self._keys):
             if not stored.startswith(each.prefix):

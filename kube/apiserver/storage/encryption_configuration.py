@@ -1,6 +1,6 @@
 """Reads and validates an EncryptionConfiguration: which resources are encrypted, and with which keys.
 
-Semantics: k8s.io/apiserver/pkg/server/options/encryptionconfig, and pkg/apis/apiserver/validation.
+The behavior follows k8s.io/apiserver/pkg/server/options/encryptionconfig and pkg/apis/apiserver/validation.
 """
 
 from __future__ import annotations
@@ -58,7 +58,9 @@ class _Configuration(Struct, rename="camel"):
 
 
 class Encryption:
-    """The keys of each resource, by its name: `secrets`, `deployments.apps`, `*.apps`, `*.` or `*.*`."""
+    """The encryption keys for each resource pattern, such as `secrets`, `deployments.apps`, `*.apps`, `*.` or
+    `*.*`.
+    """
 
     def __init__(self, keys: dict[str, tuple[Key, ...]]) -> None:
         self._keys = keys
@@ -165,7 +167,7 @@ def _provider_errors(provider: _Provider, path: Path) -> Iterator[FieldError]:
 
 
 def _key_errors(keys: tuple[_NamedSecret, ...], path: Path, lengths: tuple[int, ...]) -> Iterator[FieldError]:
-    """Yields the errors of a provider's keys. Their texts don't show the secrets."""
+    """Validates a provider's keys. The error messages never include the secrets."""
     if not keys:
         yield field.required(path, "at least one keys is required")
     for index, key in enumerate(keys):

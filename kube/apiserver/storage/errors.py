@@ -1,13 +1,13 @@
-"""Errors of storage, from which the registry makes the errors that clients get.
+"""Storage errors, which the registry converts to API errors.
 
-Source of codes and messages: k8s.io/apiserver/pkg/storage/errors.go and etcd3/corrupt_obj_deleter.go.
+The codes and messages come from k8s.io/apiserver/pkg/storage/errors.go and etcd3/corrupt_obj_deleter.go.
 """
 
 from collections.abc import Sequence
 from typing import ClassVar, Final
 
 MAX_CORRUPT: Final = 100
-"""Unreadable values that a list names before it gives up."""
+"""The maximum number of corrupt values that a list reports before it stops reading."""
 
 
 def key_text(key: bytes) -> str:
@@ -15,7 +15,7 @@ def key_text(key: bytes) -> str:
 
 
 class StorageError(Exception):
-    """``key`` is the store's key."""
+    """The base class of storage errors. ``key`` is the object's key in the store."""
 
     code: ClassVar[int]
     text: ClassVar[str]
@@ -40,21 +40,21 @@ class KeyExistsError(StorageError):
 
 
 class LostRaceError(StorageError):
-    """Another write of the key came first."""
+    """A concurrent write changed the key first."""
 
     code = 3
     text = "resource version conflicts"
 
 
 class PreconditionError(StorageError):
-    """The caller's precondition names another uid or resourceVersion than the object has."""
+    """The uid or resourceVersion in the caller's precondition does not match the object."""
 
     code = 4
     text = "invalid object"
 
 
 class CorruptObjectError(StorageError):
-    """The value of ``key`` at ``revision`` is no object of the resource. It can only be replaced or deleted."""
+    """The value of ``key`` at ``revision`` cannot be decoded. It can only be replaced or deleted."""
 
     code = 7
     text = "corrupt object"
@@ -65,7 +65,7 @@ class CorruptObjectError(StorageError):
 
 
 class CorruptListError(Exception):
-    """Some objects of a list can't be read. ``truncated``: there may be more of them than ``corrupt`` has."""
+    """Some objects in a list cannot be decoded. If ``truncated`` is true, ``corrupt`` may be incomplete."""
 
     def __init__(self, corrupt: Sequence[CorruptObjectError], *, truncated: bool = False) -> None:
         lines = "".join(f"\t{each}\n" for each in corrupt)

@@ -1,8 +1,8 @@
-"""Objects of one resource as JSON under keys of the store (k8s.io/apiserver/pkg/storage/etcd3).
+"""Stores the objects of one resource as JSON in the key-value store (k8s.io/apiserver/pkg/storage/etcd3).
 
-Stored values have no resourceVersion, because it is the key's mod revision. A write carries its object to the
-watch cache as the note of its put, and a read reuses the cache's object if that has the version read. So no version of an object is
-decoded twice.
+Stored values contain no resourceVersion, because that is the key's mod revision. A write passes its object to
+the watch cache in the put's ``note``, and a read reuses the cached object if the revisions match. As a
+result, no version of an object is decoded twice.
 """
 
 from __future__ import annotations
@@ -48,15 +48,16 @@ if TYPE_CHECKING:
     from kube.apiserver.storage.encryption import Transformer
 
 DECODE_COST: Final = 16
-"""The microseconds that it takes to decode an object."""
+"""The approximate time to decode one object, in microseconds."""
 PAGE: Final = per_slice(DECODE_COST)
-"""The most keys of one range request."""
+"""The maximum number of keys per range request."""
 
 
 class Etcd3Storage:
-    """``prefix`` ends in a slash; all keys below it belong to this resource. ``encryption`` encrypts its values.
+    """Storage for one resource, which owns all keys under ``prefix`` (ending in a slash). ``encryption``
+    encrypts the values.
 
-    ``peek`` returns the entry of a key in the watch cache, if there is one.
+    ``peek`` returns the watch cache's entry for a key, or None.
     """
 
     def __init__(
@@ -82,14 +83,17 @@ class Etcd3Storage:
     # -- single objects
 
     def entry(self, kv: KeyValue) -> Entry:
-        """The entry of a stored value. The cache's is used if it has this version. Raises CorruptObjectError."""
+        """Decodes a stored value, or reuses the cached entry if it has the same revision. Raises
+        CorruptObjectError.
+        """
         found = self.peek(kv.key)
         if found is not None and found.revision == kv.mod_revision:
             return found
         value, is_current = kv.value, True
         try:
             if self._encryption is not None:
-                # A value that an older key has encrypted is not kept, so that the next write replaces it.
+                # If an older key encrypted the value, the entry omits the bytes so that the next write
+                # re-encrypts it.
                 value, is_current = self._encryption.from_storage(value, kv.key)
             obj, exact = self._codec.decode(value)
         except DecodeError as error:
@@ -100,8 +104,8 @@ class Etcd3Storage:
         return entry
 
     async def read(self, key: bytes, *, dry_run: bool = False) -> Entry | None:
-        """The present state of a key; None if it does not exist."""
-        if dry_run:  # one request can try thousands of deletions, none of which waits for the store
+        """Returns the current entry for a key, or None if the key does not exist."""
+        if dry_run:  # yield, because one request can dry-run thousands of deletions without blocking
             await checkpoint()
         result = await self._kv.range(key)
         return self.entry(result.kvs[0]) if result.kvs else None
@@ -126,11 +130,13 @@ class Etcd3Storage:
         return written
 
     async def swap(self, key: bytes, obj: Any, current: Entry | None, ttl: int) -> Entry | KeyValue | None:
-        """Encode ``obj`` and put it into the store if the key is still as in ``current``, and if that differs.
+        """Writes ``obj`` if the key still has the revision of ``current`` (compare-and-swap). An unchanged
+        value is not written.
 
-        Returns its entry. If another write came first, it returns the key's new state instead.
+        Returns the object's entry. If a concurrent write won, returns the key's new KeyValue instead, or None
+        if it was deleted.
         """
-        # A copy that nothing else refers to, as ``Entry.seal`` needs it.
+        # ``Entry.seal`` mutates the object, so make a private copy.
         obj = with_metadata(obj, "resource_version", "")
         value = await offload(self._codec.encode, obj) if IS_LENGTHY.get() else self._codec.encode(obj)
         revision = 0
@@ -146,7 +152,7 @@ class Etcd3Storage:
         result = await self._kv.optimistic_put(key, stored, revision, lease, note=entry)
         if not result.succeeded:
             return result.kv
-        if not entry.revision:  # the watch cache has not seen it yet
+        if not entry.revision:  # the watch cache has not received the write yet
             entry.seal(result.revision)
         return entry
 
@@ -182,7 +188,9 @@ class Etcd3Storage:
     # -- lists
 
     async def get_list(self, options: ListOptions) -> ListResult:
-        """A list at the token's revision, the requested one, or the present one. Raises CorruptListError."""
+        """Lists objects at the revision of the continue token, the requested revision, or the latest. Raises
+        CorruptListError.
+        """
         selection = options.selection
         scope = self.prefix + selection.namespace.encode() + b"/" if selection.namespace else self.prefix
         start, revision = scope, self._revision_of(options)
@@ -204,7 +212,7 @@ class Etcd3Storage:
         return result
 
     def _revision_of(self, options: ListOptions) -> int:
-        """The revision to read at; 0 for the present."""
+        """Returns the revision to read at, or 0 for the latest."""
         asked = continue_token.parse_revision(options.resource_version)
         exact = options.match == "Exact" or (not options.match and options.limit > 0)
         return asked if exact else 0
@@ -251,10 +259,9 @@ class Etcd3Storage:
     async def _ranges(
         self, start: bytes, end: bytes, revision: int, limit: int, *, filtered: bool
     ) -> AsyncIterator[tuple[RangeResult, int]]:
-        """The pages of a range, all at the revision of the first one, with that revision.
+        """Yields (page, revision) for a key range. All pages are read at the revision of the first page.
 
-        A filtered list doubles the size of its pages, so that a filter which few objects match needs few
-        requests.
+        A filtered list doubles the page size each time, so that a very selective filter needs few requests.
         """
         page = min(limit or PAGE, PAGE)
         while True:
@@ -268,22 +275,24 @@ class Etcd3Storage:
             page = min(page * 2, PAGE) if filtered else page
 
     async def everything(self) -> AsyncIterator[tuple[list[Entry], int]]:
-        """All objects in pages, with their revision. A watch cache starts from them."""
+        """Yields all objects as (page, revision) pairs. This is used to initialize the watch cache."""
         async for result, revision in self._ranges(self.prefix, self.end, 0, PAGE, filtered=False):
             yield [self.entry(kv) for kv in result.kvs], revision
 
     # -- changes
 
     async def current_revision(self) -> int:
-        """The store's revision, at least that of every write which was acknowledged before this call."""
+        """Returns a store revision that includes every write acknowledged before this call."""
         return await self._kv.current_revision()
 
     async def follow(self, revision: int, sink: WatchSink) -> WatchStream:
-        """Deliver every change from ``revision`` on to ``sink``."""
+        """Starts a watch that delivers every change to ``sink``, beginning at ``revision``."""
         return await self._kv.watch(self.prefix, self.end, revision, sink=sink)
 
     async def history(self, first: int, last: int) -> AsyncIterator[Event]:
-        """The changes from revision ``first`` to ``last``, with previous values. Raises CompactedError."""
+        """Yields the changes from revision ``first`` to ``last``, with previous values. Raises
+        CompactedError.
+        """
         stream = await self._kv.watch(self.prefix, self.end, first, prev_kv=True)
         try:
             stream.request_progress()
@@ -343,6 +352,8 @@ class _Update(Struct):
 
 
 def _refuse(corrupt: list[CorruptObjectError]) -> None:
-    """Raises CorruptListError, because a list without the unreadable objects would be wrong."""
+    """Raises CorruptListError if any object was corrupt, because omitting it would make the list
+    incorrect.
+    """
     if corrupt:
         raise CorruptListError(corrupt)

@@ -1,4 +1,4 @@
-"""One storage with one watch cache for each resource that the store holds."""
+"""Creates the storage and watch cache for each stored resource."""
 
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
@@ -21,14 +21,14 @@ if TYPE_CHECKING:
     from kube.apiserver.storage.encryption import Transformer
 
 BOOKMARK_SECONDS: Final = 60.0
-"""How often watchers get a bookmark (upstream's defaultBookmarkFrequency)."""
+"""The interval between watch bookmarks (upstream's defaultBookmarkFrequency)."""
 
 
 class StorageFactory:
-    """Makes the storages of one API server, and owns their background work.
+    """Creates the per-resource storage objects of an API server and owns their background tasks.
 
-    ``max_events``: when there are more Events, the oldest are deleted before their hour has passed.
-    ``encryption`` gives the encryption of a resource, by storage group and plural.
+    If there are more than ``max_events`` Events, the oldest are deleted before their one-hour TTL expires.
+    ``encryption`` returns the transformer for a storage group and plural.
     """
 
     def __init__(
@@ -54,9 +54,9 @@ class StorageFactory:
         add_cache_metrics(metrics, self._named)
 
     def storage(self, resource: Resource, fields: Mapping[str, FieldGetter]) -> Cacher:
-        """The storage of a resource's storage version, made once for each prefix.
+        """Returns the storage for a resource's storage version. One instance is created per key prefix.
 
-        ``fields`` are the fields that the cache keeps an index of.
+        ``fields`` are the fields that the cache indexes.
         """
         prefix = resource.prefix().encode()
         cacher = self._cachers.get(prefix)
@@ -72,11 +72,13 @@ class StorageFactory:
         return cacher
 
     def counts(self) -> Iterator[tuple[tuple[str, str], int]]:
-        """The number of objects by group and resource, as far as a watch cache knows it."""
+        """Returns the object count for each group and resource whose watch cache is populated."""
         return ((name, len(cacher)) for name, cacher in self._named.items() if cacher.holds_state)
 
     def remove(self, resource: Resource) -> None:
-        """End the storage of a custom resource that is no longer served; its objects stay."""
+        """Closes the storage of a custom resource that is no longer served. The stored objects are not
+        deleted.
+        """
         cacher = self._cachers.pop(resource.prefix().encode(), None)
         if cacher is not None:
             del self._named[resource.storage_group, resource.plural]
@@ -94,7 +96,7 @@ class StorageFactory:
                 cacher.forget_old_events()
 
     async def aclose(self) -> None:
-        """End all watches and everything in the background."""
+        """Closes all watches and stops the background tasks."""
         for cacher in self._cachers.values():
             cacher.close()
         await self._tasks.aclose()

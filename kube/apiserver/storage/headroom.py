@@ -1,7 +1,8 @@
-"""How much room a write must leave below the store's limit for a value.
+"""Makes writes leave headroom below the store's value size limit.
 
-An object that filled the limit could be neither labelled nor marked for deletion. So each kind of write leaves room for
-the more urgent ones. An etcd does not report its limit, so there objects may fill it, as in Kubernetes.
+An object at the limit could not be labelled or marked for deletion, so each kind of write leaves room for
+more urgent kinds. etcd does not report its limit, so with etcd an object may reach the limit, as in
+Kubernetes.
 """
 
 from typing import Any, Final
@@ -16,14 +17,16 @@ from kube.store.kv import MAX_REQUEST_BYTES, Store
 AFTER_CREATION: Final = 16 * 1024
 AFTER_GROWTH: Final = 8 * 1024
 AFTER_METADATA: Final = 1024
-"""It is for the deletion, which adds a time, a grace period and a finalizer."""
+"""The room reserved for a deletion, which adds a timestamp, a grace period and a finalizer."""
 
 SURELY_FITS: Final = MAX_REQUEST_BYTES - 2 * AFTER_CREATION
-"""A value of up to this size leaves enough room in a store with the default limit."""
+"""Values up to this size always leave enough headroom under the default limit."""
 
 
 async def check_headroom(store: Store, entry: Entry, stored: bytes, current: Entry | None) -> None:
-    """Raises RequestTooLargeError if ``entry``, whose value in the store is ``stored``, leaves too little room."""
+    """Raises RequestTooLargeError if writing ``entry`` as the bytes ``stored`` would leave too little
+    headroom.
+    """
     limit = (await store.status()).max_request_bytes
     needed = len(entry.key) + len(stored) + _headroom(entry.object, entry.size, current)
     if limit and needed > limit:
@@ -31,7 +34,7 @@ async def check_headroom(store: Store, entry: Entry, stored: bytes, current: Ent
 
 
 def _headroom(obj: Any, size: int, current: Entry | None) -> int:
-    """The bytes that must stay free when ``obj``, whose JSON has ``size`` bytes, takes the place of ``current``."""
+    """Returns how many bytes must stay free when ``obj`` (``size`` bytes of JSON) replaces ``current``."""
     if current is None:
         return AFTER_CREATION
     new, old = obj.metadata, replace(current.object.metadata, resource_version="")

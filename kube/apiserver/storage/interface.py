@@ -1,8 +1,7 @@
-"""What the registry needs of storage, and the entries that all readers share.
+"""The storage interface that the registry uses, and the entry types that all readers share.
 
-Source of the semantics: k8s.io/apiserver/pkg/storage (``Interface``). Keys are the store's keys in bytes.
-There is one :class:`Entry` for each stored version of an object, which GETs, LISTs and watches of the process
-share.
+The behavior follows ``Interface`` in k8s.io/apiserver/pkg/storage. Keys are store keys, as bytes. Each stored
+version of an object has one :class:`Entry`, which all gets, lists and watches in the process share.
 """
 
 import re
@@ -28,27 +27,31 @@ T = TypeVar("T")
 EventKind = Literal["ADDED", "MODIFIED", "DELETED", "BOOKMARK"]
 
 INITIAL_EVENTS_END: Final = "k8s.io/initial-events-end"
-"""The annotation, with the value ``true``, of the bookmark that ends the initial events (KEP-3157)."""
+"""The annotation that is set to ``true`` on the bookmark that ends the initial events (KEP-3157)."""
 
 _UP_TO_UID: Final = re.compile(
     rb'\{"kind":%b,"apiVersion":%b,"metadata":\{"name":%b,(?:"generateName":%b,)?(?:"namespace":%b,)?"uid":%b,'
     % ((rb'"[^"\\]*"',) * 6)
 )
-"""The beginning of an object as this server encodes it. The resourceVersion follows, as in upstream's JSON."""
+"""Matches this server's encoding of an object up to the uid. Upstream's JSON has the resourceVersion right
+after it.
+"""
 
 
 def with_resource_version(obj: Any, revision: int) -> Any:
-    """``obj`` with ``revision`` as its resourceVersion, which is empty for the revision 0."""
+    """Returns ``obj`` with ``revision`` as its resourceVersion. Revision 0 becomes an empty string."""
     return with_metadata(obj, "resource_version", str(revision) if revision else "")
 
 
 class Viewed(msgspec.Struct, eq=False, kw_only=True):
-    """The base of objects that cache the values which their readers compute from them."""
+    """A base class for objects that cache values derived from them."""
 
     _views: dict[Hashable, Any] | None = None
 
     def view(self, key: Hashable, make: Callable[[Self], T]) -> T:
-        """The result of ``make(self)``, made once for each ``key`` (an API version, a representation, a frame)."""
+        """Returns ``make(self)``, cached under ``key`` (such as an API version, a representation or a
+        frame).
+        """
         if self._views is None:
             self._views = {}
         try:
@@ -61,13 +64,13 @@ class Viewed(msgspec.Struct, eq=False, kw_only=True):
 class Entry(Viewed, eq=False, gc=False):
     """One version of one object.
 
-    ``object`` has ``revision`` as its metadata.resourceVersion. ``value`` are the stored bytes, which have
-    none. ``value`` is None if the object is not stored in this form: the result of a dry run, an object in
-    another API version, or one that lacked defaults in the store. ``cause`` is what led to the write, if it
-    was a write of this process. Entries don't change, except by :meth:`seal`.
+    ``object`` has ``revision`` as its metadata.resourceVersion. ``value`` holds the stored bytes, which
+    contain no resourceVersion. ``value`` is None if the object is not stored in this form: it is the result
+    of a dry run, is in another API version, or was defaulted on read. ``cause`` is what triggered the write,
+    if this process made it. Entries are immutable except for :meth:`seal`.
     """
 
-    # gc=False: there are many, and they are part of no cycle.
+    # gc=False is set because entries are numerous and never form reference cycles.
 
     key: bytes
     revision: int
@@ -76,15 +79,16 @@ class Entry(Viewed, eq=False, gc=False):
     cause: Cause | None = None
     _encoded: bytes | None = None
     _version_at: int = 0
-    """The place in ``value`` where the resourceVersion belongs; 0 if that is not known."""
+    """The offset in ``value`` at which to insert the resourceVersion, or 0 if unknown."""
 
     def seal(self, revision: int, stored: KeyValue | None = None) -> None:
-        """Sets the revision that wrote this entry. Only the first call does that.
+        """Sets the revision at which this entry was written. Later calls do not change the revision.
 
-        An entry that is on its way to the store has the revision 0 and travels as the note of its put. Its
-        object has no other users until then, so it needs no copy to get its resourceVersion.
+        While a write is in flight, its entry has revision 0 and is passed as the put's ``note``. Nothing else
+        references the object yet, so its resourceVersion can be set in place.
 
-        ``stored`` is the store's version. If its key and value equal this entry's, the entry keeps none of its own.
+        ``stored`` is the store's record. If it holds the same bytes, the entry shares its key and value to
+        save memory.
         """
         if not self.revision:
             self.revision = revision
@@ -99,7 +103,7 @@ class Entry(Viewed, eq=False, gc=False):
 
     @property
     def size(self) -> int:
-        """The length of ``value``, 0 without one."""
+        """The length of ``value``, or 0 if ``value`` is None."""
         value = self._value
         return 0 if value is None else len(value.content if isinstance(value, KeyValue) else value)
 
@@ -110,10 +114,11 @@ class Entry(Viewed, eq=False, gc=False):
         return self._encoded or b"".join(parts)
 
     def parts(self, start: int) -> tuple[bytes, bytes, memoryview]:
-        """The same from an offset on, which is not behind its type, in parts that are yet to be joined.
+        """Returns ``encoded[start:]`` as three chunks to be joined. ``start`` must not be past the kind and
+        apiVersion fields.
 
-        For a stored object the resourceVersion is inserted into the stored bytes. A second copy of every
-        object would take more memory than this takes time.
+        For a stored object, the resourceVersion is spliced into the stored bytes on every call. This is
+        cheaper than keeping a second copy of every object in memory.
         """
         if self._encoded is None:
             value = self.value or b""
@@ -129,9 +134,10 @@ class Entry(Viewed, eq=False, gc=False):
 
 
 class StoredEvent(Viewed, eq=False):
-    """A watch event, shared by all streams that deliver it. The entry of a deletion is the last state.
+    """A watch event, shared by all streams that deliver it. For a deletion, ``entry`` is the object's last
+    state.
 
-    ``prev_entry`` is the state that a watcher has seen before; None for ADDED and BOOKMARK.
+    ``prev_entry`` is the previous state that the watcher saw. It is None for ADDED and BOOKMARK events.
     """
 
     type: EventKind
@@ -141,13 +147,13 @@ class StoredEvent(Viewed, eq=False):
 
     @property
     def watch_event(self) -> AnyWatchEvent:
-        """The event for watchers in this process; one instance for all."""
+        """The event in the form that in-process watchers receive. They all share one instance."""
         if self._watch_event is None:
             self._watch_event = WatchEvent(self.type, self.entry.object, self.entry.cause)
         return self._watch_event
 
     def kept_bytes(self) -> int:
-        """About the memory that a queue holds with this event."""
+        """Returns the approximate memory that this event retains while it is queued."""
         return self.entry.size or len(self.entry.encoded)
 
     def __repr__(self) -> str:
@@ -155,24 +161,26 @@ class StoredEvent(Viewed, eq=False):
 
 
 class EventSink(Protocol):
-    """Where a watch delivers. Both methods are called on the event loop and must not block."""
+    """The receiver of a watch's events. Both methods are called on the event loop and must not block."""
 
     def deliver(self, events: Sequence[StoredEvent]) -> bool:
-        """Take a batch, in order. ``False`` ends the watch because the receiver is too slow; ``closed``
-        follows.
+        """Receives the next batch of events. If it returns False (the receiver is too slow), the watch ends
+        and ``closed`` is called.
 
-        The initial state comes as one batch of any length, which should not be refused.
+        The initial state arrives as one batch of any length, which should not be rejected.
         """
 
     def closed(self, error: ApiError | None) -> None:
-        """The last call, with the error that ended the watch, or ``None``. Not called after ``cancel``."""
+        """Called when the watch ends, with the error that ended it or ``None``. It is not called after
+        ``cancel``.
+        """
 
 
 class Selection(msgspec.Struct, frozen=True, kw_only=True):
     """The objects that a list or a watch selects.
 
-    ``namespace`` and ``name`` select by key, and ``matches`` by everything else. ``index`` is a field with
-    its wanted value. A cache that has an index of this field uses it, and filters the result with
+    ``namespace`` and ``name`` select by key, and ``matches`` applies all other criteria. ``index`` is a
+    (field, value) pair. If the cache indexes that field, it looks up the value and filters the result with
     ``residual`` instead of ``matches``.
     """
 
@@ -182,7 +190,7 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
     index: tuple[str, str] | None = None
     residual: Callable[[Any], bool] | None = None
     work: int = 1
-    """How much longer than usual the filter takes for an object, because it has very many terms."""
+    """The relative cost of filtering one object. It is above 1 for selectors with very many terms."""
 
     @property
     def is_everything(self) -> bool:
@@ -194,7 +202,9 @@ EVERYTHING: Final = Selection()
 
 
 class ListOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """``resource_version``: "" for the latest state, "0" for any; ``match``: "", Exact or NotOlderThan."""
+    """``resource_version`` is "" for the latest state and "0" for any state. ``match`` is "", "Exact" or
+    "NotOlderThan".
+    """
 
     selection: Selection = EVERYTHING
     resource_version: str = ""
@@ -204,7 +214,9 @@ class ListOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class WatchOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """``resource_version``: "" and "0" start with the present state, unless ``send_initial_events`` is False."""
+    """A ``resource_version`` of "" or "0" first sends the current state, unless ``send_initial_events`` is
+    False.
+    """
 
     selection: Selection = EVERYTHING
     resource_version: str = ""
@@ -213,12 +225,14 @@ class WatchOptions(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_fresh(self) -> bool:
-        """Whether the watch must start at the latest state, not at any."""
+        """Whether the watch must start from the latest state rather than a possibly stale one."""
         return not self.resource_version or self.send_initial_events is True
 
 
 class ListResult(msgspec.Struct, frozen=True, kw_only=True):
-    """Entries sorted by key; ``remaining`` is None where it is not known (upstream's remainingItemCount)."""
+    """A list of entries, sorted by key. ``remaining`` is upstream's remainingItemCount, or None if
+    unknown.
+    """
 
     entries: Sequence[Entry]
     resource_version: str
@@ -227,27 +241,33 @@ class ListResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Update(Protocol):
-    """An optimistic update of one key: ``read``, then ``write`` or ``delete``, and again while ``should_retry``."""
+    """An optimistic update of one key. Call ``read``, then ``write`` or ``delete``, and repeat while
+    ``should_retry`` is true.
+    """
 
     async def read(self) -> Entry | None:
-        """The state to start from. Raises KeyNotFoundError, PreconditionError."""
+        """Returns the state to base the update on. Raises KeyNotFoundError or PreconditionError."""
         ...
 
     async def write(self, obj: Any) -> Entry:
-        """Replace the state that was read. An equal object is not written. Raises LostRaceError."""
+        """Replaces the state that was read, unless the object is unchanged. Raises LostRaceError."""
         ...
 
     async def delete(self) -> Entry | None:
-        """Delete the state that was read. Returns None if another request has done so. Raises LostRaceError."""
+        """Deletes the object that was read. Returns None if another request already deleted it. Raises
+        LostRaceError.
+        """
         ...
 
     async def should_retry(self, error: Exception) -> bool:
-        """Whether the attempt that failed with this error had read an outdated state."""
+        """Returns whether the attempt failed with ``error`` because it had read stale state."""
         ...
 
 
 async def rewritten(update: Update, change: Callable[[Any], Any]) -> Entry:
-    """Store what ``change`` makes of an existing object. Raises the errors of ``update`` and of ``change``."""
+    """Stores ``change(obj)`` for an existing object, retrying on conflict. Errors from ``update`` and
+    ``change`` propagate.
+    """
     while True:
         try:
             stored = await update.read()
@@ -259,15 +279,15 @@ async def rewritten(update: Update, change: Callable[[Any], Any]) -> Entry:
 
 
 class Presence:
-    """Whether a resource has objects, for code that has nothing to do without them."""
+    """Tracks whether a resource has any objects, so that callers can skip work when it is empty."""
 
     __slots__ = ("is_empty", "readers")
 
     def __init__(self) -> None:
         self.is_empty = False
-        """False also means that it is not known."""
+        """True only if the resource is known to have no objects."""
         self.readers: list[Callable[[], None]] = []
-        """Called after each change of ``is_empty``."""
+        """Callbacks that run whenever ``is_empty`` changes."""
 
     def set(self, *, is_empty: bool) -> None:
         if is_empty != self.is_empty:
@@ -278,21 +298,25 @@ class Presence:
 
 class StorageWatch(WatchHandle, Protocol):
     def finish(self) -> None:
-        """End the watch after its time: send a last bookmark if it wants bookmarks, then ``closed(None)``."""
+        """Ends the watch when it times out: sends a final bookmark if bookmarks were requested, then calls
+        ``closed(None)``.
+        """
         ...
 
 
 class Storage(Protocol):
-    """All objects of one resource, as the registry and admission see them. They import no more of storage than this
-    module, so that they do no I/O themselves.
+    """The storage of one resource, as used by the registry and admission. They import only this storage
+    module, so they do no I/O of their own.
 
-    Raises the errors of ``kube.apiserver.storage.errors``, and ApiError for errors that clients get unchanged
-    (410 Gone, bad continue tokens).
+    Methods raise the errors in ``kube.apiserver.storage.errors``, or ApiError for errors that go to clients
+    unchanged (410 Gone, invalid continue tokens).
     """
 
     @property
     def memo(self) -> dict[Any, Any]:
-        """Answers that readers have derived from the watch cache. Every change of the cache empties it."""
+        """Memoized results that readers derived from the watch cache. It is cleared whenever the cache
+        changes.
+        """
         ...
 
     @property
@@ -300,25 +324,27 @@ class Storage(Protocol):
 
     @property
     def holds_state(self) -> bool:
-        """Whether ``peek`` has the present state, or the last one before a value became unreadable."""
+        """Whether ``peek`` returns the current state, or the last state before a corrupt value stopped the
+        cache.
+        """
         ...
 
     async def start(self) -> None:
-        """Wait until ``peek`` has the present state. Raises ApiError (429, 503)."""
+        """Waits until the watch cache has synced. Raises ApiError (429, 503)."""
         ...
 
     def peek(self, key: bytes) -> Entry | None:
-        """The entry of a key as the watch cache has it now, or None."""
+        """Returns the watch cache's entry for a key, or None."""
         ...
 
     def peek_all(self, namespace: str = "") -> Sequence[Entry]:
-        """The entries of a namespace, or all of them, as the watch cache has them now; sorted by key."""
+        """Returns the cached entries of one namespace, or of all namespaces, sorted by key."""
         ...
 
     async def create(self, key: bytes, obj: Any, *, ttl: int = 0, dry_run: bool = False) -> Entry:
         """Store a new object for ``ttl`` seconds, or forever if that is 0. Raises KeyExistsError.
 
-        With ``dry_run``, here and below, everything happens except the write. The entry then has the revision
+        In all methods, ``dry_run`` does everything except the write. The returned entry then has the revision
         that the write would have replaced.
         """
         ...

@@ -1,8 +1,8 @@
 """Leases for objects that expire (Events): many objects share one lease of the store.
 
-Source of the rules: k8s.io/apiserver/pkg/storage/etcd3/lease_manager.go. An object may live longer than
-requested, by at most a twentieth of its time and at most a minute. Unlike upstream, this limits the number of
-objects: beyond the limit the oldest lease is revoked early, which deletes its objects.
+The rules follow k8s.io/apiserver/pkg/storage/etcd3/lease_manager.go. An object may outlive its TTL by up to
+5%, but by no more than a minute. Unlike upstream, the number of objects is limited: above the limit, the
+oldest lease is revoked early, which deletes its objects.
 """
 
 import asyncio
@@ -21,13 +21,17 @@ log = get_logger(__name__)
 REUSE_SECONDS: Final = 60
 REUSE_SHARE: Final = 0.05
 MAX_OBJECTS: Final = 1000
-"""The most objects of one lease, so that its end does not delete too many keys at once."""
+"""The maximum number of objects per lease, so that an expiry does not delete too many keys at the same
+time.
+"""
 MAX_EXPIRING: Final = 50_000
-"""The most objects that one API server keeps until they expire. Each takes a little more than a kilobyte."""
+"""The maximum number of objects with a TTL that one API server keeps. Each uses a little over a kilobyte."""
 
 
 class _Held(msgspec.Struct):
-    """A granted lease. ``objects`` counts its writes, or once ``counted`` the objects it had at that time."""
+    """A granted lease. ``objects`` is the number of writes that used it or, if ``counted``, the key count
+    from the store.
+    """
 
     id: int
     ends: float
@@ -36,24 +40,24 @@ class _Held(msgspec.Struct):
 
 
 class LeaseManager:
-    """Gives objects the last lease as long as its end fits their time."""
+    """Assigns leases to objects, reusing the newest lease while its expiry time fits the requested TTL."""
 
     def __init__(self, leases: Leases, clock: Clock, *, max_expiring: int = MAX_EXPIRING) -> None:
         self._leases = leases
         self._clock = clock
         self._max_expiring = max_expiring
         self._held: deque[_Held] = deque()
-        """The oldest first. New objects get the last one."""
+        """The granted leases, oldest first. New objects are attached to the newest lease."""
         self._objects = 0
-        """The sum of their ``objects``."""
+        """The total number of objects in all leases."""
         self._granting = asyncio.Lock()
 
     async def lease(self, ttl: int) -> int:
-        """The id of a lease for an object that is to live ``ttl`` seconds from now."""
+        """Returns the ID of a lease for an object that should expire in ``ttl`` seconds."""
         found = self._reused(ttl)
         if found:
             return found
-        async with self._granting:  # callers that wait here share the lease of the first one
+        async with self._granting:  # concurrent callers share the lease that the first caller obtains
             found = self._reused(ttl)
             if found:
                 return found
@@ -70,7 +74,9 @@ class LeaseManager:
             return granted.id
 
     def _reused(self, ttl: int) -> int:
-        """The last lease, or 0 if its end does not fit."""
+        """Attaches an object to the newest lease and returns its ID, or returns 0 if the lease is full or
+        does not fit ``ttl``.
+        """
         if not self._held:
             return 0
         last, ends = self._held[-1], self._clock.monotonic() + ttl
@@ -81,10 +87,10 @@ class LeaseManager:
         return last.id
 
     async def _make_room(self, now: float) -> None:
-        """Forget leases that have ended, then revoke the oldest until the number of objects is within the
+        """Drops expired leases, then revokes the oldest leases until the number of objects is within the
         limit.
 
-        The last two stay, because writes that are in progress may use them.
+        The two newest leases are always kept, because in-flight writes may use them.
         """
         held = self._held
         while len(held) > 2 and held[0].ends < now:
@@ -101,7 +107,9 @@ class LeaseManager:
             self._objects -= held.popleft().objects
 
     async def _count(self, lease: int) -> int:
-        """The objects that the lease still has. A later write may have moved some to another lease."""
+        """Returns how many objects are still attached to the lease. Later writes may have moved some to
+        another lease.
+        """
         try:
             return len((await self._leases.time_to_live(lease, keys=True)).keys)
         except LeaseNotFoundError:
@@ -115,5 +123,5 @@ class LeaseManager:
 
 
 def _reuse(ttl: int) -> float:
-    """How much longer than asked for an object may live, in seconds."""
+    """Returns how many seconds an object may outlive its TTL."""
     return min(REUSE_SHARE * ttl, REUSE_SECONDS)

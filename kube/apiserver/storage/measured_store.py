@@ -1,4 +1,4 @@
-"""Upstream's metrics of requests to the store (k8s.io/apiserver/pkg/storage/etcd3/metrics)."""
+"""Upstream's metrics for store requests (k8s.io/apiserver/pkg/storage/etcd3/metrics)."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -20,7 +20,7 @@ T = TypeVar("T")
 class StoreMetrics:
     def __init__(self, metrics: Metrics, clock: Clock) -> None:
         self.grown = asyncio.Event()
-        """Set whenever another ``GROWTH_BYTES`` were written."""
+        """Set each time another ``GROWTH_BYTES`` bytes have been written."""
         self._written = 0
         self._stopwatch = stopwatch_of(clock)
         self._seconds = metrics.histogram(
@@ -34,7 +34,7 @@ class StoreMetrics:
         )
 
     def measured(self, store: Store, group: str, plural: str) -> Store:
-        """The same store, for the requests of one resource."""
+        """Wraps ``store`` so that its requests are recorded in the metrics of one resource."""
         return cast(
             "Store",
             _MeasuredStore(
@@ -68,7 +68,7 @@ class _MeasuredStore:
         self._stopwatch = stopwatch
         self._seconds = seconds
         self._observers: dict[str, Callable[[float], None]] = {}
-        """By operation."""
+        """Maps each operation to the ``observe`` method of its latency histogram."""
         self._errors = errors
         self._resource = resource
         self.current_revision = store.current_revision

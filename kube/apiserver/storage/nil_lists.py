@@ -1,9 +1,10 @@
-"""Empty lists and zero times that upstream shows as null.
+"""Handles the empty lists and zero timestamps that upstream serializes as null.
 
-These lists are always part of their objects. Upstream keeps objects in a form that has no empty lists, so they come
-back as null, and clients have to expect that. The times are part of their objects only if a client has set them.
+The list fields are never omitted from their objects. Upstream's storage format cannot represent an empty
+list, so they are returned as null, and clients must expect that. The timestamp fields are present only if a
+client has set them.
 
-Fields are found by their whole paths, because free-form values may have members with the same names.
+Fields are matched by their full path, because free-form values may have keys with the same names.
 """
 
 from collections.abc import Mapping, Sequence
@@ -15,7 +16,7 @@ from msgspec import Raw
 from kube.apimachinery.time import ZERO_TIME
 
 _Paths = Mapping[tuple[str, str], tuple[str, ...]]
-"""The paths of fields by apiVersion and kind. A star stands for each item of a list."""
+"""Maps (apiVersion, kind) to field paths. A ``*`` in a path matches every item of a list."""
 
 _POLICIES: Final = ("spec.podFailurePolicy.rules", "spec.successPolicy.rules")
 _LISTS: Final[_Paths] = {
@@ -46,22 +47,22 @@ _ITEMS: Final = msgspec.json.Decoder(list[Raw] | None).decode
 
 
 class _Swap:
-    """Replaces one value of one field by another."""
+    """Replaces the JSON value ``old`` with ``new`` in the field at ``path``."""
 
     def __init__(self, path: str, old: str, new: str) -> None:
         self._path = path.split(".")
         self._old, self._new = Raw(old.encode()), Raw(new.encode())
         self.hint = f'"{self._path[-1]}":{old}'.encode()
-        """An object whose JSON lacks this text needs no closer look."""
+        """JSON that does not contain these bytes can be skipped without parsing."""
 
     def __call__(self, data: bytes) -> bytes:
         try:
             return bytes(self._within(Raw(data), self._path))
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-            return data  # it is no object of the kind, and the decoder will say why
+            return data  # the data is malformed, and the decoder will report why
 
     def _within(self, value: Raw, path: Sequence[str]) -> Raw:
-        """Only the objects and lists along the path are taken apart. All other values keep their bytes."""
+        """Parses only the objects and lists along the path. All other values keep their original bytes."""
         if not path:
             return self._new if value == self._old else value
         name, *rest = path
@@ -83,7 +84,7 @@ _READ: Final = {
 
 
 def with_nulls(obj: Any, data: bytes) -> bytes:
-    """The JSON of an object with null for these lists."""
+    """Returns an object's JSON with the empty lists in ``_LISTS`` replaced by null."""
     for swap in _WRITTEN.get((obj.api_version, obj.kind), ()):
         if swap.hint in data:
             data = swap(data)
@@ -91,7 +92,8 @@ def with_nulls(obj: Any, data: bytes) -> bytes:
 
 
 def without_nulls(zero: Any, data: bytes) -> bytes:
-    """JSON that the fast decoder reads, which takes only lists, and in which a zero time differs from none.
+    """Replaces nulls with empty lists, which the fast decoder requires, and with zero timestamps, which
+    differ from unset ones.
 
     ``zero`` is any object of the kind.
     """

@@ -1,4 +1,4 @@
-"""Starts a watch of the storage again after it has ended."""
+"""Restarts a storage watch after it has ended."""
 
 from collections.abc import Awaitable, Callable
 from typing import Final
@@ -13,7 +13,7 @@ _BACKOFF: Final = Backoff(initial=0.05, cap=5.0)
 
 
 def resume(what: str, start: Callable[[], Awaitable[None]], tasks: TaskOwner, clock: Clock) -> None:
-    """Call ``start`` in a task until it succeeds. Its ApiErrors are logged."""
+    """Calls ``start`` in a background task until it succeeds, logging each ApiError."""
 
     async def run() -> None:
         attempt = 0

@@ -1,7 +1,7 @@
-"""Keeps a watch cache connected to the store: the initial list, the watch, and its restart after an error.
+"""Keeps a watch cache in sync with the store: lists, watches, and restarts the watch after an error.
 
-Within one process the store delivers every revision before it reports that revision as its latest, so a
-consistent list does not have to wait for the cache.
+An in-process store delivers each revision before reporting it as the latest, so a consistent list does not
+have to wait for the cache.
 """
 
 import asyncio
@@ -25,17 +25,17 @@ from kube.store.kv import WatchBatch, WatchStream
 log = get_logger(__name__)
 
 WAIT_SECONDS: Final = 3.0
-"""How long a request waits for the cache, to start or to reach a revision (upstream's blockTimeout)."""
+"""How long a request waits for the cache to start or to reach a revision (upstream's blockTimeout)."""
 PROGRESS_SECONDS: Final = 0.1
-"""How often a store in another process is asked for progress while a request waits."""
+"""The interval between progress requests to a remote store while a request is waiting."""
 CORRUPT_SECONDS: Final = 1.0
-"""How often a value that could not be read is read again, as often as upstream restarts its cache."""
+"""The interval between attempts to read a corrupt value. Upstream restarts its cache at the same interval."""
 _RETRY: Final = Backoff(initial=0.1, cap=10.0)
 
 
 class StoreFollower:
-    """``dispatch`` gets each batch of events. ``tasks`` owns the background work: the start, and the restart when
-    the store's watch breaks.
+    """Feeds a watch cache from the store. ``dispatch`` receives each batch of events, and ``tasks`` owns the
+    background tasks that start and restart the watch.
     """
 
     def __init__(
@@ -59,10 +59,12 @@ class StoreFollower:
         self._prefix = storage.prefix.decode()
         self._stream: WatchStream | None = None
         self._errors: list[StoreError | CorruptObjectError] = []
-        """Errors that have broken the watch while it started."""
+        """Errors that ended the watch while it was starting."""
         self._stale = True
         self._corrupt: CorruptObjectError | None = None
-        """Why the cache can't follow the store. Until it can, lists are read from the store."""
+        """The corrupt value that stops the cache from syncing. While this is set, lists are read from the
+        store.
+        """
         self._starting: asyncio.Task[None] | None = None
         self._waiting: dict[asyncio.Future[None], int] = {}
         self._retry = BackoffState(_RETRY)
@@ -79,18 +81,20 @@ class StoreFollower:
 
     @property
     def holds_state(self) -> bool:
-        """Whether the cache has the present state, or the last one before a value became unreadable."""
+        """Whether the cache has the current state, or the last state before a corrupt value stopped it."""
         return self._stream is not None or (self._corrupt is not None and self._cache.revision > 0)
 
     @property
     def is_bypassed(self) -> bool:
-        """Whether reads go to the store, where other objects can be read, because the cache can't follow it."""
+        """Whether reads bypass the cache because a corrupt value stopped it. The store can still serve the
+        other objects.
+        """
         return self._corrupt is not None and self._stream is None and not self._closed
 
-    # -- start and end
+    # -- starting and stopping
 
     async def start(self) -> None:
-        """Wait until the cache follows the store.
+        """Waits until the cache has synced and is watching the store.
 
         Raises ApiError: 503 when the cache is closed, 429 when the start takes too long or a stored value
         can't be read.
@@ -103,21 +107,21 @@ class StoreFollower:
             task = self._start_task()
             try:
                 async with asyncio.timeout(self._wait_seconds):
-                    # Gathered, because a cancellation of the task must not cancel this caller.
+                    # gather() keeps a cancellation of the task from propagating to this caller.
                     await asyncio.gather(asyncio.shield(task), return_exceptions=True)
             except TimeoutError:
                 raise too_many_requests("storage is (re)initializing", 1) from None
         self.check_open()
-        if self._stream is None:  # the watch has broken again
+        if self._stream is None:  # the watch has already failed again
             raise too_many_requests("storage is (re)initializing", 1)
 
     def check_open(self) -> None:
-        """Raises ApiError (503)."""
+        """Raises ApiError (503) if the cache is closed."""
         if self.is_closed:
             raise service_unavailable("storage is shut down")
 
     def close(self) -> None:
-        """End all watches. The background work ends with its task owner."""
+        """Closes all watches. Background tasks stop when their TaskOwner is closed."""
         self._closed = True
         stream, self._stream = self._stream, None
         if stream is not None:
@@ -125,7 +129,7 @@ class StoreFollower:
         self._watchers.close()
 
     def prepare(self) -> None:
-        """Start in the background, because the cache is likely to be needed."""
+        """Starts the cache in the background, without waiting for it to sync."""
         if self._stream is None and self._corrupt is None and not self._closed:
             self._start_task()
 
@@ -135,7 +139,7 @@ class StoreFollower:
         return self._starting
 
     async def _run_start(self) -> None:
-        """Follow the store from the cache's revision, or from a new list. Try until it works."""
+        """Starts watching the store, after a relist if the cache is stale. Retries until it succeeds."""
         while not self._closed and (error := await self._follow()) is not None:
             if isinstance(error, CorruptObjectError):
                 self._note(error)
@@ -170,11 +174,11 @@ class StoreFollower:
         except CorruptObjectError:
             return True
         except StoreError:
-            return False  # the restart waits for the store and logs that
+            return False  # the restart will wait for the store and log the outage
         return False
 
     async def _follow(self) -> StoreError | CorruptObjectError | None:
-        """Try once to follow the store. Returns the error if that failed."""
+        """Makes one attempt to start watching the store. Returns the error if it fails."""
         self._errors.clear()
         try:
             if self._stale:
@@ -185,7 +189,7 @@ class StoreFollower:
         except Exception as error:
             log.exception("watch cache cannot read the stored objects", prefix=self._prefix)
             return CorruptError(str(error))
-        if self._errors or self._closed:  # the events that came with the call have ended the watch
+        if self._errors or self._closed:  # the watch ended before the call returned
             stream.cancel()
             return self._errors[0] if self._errors else None
         self._stream = stream
@@ -195,8 +199,8 @@ class StoreFollower:
     async def _load(self) -> None:
         """Fill the cache from a new list.
 
-        Watchers can't learn what they have missed, so their watches end and they start new ones. The old
-        content stays until the whole list is read.
+        Existing watches are closed, because the events that they missed are unknown. The old content stays in
+        the cache until the whole list has been read.
         """
         self._watchers.close()
         revision = 0
@@ -219,10 +223,12 @@ class StoreFollower:
     def update_presence(self) -> None:
         self.presence.set(is_empty=self.holds_state and self._cache.is_empty)
 
-    # -- following the store
+    # -- watching the store
 
     def _receive(self, batch: WatchBatch) -> None:
-        """Called by the store in the same turn of the event loop in which it applies a revision."""
+        """Handles a batch of events. The store calls this in the same event loop iteration in which it
+        applies the revision.
+        """
         try:
             if batch.events:
                 self._dispatch(batch)
@@ -242,7 +248,7 @@ class StoreFollower:
             self._break(batch.error)
 
     def _give_up(self, error: StoreError | CorruptObjectError) -> None:
-        """A batch could not be read, so the content of the cache belongs to no revision any more."""
+        """Forces a relist after a batch failed to apply, because the cache no longer matches any revision."""
         if self._stream is not None:
             self._stream.cancel()
         self._stale = True
@@ -274,12 +280,12 @@ class StoreFollower:
             raise too_large_resource_version(revision, self._cache.revision, 1) from None
 
     def request_progress(self) -> None:
-        """Ask a store in another process for its latest revision."""
+        """Requests a progress notification, so that a remote store reports its latest revision."""
         if self._stream is not None:
             self._stream.request_progress()
 
     async def _progress(self, revision: int) -> None:
-        """Wait a moment for the revision, then ask a store in another process for its progress."""
+        """Waits briefly for the revision, and requests a progress notification if it does not arrive."""
         future = asyncio.get_running_loop().create_future()
         self._waiting[future] = revision
         try:

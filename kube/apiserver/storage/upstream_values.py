@@ -1,7 +1,7 @@
-"""Converts what kube-apiserver stores to what this server stores, so that the etcd of a real cluster can be read.
+"""Converts kube-apiserver's stored values to this server's format, so that a real cluster's etcd can be read.
 
-Upstream stores most built-in kinds as protobuf, and CRDs as JSON of v1beta1, which it no longer serves. Source of
-the conversion: apiextensions-apiserver's pkg/apis/apiextensions/v1/conversion.go.
+Upstream stores most built-in kinds as protobuf, and CRDs as v1beta1 JSON, a version that it does not serve.
+The conversion follows pkg/apis/apiextensions/v1/conversion.go in apiextensions-apiserver.
 """
 
 from typing import Any, Final
@@ -13,11 +13,11 @@ from kube.api.protobuf.messages import MAGIC
 from kube.apimachinery.serializer import DecodeError
 
 _OF_ALL_VERSIONS: Final = ("subresources", "additionalPrinterColumns", "selectableFields")
-"""v1beta1 has them in the spec if they are equal in all versions."""
+"""In v1beta1, these fields are at the top level of the spec if they are equal in all versions."""
 
 
 def as_served(value: bytes) -> bytes:
-    """The JSON of a stored value. Raises DecodeError."""
+    """Converts a value that kube-apiserver stored to JSON in a served API version. Raises DecodeError."""
     if value.startswith(b"k8s:enc:"):
         provider = value.split(b":", 3)[2][:20].decode(errors="replace")
         raise DecodeError(
@@ -31,7 +31,7 @@ def as_served(value: bytes) -> bytes:
             case "apiextensions.k8s.io/v1beta1":
                 _convert_crd_spec(tree["spec"])
             case "apiregistration.k8s.io/v1beta1":
-                """It has the fields of v1."""
+                """This version has the same fields as v1."""
             case _:
                 return value
     except (msgspec.DecodeError, RecursionError, LookupError, TypeError, AttributeError) as error:

@@ -1,7 +1,7 @@
 """The state of a watch cache: the objects of one resource, by namespace and by indexed fields, and their
 recent history.
 
-Everything here returns at once. ``cacher`` waits and delivers.
+Nothing in this module blocks. Waiting and event delivery are in ``cacher``.
 """
 
 from collections import deque
@@ -14,11 +14,13 @@ from kube.apiserver.storage.interface import Entry, Selection, StoredEvent, with
 
 MIN_HISTORY: Final = 100
 MAX_HISTORY: Final = 10_000
-"""The most events of the history. A watch that starts before them reads the store's history."""
+"""The maximum number of events in the history. A watch that starts earlier reads the store's history."""
 MAX_HISTORY_BYTES: Final = 16 * 1024 * 1024
-"""The most stored bytes of these events' objects. The decoded objects take at least as much again."""
+"""The limit on the stored size of the history's objects. The decoded objects use at least as much memory
+again.
+"""
 FRESH_SECONDS: Final = 75.0
-"""Older events are dropped (upstream's eventFreshDuration), except for a few small ones."""
+"""Events older than this are dropped (upstream's eventFreshDuration), down to a minimum history size."""
 MIN_HISTORY_BYTES: Final = 256 * 1024
 
 FieldGetter = Callable[[Any], str]
@@ -26,7 +28,7 @@ Filter = Callable[[Any], bool]
 
 
 class Shelf:
-    """Entries by key, sorted only when they are listed."""
+    """A map from key to entry that is sorted lazily, when it is listed."""
 
     __slots__ = ("_last", "_ordered", "by_key")
 
@@ -36,7 +38,7 @@ class Shelf:
         self._ordered = True
 
     def put(self, entry: Entry) -> Entry | None:
-        """Keep ``entry``. Returns the entry that it replaces."""
+        """Stores ``entry`` and returns the entry that it replaced, if any."""
         key = entry.key
         replaced = self.by_key.get(key)
         self.by_key[key] = entry
@@ -57,12 +59,12 @@ class Shelf:
 
 
 class CacheEvent(Struct, eq=False):
-    """A change of an object.
+    """A change to one object.
 
-    ``entry`` is its new state, or None if the object was deleted. ``prev`` is the state before, or None if the object was
-    created.
+    ``entry`` is the new state, or None for a deletion. ``prev`` is the previous state, or None for a
+    creation.
 
-    ``size`` counts the object's stored bytes.
+    ``size`` is the object's stored size in bytes.
     """
 
     key: bytes
@@ -75,9 +77,10 @@ class CacheEvent(Struct, eq=False):
 
 
 class Views(Struct, eq=False):
-    """The watch events that different watchers get of a change. Each is made and encoded only once.
+    """The watch events that different watchers receive for one change. Each event is built and encoded only
+    once.
 
-    If the change makes a watcher's selector match, the watcher gets ADDED; if it no longer matches, DELETED.
+    A watcher receives ADDED if the object starts matching its selector, and DELETED if it stops matching.
     """
 
     change: CacheEvent
@@ -86,7 +89,9 @@ class Views(Struct, eq=False):
     _deleted: StoredEvent | None = None
 
     def seen(self, was: bool, now: bool) -> StoredEvent | None:
-        """The event for watchers that saw the object before (``was``) and see it now (``now``)."""
+        """Returns the event for a watcher, given whether the object matched before (``was``) and matches
+        ``now``.
+        """
         entry, prev = self.change.entry, self.change.prev
         if now and entry is not None:
             if was:
@@ -106,18 +111,18 @@ class Views(Struct, eq=False):
         return self._deleted
 
     def filtered(self, filter_: Filter, was: bool, now: bool) -> StoredEvent | None:
-        """As ``seen``, for a watcher with a filter."""
+        """Returns the event for a watcher whose selection also depends on ``filter_``."""
         entry, prev = self.change.entry, self.change.prev
         was = was and prev is not None and filter_(prev.object)
         return self.seen(was, now and entry is not None and filter_(entry.object))
 
 
 class WatchCache:
-    """All objects at ``revision``, and every change after ``floor``.
+    """Holds all objects as of ``revision``, and every change after the revision ``floor``.
 
-    ``fields`` maps the indexed fields to functions that read them from an object. ``prefix`` is the
-    resource's, with a slash at its end; a key below it is ``namespace/name``, or ``name`` for cluster-scoped
-    resources.
+    ``fields`` maps each indexed field to a function that reads it from an object. ``prefix`` is the
+    resource's key prefix and ends in a slash. The rest of a key is ``namespace/name``, or ``name`` for
+    cluster-scoped resources.
     """
 
     def __init__(
@@ -126,21 +131,21 @@ class WatchCache:
         fields: Mapping[str, FieldGetter],
         turned: Callable[[], None] = lambda: None,
     ) -> None:
-        """``turned`` is called when the cache may have got its first object or lost its last one."""
+        """``turned`` is called whenever the cache may have become empty or non-empty."""
         self.prefix = prefix
         self._start = len(prefix)
         self.revision = 0
         self.floor = 0
         self.memo: dict[Any, Any] = {}
-        """Answers that readers have derived from the present state. Every change empties it."""
+        """Memoized results that readers derived from the current state. Every change clears it."""
         self._turned = turned
         self.history: deque[CacheEvent] = deque()
         self.history_bytes = 0
-        """Stored bytes of the objects in ``history``."""
+        """The total stored size of the objects in ``history``."""
         self._fresh_until = 0.0
-        """When the oldest event of ``history`` is due to be dropped."""
+        """The time at which the oldest event in ``history`` expires."""
         self.starts = self.loaded = self.changes = 0
-        """How often the cache was filled, with how many objects in all, and the number of changes since."""
+        """Counters for metrics: initializations, objects loaded by them, and changes applied."""
         self.fields = tuple(fields.items())
         """The indexed fields, each with the function that reads it."""
         self._spaces: dict[bytes, Shelf] = {}
@@ -148,7 +153,7 @@ class WatchCache:
 
     @property
     def indexed(self) -> Mapping[str, object]:
-        """The indexed fields are the keys."""
+        """A mapping whose keys are the indexed fields."""
         return self._shelves
 
     @property
@@ -165,12 +170,12 @@ class WatchCache:
 
     def get(self, key: bytes) -> Entry | None:
         start = self._start
-        at = key.find(b"/", start)  # as in `namespace_of`, which each read and write would call
+        at = key.find(b"/", start)  # `namespace_of`, inlined because this is a hot path
         shelf = self._spaces.get(key[start:at] if at >= 0 else b"")
         return None if shelf is None else shelf.by_key.get(key)
 
     def load(self, entry: Entry) -> None:
-        """Add an object of the initial list. That is no event."""
+        """Adds an object from the initial list without recording an event."""
         self.memo.clear()
         self._put(entry, self.namespace_of(entry.key))
 
@@ -243,7 +248,7 @@ class WatchCache:
         return event
 
     def forget(self, now: float) -> None:
-        """Drop the oldest events as far as the limits ask for it."""
+        """Drops the oldest events until the history is within its age and size limits."""
         history = self.history
         while len(history) > MIN_HISTORY or self.history_bytes > MIN_HISTORY_BYTES:
             is_full = len(history) > MAX_HISTORY or self.history_bytes > MAX_HISTORY_BYTES
@@ -255,7 +260,7 @@ class WatchCache:
         self._fresh_until = history[0].time + FRESH_SECONDS if history else 0.0
 
     def since(self, revision: int) -> list[CacheEvent]:
-        """The changes after ``revision``, which must not be below ``floor``."""
+        """Returns the changes after ``revision``, which must be at least ``floor``."""
         found: list[CacheEvent] = []
         for event in reversed(self.history):
             if event.revision <= revision:
@@ -265,7 +270,9 @@ class WatchCache:
         return found
 
     def candidates(self, selection: Selection) -> tuple[list[Entry], Filter | None]:
-        """The entries that an index finds for a selection, sorted by key, and the filter that remains."""
+        """Returns the entries that an index lookup finds, sorted by key, and the filter that must still be
+        applied.
+        """
         namespace = selection.namespace.encode()
         if selection.name:
             key = self.prefix + (namespace + b"/" if namespace else b"") + selection.name.encode()
@@ -282,7 +289,7 @@ class WatchCache:
         return self.entries(namespace), selection.matches
 
     def entries(self, namespace: bytes) -> list[Entry]:
-        """The entries of a namespace, or all of them for b""; sorted by key."""
+        """Returns the entries of a namespace, or all entries if ``namespace`` is empty, sorted by key."""
         shelf = self._spaces.get(namespace)
         if shelf is not None:
             return shelf.entries()

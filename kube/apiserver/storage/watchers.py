@@ -1,8 +1,8 @@
 """The watchers of one watch cache, indexed by the objects that they can select.
 
-Each watcher is registered in exactly one place: under its object's key, an indexed field's value, its
-namespace, or among those that select everything. An event is compared only with the watchers of the places it
-belongs to, so thousands of watchers of other nodes' pods cost nothing.
+Each watcher is registered under exactly one index key (a ``Place``): an object's key, an indexed field's
+value, a namespace, or ``ANY``. An event is matched only against the watchers under its own index keys, so
+thousands of watchers of other nodes' pods add no cost.
 """
 
 from collections import defaultdict
@@ -19,19 +19,23 @@ log = get_logger(__name__)
 Filter = Callable[[Any], bool]
 
 Place = bytes | tuple[str, str]
-"""An object's key, a namespace, an indexed field with its value, or ANY for the watchers of all objects."""
+"""What a watcher is indexed by: an object key, a namespace, a (field, value) pair, or ``ANY`` for all
+objects.
+"""
 ANY: Final = ("", "")
-"""No field has an empty name. A namespace can have any name here, because clients may ask for invalid ones."""
+"""The index key for watchers of all objects. It is an empty field name, because clients may send any
+namespace name.
+"""
 
 _Change = tuple[Views, bool, bool]
-"""A change, whether its object was in a place before, and whether it is there now."""
+"""A change, and whether its object matched a ``Place`` before and after the change."""
 
 
 class Watcher:
-    """One watch, and the handle that cancels it.
+    """A single watch, which also serves as the handle to cancel it.
 
-    Until its initial events are delivered the watcher collects new events. From then on it is ``live``, until
-    it is closed.
+    The watcher buffers new events until its initial events are delivered. It is then ``live`` until it is
+    closed.
     """
 
     __slots__ = (
@@ -66,26 +70,28 @@ class Watcher:
         self.backlog: list[StoredEvent] = []
 
     def cancel(self) -> None:
-        """End the watch; ``closed`` is not called. Idempotent."""
+        """Stops the watch without calling the sink's ``closed``. Idempotent."""
         if self.active:
             self.active = self.live = False
             self.backlog.clear()
             self._watchers.remove(self)
 
     def close(self, error: ApiError | None = None) -> None:
-        """End the watch and tell its sink."""
+        """Stops the watch and notifies its sink."""
         if self.active:
             self.cancel()
             self._closed(error)
 
     def finish(self) -> None:
-        """End the watch after its time: send a last bookmark if it wants bookmarks, then ``closed(None)``."""
+        """Ends the watch when it times out: sends a final bookmark if bookmarks were requested, then calls
+        ``closed(None)``.
+        """
         if self.bookmarks and self.live:
             self.deliver((self._watchers.make_bookmark(),))
         self.close()
 
     def begin(self, initial: Sequence[StoredEvent]) -> None:
-        """Deliver the initial events and those that were collected. Later events are delivered as they come."""
+        """Delivers the initial events, then the buffered events. Later events are delivered immediately."""
         if not self.active:
             return
         self.live = True
@@ -96,7 +102,7 @@ class Watcher:
             self.deliver(backlog)
 
     def deliver(self, events: Sequence[StoredEvent]) -> None:
-        """Deliver a batch. If the sink refuses it or fails, only this watch ends."""
+        """Delivers a batch. If the sink rejects it or raises, only this watch is closed."""
         if not self.live:
             if self.active:
                 self.backlog.extend(events)
@@ -123,7 +129,7 @@ class Watchers:
         return len(self._all)
 
     def add(self, sink: EventSink, selection: Selection, *, bookmarks: bool) -> Watcher:
-        """A watcher that collects events until ``begin`` is called."""
+        """Registers a watcher, which buffers events until ``begin`` is called."""
         place, filter_ = self._place(selection)
         watcher = Watcher(self, sink, place, filter_, bookmarks=bookmarks)
         self._places.setdefault(place, {})[watcher] = None
@@ -161,7 +167,7 @@ class Watchers:
                     watcher.deliver(batch)
 
     def _parts(self, events: Sequence[CacheEvent]) -> dict[Place, list[_Change]]:
-        """The changes that concern the watchers of each place."""
+        """Groups the changes by the ``Place`` of the watchers that they affect."""
         places, fields = self._places, self._cache.fields
         parts: defaultdict[Place, list[_Change]] = defaultdict(list)
         everything = parts[ANY] if ANY in places else []
@@ -183,7 +189,7 @@ class Watchers:
         return parts
 
     def seen_by(self, watcher: Watcher, event: CacheEvent) -> StoredEvent | None:
-        """The event that a watcher gets of a past change, None if it gets none."""
+        """Returns the event that a watcher should receive for a past change, or None."""
         for views, was, now in self._parts((event,)).get(watcher.place, ()):
             return views.filtered(watcher.filter, was, now) if watcher.filter else views.seen(was, now)
         return None
@@ -201,7 +207,7 @@ class Watchers:
 
 
 def _within(namespace: str, filter_: Filter | None) -> Filter | None:
-    """The filter, restricted to a namespace if one is given."""
+    """Returns the filter, restricted to ``namespace`` if that is not empty."""
     if not namespace:
         return filter_
     if filter_ is None:

@@ -1,1 +1,3 @@
-"""What tests can ask of a running cluster: faults, a wait for quiet, and their HTTP routes. A plain start imports none of it."""
+"""Test helpers for a running cluster: fault injection, waiting for it to settle, and HTTP routes for both. A
+normal start does not import this package.
+"""

@@ -1,4 +1,4 @@
-"""The rules that are in force in a cluster."""
+"""The active fault injection rules of a cluster."""
 
 from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
@@ -20,8 +20,8 @@ T = TypeVar("T")
 
 
 class Rule:
-    """A fault that is in force until ``remove``, or until the end of its ``with`` block. ``hits`` counts the requests and
-    watches that it has acted on.
+    """A fault that stays active until ``remove`` is called or its ``with`` block exits. ``hits`` counts the
+    requests and watches that it has affected.
     """
 
     def __init__(self, id_: int, spec: RuleSpec, removed: Callable[[int], None]) -> None:
@@ -44,14 +44,14 @@ class Rule:
         return f"<rule {self.id}: {self.spec.action}, {self.hits} hits>"
 
     def remove(self) -> None:
-        """End the fault. Watch events that it has delayed arrive now. Idempotent."""
+        """Deactivates the fault. Watch events that it delayed are delivered immediately. Idempotent."""
         self._removed(self.id)
         self._seconds = 0.0
         for late in tuple(self._late):
             late.flush(everything=True)
 
     def takes(self, call: Call) -> bool:
-        """Count the request, and return whether the rule acts on it."""
+        """Counts the request and returns whether the rule applies to it."""
         spec = self.spec
         if self.hits == (spec.times or (1 if spec.nth else inf)) or not spec.selects(call):
             return False
@@ -61,7 +61,7 @@ class Rule:
         return is_hit
 
     def hold(self, watch: OpenWatch, clock: Clock) -> None:
-        """Delay the watch's events from now on."""
+        """Starts delaying the watch's events."""
         late: LateWatch = LateWatch(
             cast("WatchSink", watch.sink),
             lambda: self._seconds,
@@ -73,10 +73,12 @@ class Rule:
 
 
 class Faults:
-    """Each method sets a rule and returns it. It raises ValueError for an unknown resource, verb or keyword.
+    """Injects API faults. Each method adds a rule and returns it, or raises ValueError for an unknown
+    resource, verb or keyword.
 
-    Requests are selected by ``user``, ``agent``, ``verb``, ``resource``, ``namespace`` and ``name``. The rule acts on all
-    of them, or on the ``nth``, the next ``times``, or a ``share`` that follows from ``seed``.
+    Requests are selected by ``user``, ``agent``, ``verb``, ``resource``, ``namespace`` and ``name``. By
+    default a rule affects every selected request. It can be limited to the ``nth`` request, the next
+    ``times`` requests, or a random fraction (``share``) that is determined by ``seed``.
     """
 
     def __init__(self, interceptor: Interceptor, table: Callable[[], ResourceTable], clock: Clock) -> None:
@@ -90,35 +92,39 @@ class Faults:
         return iter(tuple(self._rules.values()))
 
     def fail(self, *, status: int = 500, retry_after: int | None = None, **which: Unpack[Selection]) -> Rule:
-        """Refuse requests with any status from 400 to 599. A 429 asks for a retry after ``retry_after`` seconds, by default 1."""
+        """Rejects requests with ``status`` (400 to 599). A 429 tells the client to retry after
+        ``retry_after`` seconds (default 1).
+        """
         return self.add({"action": "fail", "status": status, "retryAfter": retry_after, **which})
 
     def delay(self, seconds: Span, **which: Unpack[Selection]) -> Rule:
-        """Let requests wait before they are carried out."""
+        """Delays requests before they are executed."""
         return self.add({"action": "delay", "seconds": seconds, **which})
 
     def drop(self, **which: Unpack[Selection]) -> Rule:
-        """Close the connection without carrying the request out."""
+        """Closes the connection without executing the request."""
         return self.add({"action": "drop", **which})
 
     def lose_answer(self, **which: Unpack[Selection]) -> Rule:
-        """Carry writes out, and close the connection in place of the answer."""
+        """Executes writes, then closes the connection instead of sending the response."""
         return self.add({"action": "lose-answer", **which})
 
     def delay_watches(self, seconds: Span | None = None, **which: Unpack[Selection]) -> Rule:
-        """Let the events of open and new watches arrive late. Without ``seconds``, they wait until the rule is removed."""
+        """Delays the events of existing and new watches. Without ``seconds``, events are held until the rule
+        is removed.
+        """
         return self.add({"action": "delay-watches", "seconds": seconds, **which})
 
     def break_watches(self, **which: Unpack[Selection]) -> Rule:
-        """Close the connections of open and new watches."""
+        """Closes the connections of existing and new watches."""
         return self.add({"action": "break-watches", **which})
 
     def expire_watches(self, **which: Unpack[Selection]) -> Rule:
-        """End open and new watches with 410, so that their clients have to list again."""
+        """Ends existing and new watches with status 410, which forces their clients to relist."""
         return self.add({"action": "expire-watches", **which})
 
     def add(self, fields: dict[str, Any]) -> Rule:
-        """Set a rule in the form that the HTTP route takes."""
+        """Adds a rule from the JSON fields that the HTTP route accepts."""
         spec = checked(fields, self._table())
         rule = Rule(next(self._ids), spec, self._removed)
         self._rules[rule.id] = rule
@@ -144,7 +150,9 @@ class Faults:
             self._interceptor.faults = None
 
     async def disturb(self, call: Call, send: Callable[[], Awaitable[T]], watch: OpenWatch | None) -> T:
-        """Apply the rules in their order. Delays add up, and the first rule with an error is the last one asked."""
+        """Applies the rules to a request in order. Delays accumulate, and the first rule that injects an
+        error stops the search.
+        """
         delay = 0.0
         for rule in self:
             spec = rule.spec

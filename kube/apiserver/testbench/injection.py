@@ -1,4 +1,6 @@
-"""Carries out faults of requests and watches. The test bench chooses them by rules, and the cluster simulation by chance."""
+"""Injects faults into requests and watches. The test bench picks faults by rule, and the cluster simulation
+picks them randomly.
+"""
 
 import asyncio
 from collections import deque
@@ -15,11 +17,13 @@ from kube.client.interface import WatchHandle, WatchSink
 T = TypeVar("T")
 
 MAX_LATE: Final = 10_000
-"""With more batches than this in its queue, a watch is closed, and its client resumes it."""
+"""The maximum number of delayed batches. Beyond it the watch is closed, and the client must resume it."""
 
 
 class Fault(Struct, frozen=True, kw_only=True):
-    """What happens to one request. ``error`` takes the place of the answer, and may take time to come."""
+    """The fault to inject into one request. ``error`` is awaited, and its result is raised instead of
+    returning the response.
+    """
 
     delay: float = 0.0
     error: Callable[[], Awaitable[ApiError]] | None = None
@@ -29,7 +33,9 @@ class Fault(Struct, frozen=True, kw_only=True):
 async def inject(
     fault: Fault, send: Callable[[], Awaitable[T]], sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
 ) -> T:
-    """Send a request with a fault. If the server refuses it, the client gets that error."""
+    """Sends a request with an injected fault. If the server itself rejects the request, that error is raised
+    instead.
+    """
     if fault.delay:
         await sleep(fault.delay)
     if fault.error is None:
@@ -40,13 +46,13 @@ async def inject(
 
 
 class _End(Struct, frozen=True):
-    """The end of the server's stream, in the queue behind its events."""
+    """Marks the end of the server's stream in the event queue."""
 
     error: ApiError | None
 
 
 class LateWatch:
-    """Passes the events of one watch on with a delay, and keeps their order."""
+    """Forwards the events of one watch with a delay, preserving their order."""
 
     def __init__(
         self,
@@ -58,7 +64,9 @@ class LateWatch:
         on_wait: Callable[[], object] = lambda: None,
         on_end: Callable[[], object] = lambda: None,
     ) -> None:
-        """``lag`` returns the delay in seconds of an event that is sent now. Nothing passes while ``is_cut``."""
+        """``lag`` returns the delay in seconds for an event sent now. No events are forwarded while
+        ``is_cut`` returns True.
+        """
         self._sink = sink
         self._lag = lag
         self._timeline: Timeline = timeline or asyncio.get_running_loop()
@@ -71,7 +79,7 @@ class LateWatch:
         self.handle: WatchHandle | None = None
         self.over = False
 
-    # ---- the server's side
+    # ---- server side
 
     def deliver(self, events: Sequence[Any]) -> bool:
         if self.over:
@@ -96,10 +104,10 @@ class LateWatch:
         self._queue.append((self._due, what))
         self.flush()
 
-    # ---- the receiver's side
+    # ---- receiver side
 
     def flush(self, *, everything: bool = False) -> None:
-        """Pass on the events that are due, and set a timer for the others."""
+        """Forwards the events that are due, and sets a timer for the next one."""
         if everything:
             self._due = 0.0
         while self._queue and not self.over and not self._is_cut():
@@ -121,7 +129,7 @@ class LateWatch:
         self.flush()
 
     def fail(self, error: ApiError | None) -> None:
-        """Break the stream. Events in the queue are lost."""
+        """Closes the stream with ``error`` and discards the queued events."""
         self.cancel()
         self._sink.closed(error)
 

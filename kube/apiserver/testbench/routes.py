@@ -1,4 +1,4 @@
-"""The test bench over HTTP, below /testbench/, for administrators."""
+"""The test bench's HTTP routes, served under /testbench/ to administrators only."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import nullcontext
@@ -27,7 +27,9 @@ def table(
     advance: Callable[[str], Awaitable[datetime]],
     snapshot: Callable[[], Awaitable[bytes]],
 ) -> dict[tuple[str, str], Route]:
-    """The routes by method and name. ``snapshot`` returns the content of a snapshot's file."""
+    """Returns the routes, keyed by HTTP method and name. ``snapshot`` returns the contents of a snapshot
+    file.
+    """
     log = interceptor.requests
 
     def rules(query: dict[str, str]) -> list[Rule]:
@@ -71,7 +73,7 @@ def table(
         return log.role(name, user=user, agent=agent)
 
     async def wait(query: dict[str, str], _: bytes) -> object:
-        # The API server itself reads the parameter timeout.
+        # The parameter is called "within" because the API server itself consumes "timeout".
         quiet, within = parameters(query, quiet="1s", within="30s")
         try:
             await settled(interceptor, quiet, within)
@@ -106,7 +108,7 @@ def table(
 
 
 def parameters(query: Mapping[str, str], **defaults: str) -> list[str]:
-    """The values of these parameters. Raises ValueError if the query has others."""
+    """Returns the values of the given query parameters. Raises ValueError for an unknown parameter."""
     for name in query.keys() - defaults.keys() - {"timeout"}:
         remedy = hint(name, [*defaults], "parameters") if defaults else "this route has none"
         raise ValueError(f"there is no parameter {name!r}: {remedy}")
@@ -114,7 +116,7 @@ def parameters(query: Mapping[str, str], **defaults: str) -> list[str]:
 
 
 def _encodable(request: LoggedRequest) -> LoggedRequest:
-    """Callers in this process can send names with surrogates, for example from a file name."""
+    """Escapes surrogates in the names. In-process callers can send them, for example from a file name."""
     if request.name.isascii() and request.namespace.isascii():
         return request
     name, namespace = (
@@ -130,7 +132,9 @@ def _shown(rule: Rule) -> dict[str, Any]:
 async def serve(
     routes: Mapping[tuple[str, str], Route], authorizer: Authorizer, inner: Inner, exchange: Exchange
 ) -> Answer:
-    """An HTTP filter. An administrator is a user who may do everything with all resources."""
+    """An HTTP filter that serves the test bench routes. The user must be allowed all verbs on all
+    resources.
+    """
     request, user = exchange.request, exchange.user
     if not request.path.startswith(PREFIX):
         return await inner(exchange)
@@ -148,7 +152,7 @@ async def serve(
             raise errors.method_not_allowed()
         raise ApiError(404, errors.NOT_FOUND, f"there is no such route: {hint(name, names, 'routes')}")
     query, body = {key: first(request.query, key) for key in request.query}, await request.body()
-    # A jump of some days takes minutes.
+    # Advancing the clock by several days can take minutes.
     time_limit = exchange.deadline.suspended() if name == "advance" else nullcontext()
     try:
         with request.ending_with_client(), time_limit:

@@ -1,4 +1,4 @@
-"""The description of a fault: which requests it selects, and what happens to them."""
+"""The specification of a fault rule: which requests it selects and what it does to them."""
 
 from fnmatch import fnmatchcase
 from typing import Any, Final, TypedDict
@@ -21,12 +21,12 @@ WATCH_ACTIONS: Final = ("delay-watches", "break-watches", "expire-watches")
 ACTIONS: Final = ("fail", "delay", "drop", "lose-answer", *WATCH_ACTIONS)
 _VERBS: Final = ("get", "list", "watch", *WRITES, "write")
 _MEANT: Final = {"put": "update", "replace": "update", "post": "create", "apply": "patch"}
-"""What HTTP and kubectl call some verbs."""
+"""Maps HTTP and kubectl terms to Kubernetes verbs, for "did you mean" hints."""
 _WHY: Final = "a rule of the test bench has refused the request"
 
 
 class Selection(TypedDict, total=False):
-    """The keywords that all methods of ``Faults`` take. See ``RuleSpec``."""
+    """The keyword arguments that all ``Faults`` methods accept. See ``RuleSpec``."""
 
     user: str
     agent: str
@@ -43,8 +43,8 @@ class Selection(TypedDict, total=False):
 class RuleSpec(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, rename="camel"):
     """Empty selectors select everything. ``user``, ``agent``, ``namespace`` and ``name`` may contain ``*``.
 
-    The rule skips the selected requests before the ``nth``, acts on a ``share`` of the others, and ends after ``times``
-    hits. ``nth`` without ``times`` means once.
+    The rule skips the selected requests before the ``nth``, affects a fraction (``share``) of the rest, and
+    stops after ``times`` hits. ``nth`` without ``times`` affects one request.
     """
 
     action: str
@@ -79,7 +79,7 @@ class RuleSpec(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, re
         )
 
     def error(self, call: Call) -> ApiError:
-        """What the client gets in place of the answer."""
+        """Returns the error that the client receives instead of a response."""
         if self.action == "expire-watches":
             return errors.expired("too old resource version: a rule of the test bench has expired the watch")
         match self.status:
@@ -101,7 +101,7 @@ class RuleSpec(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, re
 
 
 def checked(fields: dict[str, Any], table: ResourceTable) -> RuleSpec:
-    """The rule with these fields, which have the names of its JSON. Raises ValueError."""
+    """Builds and validates a rule from its JSON fields. Raises ValueError."""
     known = RuleSpec.__struct_encode_fields__
     for name in fields.keys() - known:
         raise ValueError(f"a rule has no {name!r}: {hint(name, known, 'fields')}")
@@ -145,7 +145,9 @@ def checked(fields: dict[str, Any], table: ResourceTable) -> RuleSpec:
 
 
 def _resource(rule: RuleSpec, table: ResourceTable) -> str:
-    """The full name of the rule's resource: ``deployments.apps/status`` for ``deploy/status``. Raises ValueError."""
+    """Returns the full resource name, such as ``deployments.apps/status`` for ``deploy/status``. Raises
+    ValueError.
+    """
     name, _, part = rule.resource.partition("/")
     if part and not table.resolve(name) and table.resolve(part):
         raise ValueError(f'the group comes after the resource: did you mean "{part}.{name}"?')

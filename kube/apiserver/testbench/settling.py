@@ -1,4 +1,4 @@
-"""Waits until nothing writes to a cluster any more."""
+"""Waits until writes to a cluster have stopped."""
 
 import asyncio
 from collections import Counter
@@ -31,7 +31,7 @@ async def settled(interceptor: Interceptor, quiet: Span, limit: Span) -> None:
 
     interceptor.listeners.append(note)
     try:
-        while (left := last + quiet - now()) > 1e-6:  # because of rounding
+        while (left := last + quiet - now()) > 1e-6:  # tolerate rounding errors
             if now() >= begin + limit:
                 lines = "".join(f"\n  {count} x {write}" for write, count in writes.most_common(_SHOWN))
                 raise TimeoutError(

@@ -1,4 +1,6 @@
-"""Durations as the writers of tests give them: seconds, a timedelta, or a text such as 500ms, 1h30m or 2 days."""
+"""Parses the durations that tests pass in: seconds, a timedelta, or a string such as 500ms, 1h30m or 2
+days.
+"""
 
 from datetime import timedelta
 from typing import Final
@@ -11,7 +13,9 @@ _LONGEST: Final = 1e9
 
 
 def seconds_of(given: object, what: str, *, is_jump: bool = False) -> float:
-    """A positive number of seconds. Only a jump of the clock may be 0. Raises ValueError."""
+    """Converts a duration to a positive number of seconds. Zero is allowed only for a clock jump. Raises
+    ValueError.
+    """
     seconds = _seconds(given)
     if is_jump and seconds is not None and seconds < 0:
         raise ValueError(f"time does not go back: give a positive duration, not {given!r}")
@@ -24,7 +28,7 @@ def seconds_of(given: object, what: str, *, is_jump: bool = False) -> float:
 
 
 def _seconds(given: object) -> float | None:
-    """Return None if it is no duration."""
+    """Returns the duration in seconds, or None if the value is not a duration."""
     if isinstance(given, timedelta):
         return given.total_seconds()
     if isinstance(given, bool) or not isinstance(given, int | float | str):

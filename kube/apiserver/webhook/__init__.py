@@ -1,5 +1,5 @@
-"""The API server's way out: HTTPS requests to webhooks, extension servers and identity providers.
+"""The API server's outgoing HTTPS requests to webhooks, extension API servers and identity providers.
 
-``client`` sends them, and ``services`` finds the address behind a Service. The content of the requests is up to the
-callers.
+``client`` sends the requests, and ``services`` resolves a Service to an address. Callers build the request
+bodies.
 """

@@ -1,18 +1,19 @@
-"""Which addresses a name may stand for.
+"""Restricts the IP addresses that a host name may resolve to.
 
-A name in a webhook's URL must not lead to this host or to a cloud's metadata server, which trust their callers. So
-loopback and link-local addresses are reached only if the URL has the address itself, or `localhost`.
+The host name in a webhook URL must not resolve to this host or to a cloud metadata server, because both trust
+their callers. Loopback and link-local addresses are allowed only if the URL contains the literal address or
+`localhost`.
 """
 
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
 
 class RefusedAddressError(OSError):
-    """A name stands for an address that names must not lead to."""
+    """A host name resolved to a forbidden address."""
 
 
 def is_local(address: str) -> bool:
-    """Whether an address belongs to this host or to its link."""
+    """Returns whether an address is loopback, link-local or unspecified."""
     found: IPv4Address | IPv6Address = ip_address(address.partition("%")[0])
     if isinstance(found, IPv6Address) and found.ipv4_mapped is not None:
         found = found.ipv4_mapped
@@ -20,7 +21,7 @@ def is_local(address: str) -> bool:
 
 
 def is_address(host: str) -> bool:
-    """Whether a host is given by its address and not by a name."""
+    """Returns whether ``host`` is an IP address rather than a name."""
     try:
         ip_address(host.partition("%")[0])
     except ValueError:
@@ -29,6 +30,6 @@ def is_address(host: str) -> bool:
 
 
 def means_loopback(host: str) -> bool:
-    """Whether a name stands for the loopback address by definition (RFC 6761, section 6.3)."""
+    """Returns whether a name is reserved for the loopback address (RFC 6761, section 6.3)."""
     host = host.rstrip(".").lower()
     return host == "localhost" or host.endswith(".localhost")

@@ -1,6 +1,7 @@
-"""The one client for servers outside: webhooks, extension servers, identity providers.
+"""The HTTP client for external servers: webhooks, extension API servers and identity providers.
 
-A server that hangs, redirects or sends too much costs its caller an OutgoingError, and other requests nothing.
+If a server hangs, redirects or sends too much data, the caller gets an OutgoingError. Other requests are
+unaffected.
 """
 
 import asyncio
@@ -29,19 +30,19 @@ if TYPE_CHECKING:
 
 _MAX_PORT: Final = 65535
 MAX_ANSWER_BYTES: Final = 1024 * 1024
-"""Enough for a verdict, a user with thousands of groups, or a list of resources."""
+"""Large enough for a review response, a user with thousands of groups, or a discovery document."""
 _REDIRECTS: Final = {301: False, 302: False, 303: False, 307: True, 308: True}
-"""Whether the method and the body are kept, by status."""
+"""Maps each redirect status to whether it preserves the method and body."""
 _MAX_REDIRECTS: Final = 10
 OVERDUE_SECONDS: Final = 0.5
-"""After this time a request counts as unanswered. It is less than the shortest timeout that a webhook can have."""
+"""A request counts as overdue after this long. It is shorter than the minimum webhook timeout."""
 
 
 class WebhookClient:
-    """Sends no credentials of clients. A guarded target is reached at the address that its name stood for when it was
-    checked.
+    """Sends requests to external servers, without forwarding client credentials. For a guarded target, it
+    connects to the exact address that passed the check.
 
-    The first request imports aiohttp.
+    aiohttp is imported lazily, on the first request.
     """
 
     def __init__(self, services: ServiceResolver, metrics: Metrics | None = None) -> None:
@@ -51,7 +52,7 @@ class WebhookClient:
         self._transport: Transport | None = None
         self._library: Any = None
         self._in_flight: list[tuple[str, float]] = []
-        """Each request, and the loop's time at its beginning."""
+        """The description and start time (event loop time) of each in-flight request."""
 
     @property
     def is_waiting(self) -> bool:
@@ -59,7 +60,7 @@ class WebhookClient:
 
     @property
     def unanswered(self) -> list[str]:
-        """The requests whose answer is overdue, such as ``Post "https://…"``."""
+        """Descriptions of the requests whose response is overdue, such as ``Post "https://…"``."""
         now = asyncio.get_running_loop().time()
         return [subject for subject, began in self._in_flight if now - began >= OVERDUE_SECONDS]
 
@@ -74,9 +75,10 @@ class WebhookClient:
         seconds: float,
         limit: int = MAX_ANSWER_BYTES,
     ) -> Answer:
-        """The whole answer, whatever its status is. `path` is added to the target's, and may have a query.
+        """Returns the complete response, whatever its status. `path` is appended to the target's path and may
+        have a query.
 
-        Raises OutgoingError if there is none within `seconds`, or a larger one than `limit` bytes.
+        Raises OutgoingError if no response arrives within `seconds` or the body exceeds `limit` bytes.
         """
         await self._load()
         with self._explained(target, method, path):
@@ -95,16 +97,16 @@ class WebhookClient:
     async def open(
         self, target: Target, method: str, *, path: str = "", headers: Headers = (), body: bytes = b""
     ) -> "aiohttp.ClientResponse":
-        """An answer whose body the caller reads, without a limit of time or size, and then closes.
+        """Returns a streaming response with no time or size limit. The caller must close it.
 
-        Raises OutgoingError if there is none.
+        Raises OutgoingError if the request fails.
         """
         await self._load()
         with self._explained(target, method, path):
             return await self._send(target, method, path, headers, body)
 
     async def connect(self, target: Target) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        """A connection on which the caller speaks HTTP itself (`kube.apiserver.http.forward`).
+        """Opens a raw connection on which the caller speaks HTTP itself (`kube.apiserver.http.forward`).
 
         Raises OutgoingError.
         """
@@ -131,13 +133,13 @@ class WebhookClient:
 
     async def _load(self) -> None:
         if self._library is None:
-            # The import takes 0.2 s, which would hold up all other requests.
+            # The import takes 0.2 s, which would block the event loop.
             self._library = await in_thread(lambda: import_module("kube.apiserver.webhook.transport"))
 
     async def _follow(
         self, target: Target, method: str, path: str, headers: Headers, body: bytes
     ) -> "aiohttp.ClientResponse":
-        """Like `_send`, but follows the redirects of a target that is not guarded, as Go's client does."""
+        """Sends a request and, unless the target is guarded, follows redirects as Go's client does."""
         for _ in range(_MAX_REDIRECTS):
             response = await self._send(target, method, path, headers, body)
             location = response.headers.get("Location")
@@ -152,11 +154,11 @@ class WebhookClient:
     async def _send(
         self, target: Target, method: str, path: str, headers: Headers, body: bytes
     ) -> "aiohttp.ClientResponse":
-        """Raises TimeoutError and the transport's FAILURES."""
+        """Raises TimeoutError or one of ``transport.FAILURES``."""
         url, host, name = await self._route(target)
         trust = target.trust
         if not trust.server_name:
-            # The name is part of the context, so that connections are kept by name too.
+            # Include the server name in the TLS context, so that connections are also pooled by name.
             trust = replace(trust, server_name=name)
         tls = await self._contexts.get(trust)
         if self._transport is None:
@@ -176,7 +178,9 @@ class WebhookClient:
         return response
 
     async def _route(self, target: Target) -> tuple[str, str, str]:
-        """The URL to connect to, the header Host, and the name in the server's certificate."""
+        """Returns the URL to connect to, the Host header, and the name expected in the server's
+        certificate.
+        """
         service = target.service
         if service is None:
             parts = urlsplit(target.url)
@@ -185,7 +189,7 @@ class WebhookClient:
                 raise OutgoingError("the URL must have the form https://host[:port][/path]")
             host = parts.netloc.rpartition("@")[2]
             port = host.rpartition(":")[2]
-            if port.isdecimal() and int(port) > _MAX_PORT:  # which validation allows, as upstream's
+            if port.isdecimal() and int(port) > _MAX_PORT:  # validation accepts such a port, as upstream does
                 raise OutgoingError(f"dial tcp: address {port}: invalid port")
             return target.url, host, parts.hostname
         address = await self.services.resolve(service.namespace, service.name, service.port)
@@ -194,7 +198,9 @@ class WebhookClient:
 
     @contextmanager
     def _explained(self, target: Target, method: str, path: str) -> Iterator[None]:
-        """Turns every failure into an OutgoingError that begins with the request."""
+        """Tracks the request, and converts any failure to an OutgoingError that starts with the method and
+        URL.
+        """
         subject = f'{method.capitalize()} "{target.shown}{path}"'
         entry = subject, asyncio.get_running_loop().time()
         self._in_flight.append(entry)
@@ -211,7 +217,9 @@ class WebhookClient:
 
 
 def _redirected(target: Target, url: str) -> Target:
-    """The target at its new URL. Its credentials and its expected name are not for other servers."""
+    """Returns the target with a new URL. A redirect to another origin drops the credentials and the expected
+    server name.
+    """
     if urlsplit(url)[:2] == urlsplit(target.url)[:2]:
         return replace(target, url=url)
     return replace(target, url=url, headers=(), trust=replace(target.trust, server_name=""))

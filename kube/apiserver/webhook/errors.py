@@ -1,4 +1,6 @@
-"""The errors of requests to servers outside, in the words of Go's HTTP client, which upstream's messages contain."""
+"""Errors of requests to external servers. They use the wording of Go's HTTP client, which upstream's messages
+include.
+"""
 
 from collections.abc import Mapping
 from typing import Final
@@ -13,7 +15,7 @@ _SHOWN_BYTES: Final = 2048
 
 
 class OutgoingError(Exception):
-    """A server outside gave no usable answer. The text is the reason."""
+    """An external server did not return a usable response. The message gives the reason."""
 
     def __init__(self, text: str, *, timed_out: bool = False) -> None:
         super().__init__(text)
@@ -25,12 +27,12 @@ class TrustError(OutgoingError):
 
 
 def unsuccessful(status: int, method: str, headers: Mapping[str, str], body: bytes) -> ApiError:
-    """The error that client-go makes of an answer with another status than 200 to 206."""
+    """Builds the error that client-go returns for a response status outside 200 to 206."""
     try:
         if peek(body).kind == "Status":
             return from_status(decode(Status, body))
     except DecodeError:
-        pass  # Most servers answer with text.
+        pass  # Most servers respond with plain text.
     is_text = headers.get("Content-Type", "").startswith("text/")
     said = body[:_SHOWN_BYTES].decode("utf-8", "replace").strip() if is_text else "unknown"
     return generic(status, method, server_message=said, unexpected=True)

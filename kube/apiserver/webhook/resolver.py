@@ -1,4 +1,4 @@
-"""Resolves the names of servers outside, and refuses what `addresses` forbids."""
+"""Resolves the host names of external servers and rejects the addresses that `addresses` forbids."""
 
 import asyncio
 import socket
@@ -10,7 +10,7 @@ from kube.apiserver.webhook.addresses import RefusedAddressError, is_local, mean
 
 
 class Resolver(AbstractResolver):
-    """Resolves a name once for each connection, which then goes to one of the checked addresses."""
+    """Resolves a name once per connection, so that the connection uses an address that was checked."""
 
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET
@@ -25,7 +25,7 @@ class Resolver(AbstractResolver):
 
 
 def checked(host: str, found: Iterable[tuple[int, str, int]]) -> list[ResolveResult]:
-    """The addresses of a name as aiohttp takes them. Raises RefusedAddressError."""
+    """Checks the resolved addresses and converts them to aiohttp's format. Raises RefusedAddressError."""
     results: list[ResolveResult] = []
     for family, address, port in found:
         if not means_loopback(host) and is_local(address):

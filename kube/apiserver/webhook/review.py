@@ -1,6 +1,7 @@
-"""Asks webhooks to authenticate tokens and to authorize requests. Kubeconfig files name the servers.
+"""Calls authentication and authorization webhooks, which are configured by kubeconfig files.
 
-Source of the semantics: k8s.io/apiserver/pkg/util/webhook; the pages "Webhook Token Authentication" and "Webhook Mode".
+The behavior follows k8s.io/apiserver/pkg/util/webhook and the pages "Webhook Token Authentication" and
+"Webhook Mode".
 """
 
 from collections.abc import Callable, Mapping
@@ -16,7 +17,7 @@ from kube.base.backoff import Backoff
 from kube.base.clock import Clock
 
 VERSIONS: Final = ("v1", "v1beta1")
-"""The versions of all reviews that the API server sends to webhooks, the preferred one first."""
+"""The API versions in which reviews can be sent to webhooks, in order of preference."""
 _SECONDS: Final = 30.0
 _ATTEMPTS: Final = 5
 _BACKOFF: Final = Backoff(initial=0.5, cap=3.0, factor=1.5)
@@ -31,14 +32,14 @@ _answer: Final = msgspec.json.Decoder(_Answer)
 
 
 class ReviewWebhook(Struct, frozen=True, kw_only=True):
-    """A server, and the version of the API in which it expects reviews."""
+    """A webhook server and the API version in which it expects reviews."""
 
     target: Target
     version: str = "v1beta1"
 
 
 class Reviewer:
-    """Sends reviews of one kind. ``client`` makes the outgoing client when it is first needed."""
+    """Sends reviews of one kind. ``client`` returns the HTTP client, which is created lazily."""
 
     def __init__(
         self, webhook: ReviewWebhook, group: str, kind: str, client: Callable[[], WebhookClient], clock: Clock
@@ -49,7 +50,9 @@ class Reviewer:
         self._clock = clock
 
     async def ask(self, spec: Mapping[str, Any], seconds: float = _SECONDS) -> dict[str, Any]:
-        """The status of the answer. ``seconds`` is the time for each attempt. Raises OutgoingError."""
+        """Sends a review and returns the response's status field. ``seconds`` is the timeout per attempt.
+        Raises OutgoingError.
+        """
         body = msgspec.json.encode({**self._head, "spec": spec, "status": {}})
         headers = (("Content-Type", "application/json"), ("Accept", "application/json"))
         attempt = 0

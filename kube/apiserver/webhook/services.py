@@ -1,6 +1,6 @@
-"""The address behind a Service: the one function through which the API server itself reaches pods.
+"""Resolves a Service to an endpoint address, for the API server's own requests to pods.
 
-Source of the semantics: k8s.io/apiserver/pkg/util/proxy, ResolveEndpoint (and ResolveCluster for ExternalName).
+The behavior follows ResolveEndpoint (and ResolveCluster for ExternalName) in k8s.io/apiserver/pkg/util/proxy.
 """
 
 from collections.abc import Iterable, Sequence
@@ -20,7 +20,7 @@ class Address(NamedTuple):
 
 
 class Objects(Protocol):
-    """The objects of one resource (`admission.plugins.lookup.Lookup` is one)."""
+    """Read access to the objects of one resource. `admission.plugins.lookup.Lookup` implements this."""
 
     async def get(self, namespace: str, name: str) -> Any: ...
 
@@ -28,25 +28,28 @@ class Objects(Protocol):
 
 
 class PodPorts(Protocol):
-    """Finds the addresses at which the ports of this cluster's pods can be reached."""
+    """Resolves a pod's port to an address that the API server can connect to."""
 
     async def address(self, namespace: str, pod: str, port: int) -> Address | None:
-        """The address for a pod's port, or None if it is the pod's own address and port.
+        """Returns the forwarding address for a pod's port, or None if the pod's own IP and port are
+        reachable.
 
-        Raises OutgoingError if no program can answer there. Its text suggests to the user how to start one.
+        Raises OutgoingError if no program serves the port. The message tells the user how to start one.
         """
         ...
 
 
 class SimulatedPods:
-    """Implements PodPorts for clusters whose pods have no programs."""
+    """Implements PodPorts for clusters whose pods run no real programs."""
 
     async def address(self, namespace: str, pod: str, port: int) -> Address | None:
         raise OutgoingError(f"pod {namespace}/{pod} is simulated, so no program answers at its port {port}")
 
 
 class ServiceResolver:
-    """`pods` forwards the ports of simulated pods. By default no program answers for them."""
+    """Resolves Services to addresses. `pods` forwards the ports of simulated pods, which are otherwise
+    unreachable.
+    """
 
     def __init__(
         self, services: Objects, slices: Objects, chance: Chance, pods: PodPorts | None = None
@@ -57,7 +60,9 @@ class ServiceResolver:
         self._chance = chance
 
     async def resolve(self, namespace: str, name: str, port: int) -> Address:
-        """The address of a ready endpoint for a Service's port. Raises ApiError (404, 503) and OutgoingError."""
+        """Returns the address of a ready endpoint for a Service port. Raises ApiError (404, 503) or
+        OutgoingError.
+        """
         service: Service | None = await self._services.get(namespace, name)
         if service is None:
             raise not_found("service", name)
@@ -96,8 +101,8 @@ def service_port(service: Service, port: int) -> ServicePort:
 def ready_endpoints(
     slices: Iterable[EndpointSlice], port_name: str, family: str
 ) -> list[tuple[Endpoint, int]]:
-    """The ready endpoints that serve a port, with its number there. If some of them have the address family, the
-    others are left out.
+    """Returns (endpoint, port number) for the ready endpoints of a port. If any are in the IP ``family``,
+    only those are returned.
     """
     found: list[tuple[bool, Endpoint, int]] = []
     for each in slices:

@@ -1,4 +1,4 @@
-"""The servers that administrators name for the API server to ask, and their answers."""
+"""Types for the external servers that the API server is configured to call, and for their responses."""
 
 import posixpath
 from collections.abc import Iterable, Mapping
@@ -24,7 +24,7 @@ _DROPPED: Final = frozenset(
         *("transfer-encoding", "upgrade"),
     )
 )
-"""Header fields that are the caller's credentials, or belong to its own connection."""
+"""Headers that are not forwarded: the caller's credentials and hop-by-hop headers."""
 
 
 class ServiceReference(Struct, frozen=True):
@@ -39,24 +39,25 @@ class ServiceReference(Struct, frozen=True):
 
 
 class Target(Struct, frozen=True, kw_only=True):
-    """A server by its URL or by its Service."""
+    """An external server, identified by a URL or by a Service."""
 
     url: str = ""
     """`https://host[:port][/path]`."""
     service: ServiceReference | None = None
     path: str = ""
-    """The path at a Service."""
+    """The URL path, used only together with ``service``."""
     trust: Trust = Trust()
     headers: tuple[tuple[str, str], ...] = ()
-    """Sent with each request, for example credentials that this server gave out."""
+    """Headers to send with every request, such as credentials for this server."""
     is_guarded: bool = True
-    """Whether users of the cluster may have chosen the address. One from the administrator's flags and files may be
-    plain HTTP, lead to this host and redirect, and is reached through the environment's proxy.
+    """Whether cluster users may have chosen the address. An unguarded target comes from the administrator's
+    flags or files. It may use plain HTTP, resolve to this host and redirect, and it uses the proxy from the
+    environment variables.
     """
 
     @property
     def shown(self) -> str:
-        """The URL for messages."""
+        """The URL to display in messages."""
         if self.service is None:
             return self.url
         return f"https://{self.service.host}:{self.service.port}{self.path}"
@@ -65,12 +66,12 @@ class Target(Struct, frozen=True, kw_only=True):
 class Answer(Struct, frozen=True):
     status: int
     headers: Mapping[str, str]
-    """The names can be asked for in any case."""
+    """Header lookups are case-insensitive."""
     body: bytes
 
 
 def passed_on(headers: Headers) -> list[tuple[str, str]]:
-    """The fields of a client's request that other servers may see."""
+    """Returns the headers of a client's request that may be forwarded to other servers."""
     return [(name, value) for name, value in headers if name.lower() not in _DROPPED]
 
 
@@ -85,11 +86,13 @@ def target_of(config: "WebhookClientConfig | ConversionConfig") -> Target:
 
 
 def clean_url(url: str) -> str:
-    """The URL as client-go sends it: its path has no empty segments, dot segments or final slash."""
+    """Normalizes a URL as client-go does, removing empty segments, dot segments and a trailing slash from the
+    path.
+    """
     try:
         parts = urlsplit(url)
     except ValueError:
-        return url  # the request fails, and says why
+        return url  # the request will fail and report the error
     return parts._replace(path=_clean_path(parts.path)).geturl()
 
 

@@ -1,4 +1,4 @@
-"""TLS contexts for servers outside, which accept the certificates that Go's clients accept."""
+"""TLS contexts for external servers. They accept the same certificates as Go's clients."""
 
 import asyncio
 import ssl
@@ -11,27 +11,27 @@ from kube.base.cache import LruCache
 from kube.base.wire import pem
 
 _MAX_KEPT: Final = 200
-"""As many contexts as upstream keeps clients."""
+"""The maximum number of cached contexts. It equals the size of upstream's client cache."""
 _MAX_BYTES: Final = 8 << 20
-"""Of their certificates together. A bundle of authorities can be as large as an object."""
+"""The limit on the total size of the cached certificates. A CA bundle can be as large as an API object."""
 
 
 class Trust(Struct, frozen=True, kw_only=True):
-    """The certificates with which the two sides of a connection prove who they are. Certificates and keys are PEM."""
+    """The TLS settings for a connection. Certificates and keys are PEM-encoded."""
 
     ca: bytes = b""
-    """Empty: the authorities that the system trusts."""
+    """The CA bundle. If it is empty, the system's CAs are used."""
     server_name: str = ""
     """The name that the server's certificate must have, if it is not the URL's host."""
     insecure: bool = False
     """Accept any certificate (an APIService's `insecureSkipTLSVerify`)."""
     certificate: bytes = b""
-    """The API server's own certificate, for servers that ask for one."""
+    """The API server's client certificate, for servers that request one."""
     key: bytes = b""
 
 
 class Contexts:
-    """Makes one context for each Trust and keeps it, so that its connections can be used again."""
+    """Caches one TLS context per ``Trust``, so that connections can be reused."""
 
     def __init__(self) -> None:
         self._kept: LruCache[Trust, ssl.SSLContext] = LruCache(_MAX_KEPT, _MAX_BYTES)
@@ -40,7 +40,7 @@ class Contexts:
         """Raises TrustError for unusable certificates."""
         found = self._kept.get(trust)
         if found is None:
-            # Reading the system's authorities takes 20 ms and more, which would hold up all other requests.
+            # Loading the system CAs takes 20 ms or more, which would block the event loop.
             make = context if trust.ca or trust.insecure else None
             found = make(trust) if make is not None else await asyncio.to_thread(context, trust)
             self._kept[trust] = found

@@ -1,4 +1,6 @@
-"""HTTP/1.1 to servers outside, over aiohttp. Only clusters that ask such servers import this module."""
+"""The aiohttp-based HTTP/1.1 transport for external servers. It is imported only when such a server is
+called.
+"""
 
 import os
 import ssl
@@ -18,19 +20,21 @@ from kube.base.outgoing.proxy import from_environment
 from kube.base.version import KUBERNETES_GIT_VERSION
 
 _LARGE_BODY: Final = 1 << 20
-"""aiohttp warns about more bytes in one piece, and writes a stream in portions."""
+"""Larger bodies are sent as a stream, which aiohttp writes in chunks. It warns about larger plain bytes."""
 KEPT_SECONDS: Final = 4.0
-"""How long an idle connection is kept. Servers keep theirs longer (Node.js: 5 s), so they close none in use."""
+"""The idle connection timeout. It is shorter than that of servers (5 s in Node.js), so they never close a
+connection in use.
+"""
 CONNECT_SECONDS: Final = 30.0
 
 FAILURES: Final = (*connections.FAILURES, ApiError, OutgoingError, ValueError)
-"""The exceptions of a request that gets no answer. ApiError comes from the search for a Service's endpoints, and
-ValueError from hosts that cannot be, or from an unusable proxy in the environment.
+"""The exceptions that a failed request can raise. ApiError comes from resolving a Service's endpoints, and
+ValueError from an invalid host or an invalid proxy environment variable.
 """
 
 
 class Transport:
-    """Keeps connections. No redirect is followed, no cookie kept, and no answer decompressed."""
+    """Pools connections. It does not follow redirects, store cookies or decompress responses."""
 
     def __init__(self) -> None:
         # Two pools, so that a guarded request never gets a connection that was not checked.
@@ -47,9 +51,9 @@ class Transport:
         server_name: str,
         is_guarded: bool,
     ) -> aiohttp.ClientResponse:
-        """The answer, whose body is not read yet. Raises one of FAILURES.
+        """Returns the response without reading its body. Raises one of ``FAILURES``.
 
-        A guarded request uses no proxy, because that would resolve the name itself, without a check.
+        Guarded requests bypass the proxy, because a proxy would resolve the host name without our check.
         """
         return await (self._guarded if is_guarded else self._others).request(
             method,
@@ -76,7 +80,7 @@ def _connections(**pool: Any) -> connections.Connections:
 
 
 def text(error: Exception) -> str:
-    """One of FAILURES in the words of Go's HTTP client."""
+    """Formats one of ``FAILURES`` with the wording of Go's HTTP client."""
     cause = error.__cause__
     if isinstance(error, aiohttp.ClientConnectorError) and isinstance(cause, RefusedAddressError):
         return f"dial tcp: {cause.strerror}"

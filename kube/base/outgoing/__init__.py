@@ -1,5 +1,7 @@
-"""Outgoing HTTP connections, as the client, webhooks, identity providers and registries all make them.
+"""Outgoing HTTP connections, shared by the API client and the clients for webhooks, identity providers and
+registries.
 
-The choice of a proxy, the pools of connections and the texts of failures are here, and the TLS context is
-``kube.base.wire.pem.client_context``. Redirects, retries and credentials differ by protocol, and belong to the callers.
+This package has proxy selection, connection pools and error messages. The TLS context comes from
+``kube.base.wire.pem.client_context``. Redirects, retries and credentials differ by protocol and are left to
+the callers.
 """

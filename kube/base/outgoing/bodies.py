@@ -1,4 +1,6 @@
-"""Reads bodies that arrive in pieces. ``read(size)`` of a stream returns only the piece that is there already."""
+"""Reads bodies that arrive in chunks. A stream's own ``read(size)`` returns only the data that has already
+arrived.
+"""
 
 from asyncio import IncompleteReadError
 from typing import Protocol
@@ -11,7 +13,7 @@ class Stream(Protocol):
 
 
 async def read_at_most(stream: Stream, size: int) -> bytes:
-    """Return ``size`` bytes, or fewer if the stream ends before."""
+    """Returns ``size`` bytes, or fewer if the stream ends first."""
     try:
         return await stream.readexactly(size)
     except IncompleteReadError as error:

@@ -16,14 +16,20 @@ from kube.base.outgoing.errors import connection_text
 T = TypeVar("T")
 
 FAILURES: Final = (aiohttp.ClientError, OSError)
-"""The exceptions of a request that gets no whole answer. A TimeoutError is an OSError."""
+"""The exceptions raised by a request that gets no complete response. TimeoutError is a subclass of
+OSError.
+"""
 _SOCKS_PORT: Final = 1080
 _KEEPALIVE: Final = (("TCP_KEEPIDLE", 30), ("TCP_KEEPALIVE", 30), ("TCP_KEEPINTVL", 5), ("TCP_KEEPCNT", 3))
-"""A dead peer is detected after 45 seconds, as by client-go's pings. TCP_KEEPALIVE is macOS' name for TCP_KEEPIDLE."""
+"""These options detect a dead peer after 45 seconds, like client-go's pings. TCP_KEEPALIVE is macOS' name for
+TCP_KEEPIDLE.
+"""
 
 
 class SocksError(aiohttp.ClientError):
-    """A SOCKS proxy has made no connection. ``error_code`` is its reply (RFC 1928, section 6), if it has sent one."""
+    """A SOCKS proxy failed to connect. ``error_code`` is the proxy's reply code (RFC 1928, section 6), if
+    any.
+    """
 
     def __init__(self, error: Exception) -> None:
         super().__init__(str(error))
@@ -31,24 +37,27 @@ class SocksError(aiohttp.ClientError):
 
 
 class Connections:
-    """Keeps connections open for further requests. No redirect is followed, no cookie kept and no ``.netrc`` read.
+    """A connection pool. It does not follow redirects, store cookies or read ``.netrc``.
 
-    ``pool`` has further arguments for aiohttp's connectors, and ``options`` for its sessions.
+    ``pool`` holds extra arguments for aiohttp's connectors, and ``options`` are passed to its sessions.
     """
 
     def __init__(self, pool: Mapping[str, Any] | None = None, **options: Any) -> None:
         self._pool = {"limit": 0, "socket_factory": _socket_with_keepalive, **(pool or {})}
         self._options = options
         self._sessions: dict[str, aiohttp.ClientSession] = {}
-        """By SOCKS proxy. The one for "" makes direct connections and those through HTTP proxies."""
+        """One session per SOCKS proxy URL. The session under "" handles direct connections and HTTP
+        proxies.
+        """
         self._socks_errors: tuple[type[Exception], ...] = ()
 
     async def request(
         self, method: str, url: URL, *, proxy: str, headers: Iterable[tuple[str, str]], **options: Any
     ) -> aiohttp.ClientResponse:
-        """Return the answer, whose body is not read yet. Raises one of FAILURES.
+        """Returns the response without reading its body. Raises one of ``FAILURES``.
 
-        ``proxy`` is a checked URL, or "" for none. ``options`` are aiohttp's, such as ``ssl`` and ``data``.
+        ``proxy`` is a validated URL, or "" for no proxy. ``options``, such as ``ssl`` and ``data``, are
+        passed to aiohttp.
         """
         session, route = self._route(url, proxy, headers)
         return await self._made(session.request(method, url, allow_redirects=False, **route, **options))
@@ -56,7 +65,7 @@ class Connections:
     async def websocket(
         self, url: URL, *, proxy: str, headers: Iterable[tuple[str, str]], **options: Any
     ) -> aiohttp.ClientWebSocketResponse:
-        """Like ``request``."""
+        """Opens a WebSocket. The arguments and errors are the same as for ``request``."""
         session, route = self._route(url, proxy, headers)
         opened = await self._made(session.ws_connect(url, **route, **options))
         return cast("aiohttp.ClientWebSocketResponse", opened)
@@ -79,7 +88,7 @@ class Connections:
         if not proxy or proxy.startswith("socks"):
             return self._session(proxy), route
         parts = urlsplit(proxy)
-        # The login stays out of the URL, which aiohttp's errors show.
+        # Keep the credentials out of the URL, because aiohttp includes it in error messages.
         route["proxy"] = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}"
         if parts.username is not None:
             login = unquote(f"{parts.username}:{parts.password or ''}").encode()
@@ -98,7 +107,7 @@ class Connections:
         return self._sessions[socks_proxy]
 
     def _through(self, socks_proxy: str) -> aiohttp.TCPConnector:
-        import aiohttp_socks as socks  # noqa: PLC0415  # few need it
+        import aiohttp_socks as socks  # noqa: PLC0415  # rarely needed
 
         self._socks_errors = socks.ProxyError, socks.ProxyConnectionError, socks.ProxyTimeoutError
         parts = urlsplit(socks_proxy)
@@ -107,14 +116,16 @@ class Connections:
             parts.port or _SOCKS_PORT,
             username=unquote(parts.username or "") or None,
             password=unquote(parts.password or "") or None,
-            rdns=True,  # the proxy resolves names, as it does for Go's programs
+            rdns=True,  # let the proxy resolve names, as Go does
             **self._pool,
         )
         return connector
 
 
 def _socket_with_keepalive(address: aiohttp.AddrInfoType) -> socket.socket:
-    """Probes keep an idle connection in the tables of NATs and load balancers, and detect a peer that has vanished."""
+    """Creates a socket with TCP keepalive, which detects dead peers and stops NATs and load balancers from
+    dropping idle connections.
+    """
     made = socket.socket(*address[:3])
     made.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for name, value in _KEEPALIVE:
@@ -125,7 +136,7 @@ def _socket_with_keepalive(address: aiohttp.AddrInfoType) -> socket.socket:
 
 
 def failure_text(error: Exception) -> str:
-    """Return one of FAILURES in the words of Go's HTTP client."""
+    """Formats one of ``FAILURES`` with the wording of Go's HTTP client."""
     if isinstance(error.__cause__, ssl.SSLError):
         return connection_text(error.__cause__, "")
     if isinstance(error, aiohttp.ClientConnectorError):

@@ -1,4 +1,6 @@
-"""The texts of failed connections, in the words of Go's net package, which users of Kubernetes know."""
+"""Connection error messages with the wording of Go's net package, which Kubernetes users are familiar
+with.
+"""
 
 import socket
 import ssl
@@ -13,11 +15,11 @@ _CERTIFICATE_FAULTS: Final = {
     20: "certificate signed by unknown authority",
     21: "certificate signed by unknown authority",
 }
-"""Texts by OpenSSL's codes (X509_V_ERR_*)."""
+"""Maps OpenSSL's verification error codes (X509_V_ERR_*) to Go's messages."""
 
 
 def connection_text(error: OSError, address: str) -> str:
-    """The text for a connection to ``address`` that was not made."""
+    """Returns the error message for a failed connection to ``address``."""
     if isinstance(error, ssl.SSLCertVerificationError):
         why = _CERTIFICATE_FAULTS.get(error.verify_code) or error.verify_message.rstrip(".")
         return f"tls: failed to verify certificate: x509: {why}"

@@ -1,6 +1,6 @@
-"""Chooses the proxy of a request. Pure.
+"""Selects the proxy for a request. This module does no I/O.
 
-Source: golang.org/x/net/http/httpproxy, which kubectl, the API server and containerd use.
+The behavior follows golang.org/x/net/http/httpproxy, which kubectl, the API server and containerd use.
 """
 
 import contextlib
@@ -15,12 +15,12 @@ _PORTS: Final = {"http": 80, "https": 443}
 
 
 class ProxyError(ValueError):
-    """The URL of a proxy can't be used."""
+    """A proxy URL is invalid."""
 
 
 def from_environment(url: str, environ: Mapping[str, str]) -> str:
-    """The URL of the proxy for requests to ``url``; empty for none. Raises ProxyError for an unusable
-    one.
+    """Returns the proxy URL for requests to ``url``, or "" for a direct connection. Raises ProxyError if the
+    URL is invalid.
 
     The scheme of ``url`` decides between ``HTTPS_PROXY`` and ``HTTP_PROXY``, and ``NO_PROXY`` lists
     exceptions; lower-case names work too. Loopback addresses and ``localhost`` never use a proxy.
@@ -30,18 +30,18 @@ def from_environment(url: str, environ: Mapping[str, str]) -> str:
     value = _variable(environ, name)
     port = target.port or _PORTS[target.scheme]
     if name == "http_proxy" and environ.get("REQUEST_METHOD"):
-        return ""  # a CGI program's HTTP_PROXY is the client's header "Proxy"
+        return ""  # under CGI, HTTP_PROXY comes from the client's "Proxy" header
     if not value or _is_excepted(target.hostname or "", port, _variable(environ, "no_proxy")):
         return ""
     return checked(value if "://" in value else f"http://{value}", name.upper())
 
 
 def checked(url: str, origin: str) -> str:
-    """The URL of a proxy, after a check. Raises ProxyError, which names the ``origin``."""
-    shown = re.sub("//.*@", "//", url)  # without the login
+    """Validates and returns a proxy URL. Raises ProxyError with ``origin`` in the message."""
+    shown = re.sub("//.*@", "//", url)  # strip the credentials
     try:
         parts = urlsplit(url)
-        parts.port  # noqa: B018  # raises for what is no port
+        parts.port  # noqa: B018  # raises for an invalid port
     except ValueError as error:
         raise ProxyError(f"invalid {origin} {shown!r}: {error}") from None
     if parts.scheme not in SCHEMES:

@@ -10,14 +10,14 @@ from cryptography.x509.oid import NameOID
 
 
 class Certificate(NamedTuple):
-    """The period of validity is in seconds since the epoch."""
+    """The fields of an X.509 certificate. The validity times are in seconds since the epoch."""
 
     common_names: tuple[str, ...]
     organizations: tuple[str, ...]
     not_before: float
     not_after: float
     public_key: bytes
-    """The SubjectPublicKeyInfo, DER."""
+    """The DER-encoded SubjectPublicKeyInfo."""
 
 
 def read(der: bytes) -> Certificate:

@@ -11,7 +11,9 @@ _BEGIN: Final = b"-----BEGIN CERTIFICATE REQUEST-----"
 
 
 class CertificateRequest(Struct, frozen=True, kw_only=True):
-    """The names that a request asks for. ``content`` and ``names`` are the library's objects."""
+    """A parsed CSR. ``content`` and ``names`` are the ``cryptography`` objects for the request and its
+    SANs.
+    """
 
     common_name: str
     organizations: tuple[str, ...]
@@ -24,7 +26,9 @@ class CertificateRequest(Struct, frozen=True, kw_only=True):
 
 
 def parse(pem: bytes) -> CertificateRequest:
-    """Raises ValueError, also for a signature that is not the key's."""
+    """Parses a PEM-encoded CSR. Raises ValueError if it is malformed or its signature does not match its
+    key.
+    """
     if not pem.strip().startswith(_BEGIN):
         raise ValueError("PEM block type must be CERTIFICATE REQUEST")
     request = x509.load_pem_x509_csr(pem)

@@ -1,7 +1,7 @@
-"""Channels: several streams of bytes over one upgraded connection.
+"""Multiplexes several byte streams (channels) over one upgraded connection.
 
-Two protocols have them, with one interface here: SPDY/3.1, in which the client opens channels with headers, and
-Kubernetes' WebSocket protocols, in which messages begin with the number of a channel.
+One interface covers two protocols: SPDY/3.1, in which the client opens channels with headers, and Kubernetes'
+WebSocket protocols, in which each message starts with a channel number.
 """
 
 import asyncio
@@ -18,19 +18,21 @@ if TYPE_CHECKING:
     from aiohttp import web
 
 BUFFER: Final = 64 * 1024
-"""The bytes of a channel that can wait to be read. Beyond that, nothing more is read from the connection."""
+"""The maximum number of unread bytes per channel. Above it, reading from the connection pauses."""
 MAX_CHANNELS: Final = 500
-"""The most channels that one client can have open."""
+"""The maximum number of open channels per client."""
 _PIECE: Final = 32 * 1024
 _CLOSE: Final = 255
-"""Begins a message that closes a channel (``v5.channel.k8s.io``)."""
+"""The first byte of a message that closes a channel (``v5.channel.k8s.io``)."""
 
 Send = Callable[[bytes, bool], Awaitable[None]]
-"""Sends a piece, and whether it is the last one."""
+"""A function that sends a chunk. The second argument marks the last chunk."""
 
 
 class Channel:
-    """``headers`` are those with which a SPDY client has opened the channel, in lower case."""
+    """One multiplexed byte stream. ``headers`` are the SPDY headers that it was opened with, in lower
+    case.
+    """
 
     def __init__(self, number: int, send: Send, headers: Mapping[str, str] = MappingProxyType({})) -> None:
         self.number = number
@@ -44,7 +46,7 @@ class Channel:
         self._taken = asyncio.Event()
 
     async def read(self) -> bytes:
-        """The next piece from the peer, or b"" after the last one."""
+        """Returns the next chunk from the peer, or b"" at EOF."""
         while not self._pieces:
             if self._is_ended:
                 return b""
@@ -56,18 +58,20 @@ class Channel:
         return piece
 
     async def write(self, data: bytes) -> None:
-        """Waits while the peer is slow. Raises ConnectionError when it has disconnected."""
+        """Writes data, blocking while the peer is slow. Raises ConnectionError if the peer has
+        disconnected.
+        """
         for start in range(0, len(data), _PIECE):
             await self._send(data[start : start + _PIECE], False)
 
     async def close(self) -> None:
-        """Send the end of the channel. Idempotent."""
+        """Sends EOF to the peer. Idempotent."""
         if not self._is_closed:
             self._is_closed = True
             await self._send(b"", True)
 
     async def feed(self, data: bytes) -> None:
-        """Add a piece from the peer. Waits while too much is unread."""
+        """Buffers a chunk from the peer, and blocks while the buffer is full."""
         if data and not self._is_ended:
             self._pieces.append(data)
             self._size += len(data)
@@ -77,17 +81,17 @@ class Channel:
             await self._taken.wait()
 
     def end(self) -> None:
-        """Make reads return b"" after the last piece, because the peer sends no more."""
+        """Marks the end of the peer's data. Reads return b"" once the buffer is empty."""
         self._is_ended = True
         self._arrived.set()
         self._taken.set()
 
 
 class Pipe(Protocol):
-    """A connection for SPDY: TCP or a WebSocket."""
+    """The transport under SPDY: a TCP connection or a WebSocket."""
 
     async def read(self) -> bytes:
-        """b"" when the peer has disconnected."""
+        """Returns the next chunk, or b"" if the peer has disconnected."""
 
     async def write(self, data: bytes) -> None:
         """Raises ConnectionError when the peer has disconnected."""
@@ -106,8 +110,8 @@ class TcpPipe:
 
 
 class SpdyChannels:
-    """The server's side, or the client's. ``opened`` is called with each channel that the peer opens. If it returns
-    False, the channel is refused.
+    """Either side of a SPDY connection. ``opened`` is called for each channel that the peer opens, and
+    returns False to reject it.
     """
 
     def __init__(self, pipe: Pipe, opened: Callable[[Channel], bool] = lambda _: False) -> None:
@@ -134,7 +138,7 @@ class SpdyChannels:
                 self._answered(number, ConnectionResetError("the connection was closed"))
 
     async def open(self, headers: Mapping[str, str]) -> Channel:
-        """Open a channel as the client, while `run` receives; returns when the server has accepted it. Raises
+        """Opens a channel as the client and waits for the server to accept it. `run` must be running. Raises
         ConnectionError.
         """
         number = self._last = (self._last + 1) | 1
@@ -174,7 +178,7 @@ class SpdyChannels:
                 await self._pipe.write(self._writer.pong(number))
 
     def _channel(self, number: int, headers: Mapping[str, str]) -> Channel:
-        async def send(data: bytes, last: bool) -> None:  # the signature of Send
+        async def send(data: bytes, last: bool) -> None:  # matches the Send signature
             if number in self._channels:
                 await self._pipe.write(self._writer.data(number, data, last=last))
 
@@ -194,7 +198,7 @@ class SpdyChannels:
         self._channels.pop(channel.number, None)
 
     async def go_away(self) -> None:
-        """Close all channels, and tell the client that the connection ends."""
+        """Closes all channels and sends a GOAWAY frame."""
         for channel in tuple(self._channels.values()):
             await channel.close()
         await self._pipe.write(self._writer.go_away(self._last))
@@ -210,8 +214,8 @@ class WebSocketChannels:
         self.channels = {number: self._channel(number) for number in numbers}
 
     def _channel(self, number: int) -> Channel:
-        async def send(data: bytes, last: bool) -> None:  # the signature of Send
-            if not last:  # clients expect no message about the end
+        async def send(data: bytes, last: bool) -> None:  # matches the Send signature
+            if not last:  # clients don't expect an EOF message
                 await self.send(number, data)
 
         return Channel(number, send)
@@ -223,7 +227,7 @@ class WebSocketChannels:
             await self._socket.send_str(f"{number}{b64encode(data).decode()}")
 
     async def run(self) -> None:
-        """Receive until the client disconnects or breaks the protocol."""
+        """Receives messages until the client disconnects or violates the protocol."""
         try:
             async for message in self._socket:
                 data = message.data.encode() if isinstance(message.data, str) else message.data
@@ -237,7 +241,7 @@ class WebSocketChannels:
                 channel = self.channels.get(data[0] if self._is_binary else data[0] - ord("0"))
                 if channel is not None:
                     await channel.feed(data[1:] if self._is_binary else b64decode(data[1:]))
-        except ValueError:  # this is no base64
+        except ValueError:  # invalid base64
             return
         finally:
             for channel in self.channels.values():

@@ -1,6 +1,7 @@
-"""A small HTTP/1.1 server for health checks and metrics: one request, one answer, and the connection is closed.
+"""A minimal HTTP/1.1 server for health checks and metrics. It serves one request per connection.
 
-etcd shares its port between these pages and gRPC, and a node's kube-proxy should not have to load aiohttp for them.
+It exists because etcd shares one port between these pages and gRPC, and so that kube-proxy does not have to
+import aiohttp.
 """
 
 import asyncio
@@ -11,7 +12,7 @@ from typing import Final, NamedTuple, cast
 TEXT: Final = "text/plain; charset=utf-8"
 JSON: Final = "application/json"
 TIMEOUT: Final = 10.0
-"""The seconds that a client has to send its request, and again to read the answer."""
+"""The timeout in seconds for receiving the request, and separately for sending the response."""
 _MAX_HEAD: Final = 16_384
 
 
@@ -24,7 +25,9 @@ class Page(NamedTuple):
 
 Reply = Callable[[Page], None]
 Handler = Callable[[str, str, Reply], None]
-"""Gets the method and the target, which is a path with its query. It replies once, immediately or later."""
+"""A handler receives the method, the path with its query, and a reply callback. It must reply once,
+immediately or later.
+"""
 
 
 def error_page(status: HTTPStatus) -> Page:
@@ -32,7 +35,7 @@ def error_page(status: HTTPStatus) -> Page:
 
 
 class PageProtocol(asyncio.Protocol):
-    """One connection."""
+    """Serves one HTTP request on one connection."""
 
     _transport: asyncio.Transport
     _timeout: asyncio.TimerHandle
@@ -40,11 +43,12 @@ class PageProtocol(asyncio.Protocol):
     def __init__(self, handler: Handler) -> None:
         self._handler = handler
         self._received: bytes | None = b""
-        """None once the head of the request is complete."""
+        """The bytes received so far, or None once the request headers are complete."""
         self._method = ""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._transport = cast("asyncio.Transport", transport)  # uvloop's transports are no subclass
+        # uvloop's transports don't subclass asyncio.Transport.
+        self._transport = cast("asyncio.Transport", transport)
         self._start_timeout()
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002  # asyncio's signature

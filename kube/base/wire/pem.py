@@ -1,7 +1,7 @@
-"""Converts certificates and keys from files to the form of PEM that every TLS library reads.
+"""Normalizes certificate and key files to a form of PEM that every TLS library can read.
 
-The files may be in UTF-16 or joined from several, have comments or the text of ``openssl x509 -text`` around
-the blocks, or have lost their line breaks. A certificate may be DER, as Windows exports it.
+The input may be UTF-16, be concatenated from several files, have comments or ``openssl x509 -text`` output
+around the blocks, or lack line breaks. A certificate may also be DER, as exported by Windows.
 """
 
 import re
@@ -13,19 +13,19 @@ from typing import Final
 from kube.base import text
 
 BLOCK: Final = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----.*?-----END \1-----", re.DOTALL)
-"""A block with its type, in a file that is not converted."""
+"""Matches a PEM block in raw bytes and captures its type."""
 _BLOCK: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----(.*?)-----END \1-----", re.DOTALL)
 _NOT_BASE64: Final = re.compile(r"[^A-Za-z0-9+/=\s]")
 _LINE: Final = 64
 
 
 class PEMError(ValueError):
-    """The file has no usable certificate or key. The message names the cause and the remedy."""
+    """The file has no usable certificate or key. The message gives the cause and a suggested fix."""
 
 
 def certificates(data: bytes) -> bytes:
-    """All certificates of a file, in order. Raises PEMError."""
-    if data[:1] == b"0" and b"-----" not in data[:64]:  # DER begins like this, and no comment does
+    """Returns all certificates in a file as normalized PEM, in order. Raises PEMError."""
+    if data[:1] == b"0" and b"-----" not in data[:64]:  # DER starts with the byte 0x30
         if data[4:5] != b"0":
             raise PEMError("this is a PKCS #12 file: convert it with openssl pkcs12 -in FILE -nodes")
         return ssl.DER_cert_to_PEM_cert(data).encode()
@@ -33,17 +33,17 @@ def certificates(data: bytes) -> bytes:
 
 
 def encoded_certificates(data: bytes) -> tuple[bytes, ...]:
-    """All certificates of a file in DER. Raises ValueError."""
+    """Returns all certificates in a file, DER-encoded. Raises ValueError."""
     return tuple(b64decode(body) for _, body in _BLOCK.findall(certificates(data).decode()))
 
 
 def private_key(data: bytes) -> bytes:
-    """The private key of a file. Raises PEMError."""
+    """Returns the private key in a file as normalized PEM. Raises PEMError."""
     return _blocks(data, "PRIVATE KEY")
 
 
 def blocks(data: bytes) -> bytes:
-    """All blocks of a file, of whatever kind; empty if it has none. Raises PEMError."""
+    """Returns all PEM blocks in a file, of any type, or b"" if there are no blocks. Raises PEMError."""
     return _blocks(data, "")
 
 
@@ -51,7 +51,7 @@ def _blocks(data: bytes, kind: str) -> bytes:
     try:
         content = text.decode(data)
     except text.EncodingError:
-        content = data.decode("latin-1")  # the blocks are ASCII, whatever the comments are
+        content = data.decode("latin-1")  # the blocks are ASCII, so the comments' encoding doesn't matter
     found = [block for block in _BLOCK.finditer(content) if block[1].endswith(kind)]
     if kind and not found:
         others = sorted({label for label, _ in _BLOCK.findall(content)})
@@ -77,9 +77,9 @@ def _block(label: str, body: str) -> str:
 
 
 def relax(context: ssl.SSLContext) -> ssl.SSLContext:
-    """Make a context accept the certificate chains that Go's programs accept. Any trusted certificate ends a
-    chain, also an intermediate one. Authorities may lack the extensions of RFC 5280, which Python requires
-    from 3.13 on.
+    """Makes a context accept the same certificate chains as Go. Any trusted certificate, even an
+    intermediate, can be the root of a chain. CAs may lack the RFC 5280 extensions that Python requires since
+    3.13.
     """
     context.verify_flags |= ssl.VerifyFlags.VERIFY_X509_PARTIAL_CHAIN
     context.verify_flags &= ~ssl.VerifyFlags.VERIFY_X509_STRICT
@@ -87,13 +87,13 @@ def relax(context: ssl.SSLContext) -> ssl.SSLContext:
 
 
 def client_context(authorities: bytes = b"", *, insecure: bool = False) -> ssl.SSLContext:
-    """Return the context for an outgoing connection. Raises PEMError, ssl.SSLError.
+    """Returns a TLS context for outgoing connections. Raises PEMError or ssl.SSLError.
 
-    Without ``authorities`` it trusts those of the system, or those that ``SSL_CERT_FILE`` and ``SSL_CERT_DIR`` name.
-    ``insecure`` accepts any certificate.
+    If the CA bundle ``authorities`` is empty, it trusts the system CAs, or those in ``SSL_CERT_FILE`` and
+    ``SSL_CERT_DIR``. With ``insecure``, it accepts any certificate.
     """
     if insecure and not authorities:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # reading the system's authorities takes 20 ms
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # skip the system CAs, which take 20 ms to load
     else:
         context = ssl.create_default_context(
             cadata=certificates(authorities).decode() if authorities else None
@@ -105,10 +105,10 @@ def client_context(authorities: bytes = b"", *, insecure: bool = False) -> ssl.S
 
 
 def load_chain(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:
-    """Load a context's own certificate, with its intermediate certificates and key. Raises PEMError."""
+    """Loads a certificate chain and its private key into a context. Raises PEMError."""
     chain = certificates(certificate) + private_key(key)
-    # The ssl module reads only files. This one exists only meanwhile, and only its owner can read it.
-    from tempfile import TemporaryDirectory  # noqa: PLC0415  # with all of shutil
+    # The ssl module can only load from a file, so write a temporary one that only its owner can read.
+    from tempfile import TemporaryDirectory  # noqa: PLC0415  # tempfile also imports shutil
 
     with TemporaryDirectory(prefix="kube-") as folder:
         path = Path(folder) / "chain.pem"

@@ -1,4 +1,4 @@
-"""Protobuf's wire format without the library (protobuf.dev, "Encoding").
+"""Encodes and decodes the protobuf wire format without the protobuf library (protobuf.dev, "Encoding").
 
 A message is a sequence of fields. Each begins with a varint of its number and its wire type.
 """
@@ -12,21 +12,23 @@ VARINT: Final = 0
 FIXED64: Final = 1
 BYTES: Final = 2
 FIXED: Final = {1: 8, 5: 4}
-"""Wire types of a fixed size, in bytes."""
+"""Maps each fixed-size wire type to its size in bytes."""
 _MASK: Final = 2**64 - 1
 _MAX_VARINT_BYTES: Final = 10
 
 Value = int | bytes
-"""An unsigned number; or the bytes of a string, of a message, of a packed list or of a number of fixed size."""
+"""A field value: an unsigned varint, or the raw bytes of a string, message, packed list or fixed-size
+number.
+"""
 
 
 class WireError(ValueError):
-    """The bytes are no message; the text is that of Go's decoder."""
+    """The bytes are not a valid protobuf message. The error text matches Go's decoder."""
 
 
 def varint(number: int) -> bytes:
-    """A number of 64 bits; a negative one takes ten bytes."""
-    if 0x80 <= number < 0x4000:  # the size of most objects
+    """Encodes a 64-bit integer as a varint. A negative number takes ten bytes."""
+    if 0x80 <= number < 0x4000:  # fast path for the size of most objects
         return (number << 8 & 0x7F00 | 0x8000 | number >> 7).to_bytes(2)
     number &= _MASK
     found = bytearray()
@@ -46,13 +48,13 @@ def field_tag(field: int, wire_type: int) -> bytes:
 
 
 def sized(data: bytes) -> bytes:
-    """The bytes after their number."""
+    """Prefixes the data with its length as a varint."""
     size = len(data)
     return (_SMALL[size] if size < 1024 else varint(size)) + data
 
 
 def bytes_field(field: int, data: bytes) -> bytes:
-    """A field with bytes, a string or an encoded message."""
+    """Encodes a length-delimited field: bytes, a string or a nested message."""
     return field_tag(field, BYTES) + sized(data)
 
 
@@ -73,7 +75,7 @@ def double_field(field: int, value: float) -> bytes:
 
 
 def varint_at(data: bytes, at: int) -> tuple[int, int]:
-    """The unsigned number at a position, and the position behind it. Raises WireError."""
+    """Returns the varint at offset ``at`` and the offset after it. Raises WireError."""
     number = shift = 0
     for byte in data[at : at + _MAX_VARINT_BYTES]:
         at += 1
@@ -85,16 +87,16 @@ def varint_at(data: bytes, at: int) -> tuple[int, int]:
 
 
 def signed(number: int) -> int:
-    """The signed number that was written as an unsigned one."""
+    """Reinterprets an unsigned 64-bit integer as signed."""
     return number - 2**64 if number >= 2**63 else number
 
 
 def fields(data: bytes) -> Iterator[tuple[int, Value]]:
-    """The fields of a message by number, in their order. Raises WireError."""
+    """Yields (field number, value) for each field of a message. Raises WireError."""
     at, end = 0, len(data)
     while at < end:
         tag = data[at]
-        if tag < 0x80:  # most tags and sizes take one byte, and a call for each would double the time
+        if tag < 0x80:  # inline the one-byte case, which halves the decoding time
             at += 1
         else:
             tag, at = varint_at(data, at)

@@ -1,8 +1,8 @@
-"""Frames of SPDY/3.1, in which kubelets, container runtimes and older clients multiplex exec, attach and
-port-forward. Pure.
+"""SPDY/3.1 framing, without I/O. Kubelets, container runtimes and older clients use it to multiplex exec,
+attach and port-forward.
 
-Only what these programs use: streams that the client opens, data, resets and pings. There is no flow control,
-because their implementations have none; TCP provides it for the whole connection.
+Only the features that those programs use are implemented: client-initiated streams, data, resets and pings.
+Like them, this has no per-stream flow control and relies on TCP.
 """
 
 import zlib
@@ -12,7 +12,7 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 
 MAX_CONTROL: Final = 64 * 1024
-"""The maximum size of a control frame, and of its headers when they are unpacked."""
+"""The maximum size of a control frame, and of its decompressed headers."""
 
 _WORDS: Final = [
     "options",
@@ -97,11 +97,11 @@ def _text(text: str) -> bytes:
 
 
 DICTIONARY: Final = b"".join(_text(word.replace("_", " ")) for word in _WORDS) + _REST.encode()
-"""The initial content of the compressor for headers, from section 2.6.10.1 of the draft."""
+"""The zlib dictionary for header compression, from section 2.6.10.1 of the SPDY draft."""
 
 _FIN: Final = 1
 _CONTROL: Final = 0x80030000
-"""The first word of a control frame: its mark and version 3. The type is added."""
+"""The first word of a control frame (control bit and version 3), without the frame type."""
 
 
 class _Type(IntEnum):
@@ -119,7 +119,7 @@ class SpdyError(ConnectionError):
 class Opened(NamedTuple):
     stream: int
     headers: Mapping[str, str]
-    """The names are in lower case."""
+    """The header names are in lower case."""
 
 
 class Accepted(NamedTuple):
@@ -129,7 +129,7 @@ class Accepted(NamedTuple):
 
 
 class Data(NamedTuple):
-    """A part of a data frame. ``last``: the peer sends no more on this stream."""
+    """A chunk of a data frame. ``last`` is true if the peer will send no more data on this stream."""
 
     stream: int
     data: bytes
@@ -145,20 +145,20 @@ class Ping(NamedTuple):
 
 
 class GoAway(NamedTuple):
-    """The peer ends the connection."""
+    """The peer is closing the connection."""
 
 
 Event = Opened | Accepted | Data | Reset | Ping | GoAway
 
 
 class Parser:
-    """Turns the peer's bytes into events. Large data frames arrive in parts."""
+    """Parses the peer's bytes into events. A large data frame produces several ``Data`` events."""
 
     def __init__(self) -> None:
         self._buffer = bytearray()
         self._inflate = zlib.decompressobj(zdict=DICTIONARY)
         self._data: tuple[int, int, bool] | None = None
-        """The stream, the rest of the size, and the end mark of a data frame that is arriving."""
+        """The stream ID, remaining bytes and FIN flag of a partially received data frame."""
 
     def receive(self, data: bytes) -> Iterator[Event]:
         """Raises SpdyError."""
@@ -185,7 +185,7 @@ class Parser:
             del self._buffer[: 8 + size]
             yield from self._control(head & 0xFFFF, body, is_last=is_last)
 
-    def _part(self, stream: int, left: int, last: bool) -> Data:  # the fields of a tuple
+    def _part(self, stream: int, left: int, last: bool) -> Data:  # the arguments are the fields of _data
         part = bytes(self._buffer[:left])
         del self._buffer[:left]
         left -= len(part)
@@ -200,7 +200,7 @@ class Parser:
                 if is_last:
                     yield Data(number, b"", last=True)
             case _Type.SYN_REPLY:
-                self._headers(body[4:])  # later headers can be unpacked only after these
+                self._headers(body[4:])  # keep the decompressor's state in sync
                 yield Accepted(number)
             case _Type.RST_STREAM:
                 yield Reset(number)
@@ -225,13 +225,15 @@ class Parser:
 
 
 class Writer:
-    """Makes frames. Those with headers have to be sent in the order in which they are made."""
+    """Builds SPDY frames. Frames with headers must be sent in the order in which they were built."""
 
     def __init__(self) -> None:
         self._deflate = zlib.compressobj(zdict=DICTIONARY)
 
     def open(self, stream: int, headers: Mapping[str, str]) -> bytes:
-        """Open a stream as the client, which uses odd numbers. The names of the headers are in lower case."""
+        """Builds the frame that opens a stream. Clients use odd stream IDs, and header names must be in lower
+        case.
+        """
         return _control(_Type.SYN_STREAM, stream.to_bytes(4, "big") + bytes(6) + self._pack(headers))
 
     def reply(self, stream: int, headers: Mapping[str, str] = MappingProxyType({})) -> bytes:

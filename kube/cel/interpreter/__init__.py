@@ -1,1 +1,1 @@
-"""Turns a checked tree into Python closures."""
+"""Compiles a type-checked syntax tree to Python closures."""

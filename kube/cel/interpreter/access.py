@@ -1,4 +1,4 @@
-"""Closures that read fields, keys and indices, of values whose type may only be known at run time."""
+"""Closures for field, key and index access on values whose type may be known only at run time."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
@@ -12,13 +12,15 @@ _ABSENT: Final = object()
 
 
 def field(run: Run, key: str, *, is_object: bool = False) -> Run:
-    """Make a closure that reads a field. In objects that a schema declares, a null field counts as absent."""
+    """Builds a closure that reads a field. In an object that a schema declares, a null field counts as
+    absent.
+    """
 
     def select(frame: Frame) -> Any:
         try:
             value = run(frame)
         except EvaluationError:
-            frame[0] += 1  # The planner has charged this selection in advance, and it isn't reached.
+            frame[0] += 1  # Refund the cost that the planner charged in advance for this selection.
             raise
         found = value.get(key) if type(value) is dict else None
         if found is not None:
@@ -74,14 +76,14 @@ def item(run: Run, position: Run) -> Run:
 
 
 def _got(frame: Frame, found: Any) -> Any:
-    """Returns the value. Only an absent optional value costs nothing."""
+    """Returns ``found``, and refunds the access cost if it is an empty optional."""
     if found is NONE:
         frame[0] += 1
     return found
 
 
 def optional_item(run: Run, position: Run) -> Run:
-    """An optional value costs 1 only if it is there."""
+    """Builds a closure for `value[?key]`, which costs 1 only if the key is present."""
 
     def index(frame: Frame) -> Optional:
         found = get_optional(run(frame), position(frame))
@@ -93,7 +95,7 @@ def optional_item(run: Run, position: Run) -> Run:
 
 
 def get(value: Any, key: Any) -> Any:
-    """`value[key]`. An optional value gives an optional one."""
+    """Evaluates `value[key]`. If ``value`` is an optional, so is the result."""
     if type(value) is Optional:
         return get_optional(value, key)
     found = _find(value, key)
@@ -105,7 +107,7 @@ def get(value: Any, key: Any) -> Any:
 
 
 def get_optional(value: Any, key: Any) -> Optional:
-    """`value[?key]`, which is `optional.none()` if there is no such key."""
+    """Evaluates `value[?key]`, which is `optional.none()` if the key is missing."""
     if type(value) is Optional:
         if value is NONE:
             return NONE
@@ -143,7 +145,9 @@ def _is_list(value: Any) -> bool:
 
 
 def entries(value: Any, *, pairs: bool) -> Any:
-    """Returns the elements or keys for a loop. `pairs` adds the index of an element or the value of a key."""
+    """Returns the elements or keys to iterate over. With `pairs`, returns (index, element) or (key, value)
+    pairs.
+    """
     if type(value) is list or _is_list(value):
         return list(enumerate(value)) if pairs else value
     if isinstance(value, Mapping):

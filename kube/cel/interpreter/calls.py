@@ -1,4 +1,4 @@
-"""Closures for calls of functions and operators."""
+"""Closures for function and operator calls."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -13,7 +13,9 @@ from kube.cel.values import Seen, Uint, equal, size
 
 
 def plan_call(node: Call, arguments: list[Node], steps: list[Step]) -> Step:
-    """`steps` give the arguments, the receiver first. Raise EvaluationError if the call fails for constants."""
+    """Plans a call. `steps` evaluate the arguments, receiver first. Raises EvaluationError if constant
+    folding fails.
+    """
     special = _SPECIAL.get(node.function)
     return (special and special(node, steps)) or _plain(node, arguments, steps)
 
@@ -40,13 +42,13 @@ def _apply(call: Callable[..., Any], runs: list[Run]) -> Run:
 
 
 def _measured(call: Callable[..., Any], cost: Callable[..., int], runs: list[Run]) -> Run:
-    """A call whose cost depends on its arguments and result."""
+    """Builds a closure for a call whose cost depends on its arguments and result."""
 
     def run(frame: Frame) -> Any:
         try:
             arguments = [run(frame) for run in runs]
         except EvaluationError:
-            frame[0] -= 1  # cel-go charges the call all the same.
+            frame[0] -= 1  # cel-go charges for the call even if an argument fails.
             raise
         result = call(*arguments)
         spend(frame, cost(*arguments, result))
@@ -58,7 +60,7 @@ def _measured(call: Callable[..., Any], cost: Callable[..., int], runs: list[Run
 
 
 def _membership(_: Call, steps: list[Step]) -> Step | None:
-    """Plan `x in [1, 2]`. A list of literals costs nothing, and can be searched as a set."""
+    """Plans `x in [1, 2]`. A constant list costs nothing and can be searched as a set."""
     value, over = steps
     if not over.known or not isinstance(over.constant, list):
         return None
@@ -84,11 +86,11 @@ def _is_in(run: Run, known: frozenset[Any], kinds: tuple[type, ...]) -> Run:
 
 
 _HASHED: Final[dict[type, tuple[type, ...]]] = {str: (str,), int: (int, Uint, float)}
-"""For the types of elements that a set can find, the types of values that can be equal to them."""
+"""Maps each element type that supports set lookup to the types of values that can equal it."""
 
 
 def _matches(node: Call, steps: list[Step]) -> Step:
-    """Plan `matches`. A pattern that is a literal is compiled only once."""
+    """Plans `matches`. A literal pattern is compiled only once."""
     subject, pattern = steps
     known = compiled(pattern.constant) if type(pattern.constant) is str else None
     member = node.target is not None
@@ -97,7 +99,7 @@ def _matches(node: Call, steps: list[Step]) -> Step:
         try:
             text, source = subject.run(frame), pattern.run(frame)
         except EvaluationError:
-            frame[0] -= 0 if known else 1  # cel-go charges only calls with a pattern that isn't a literal.
+            frame[0] -= 0 if known else 1  # cel-go charges for the call only if the pattern is not a literal.
             raise
         if type(text) is not str or type(source) is not str:
             raise EvaluationError("no such overload")
@@ -110,7 +112,7 @@ def _matches(node: Call, steps: list[Step]) -> Step:
 
 
 def _equality(node: Call, steps: list[Step]) -> Step:
-    """Plan `==` or `!=`. Texts and integers, which are most common, are compared without further calls."""
+    """Plans `==` or `!=`, with a fast path for strings and integers."""
     left, right = (step.run for step in steps)
     expected = node.function == "_==_"
     price = 0 if any(step.known and size(step.constant) == 0 for step in steps) else 1
@@ -119,7 +121,7 @@ def _equality(node: Call, steps: list[Step]) -> Step:
         try:
             one, other = left(frame), right(frame)
         except EvaluationError:
-            frame[0] -= price  # cel-go charges the call all the same.
+            frame[0] -= price  # cel-go charges for the call even if an operand fails.
             raise
         kind = type(one)
         if kind is type(other) and (kind is str or kind is int):
@@ -135,7 +137,9 @@ def _equality(node: Call, steps: list[Step]) -> Step:
 
 
 def _sum(node: Call, steps: list[Step]) -> Step | None:
-    """Plan `+` for lists and for unknown types. This costs 1, however long the result is, but counts as work."""
+    """Plans `+` for lists and dynamic types. The CEL cost is always 1, so the result's length is charged to
+    the work limit.
+    """
     if len(node.overloads) == 1 and node.overloads[0].id != "add_list":
         return None
     call, _ = dispatcher(node.function, node.overloads, [argument.type for argument in node.arguments])
@@ -151,7 +155,9 @@ def _sum(node: Call, steps: list[Step]) -> Step | None:
 
 
 def _search(node: Call, steps: list[Step]) -> Step | None:
-    """Plan `find` or `findAll`. A literal pattern is compiled now, and is not compiled again while the step holds it."""
+    """Plans `find` or `findAll`. A literal pattern is compiled now, and the step keeps a reference so that it
+    stays cached.
+    """
     if type(steps[1].constant) is not str:
         return None
     held = compiled(steps[1].constant)

@@ -1,4 +1,4 @@
-"""Chooses the overload of a call at run time, if the types of the arguments aren't known before."""
+"""Selects the overload of a call at run time if the argument types are not known statically."""
 
 from collections.abc import Callable, Sequence
 from typing import Any, Final
@@ -10,7 +10,7 @@ from kube.cel.values import type_of
 
 _ANY: Final = (Kind.DYN, Kind.PARAMETER)
 _BARE: Final = frozenset(("contains", "endsWith", "matches", "startsWith"))
-"""Functions whose error doesn't name them."""
+"""The functions whose "no such overload" error omits the function name."""
 _NUMBERS: Final = (Kind.INT, Kind.UINT, Kind.DOUBLE)
 _TEXTS: Final = (Kind.STRING, Kind.TIMESTAMP, Kind.DURATION)
 _OPERANDS: Final[dict[str, tuple[Kind, ...]]] = {
@@ -22,13 +22,15 @@ _OPERANDS: Final[dict[str, tuple[Kind, ...]]] = {
     **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), (*_NUMBERS, Kind.BOOL, Kind.BYTES)),
     "@in": tuple(Kind),
 }
-"""The first operands that an operator accepts. The error names the operator for others, except `_TEXTS`."""
+"""The kinds that each operator accepts as its first operand. For any other kind that is not in ``_TEXTS``,
+the error names the operator.
+"""
 
 
 def dispatcher(
     name: str, overloads: Sequence[Overload], given: Sequence[Type]
 ) -> tuple[Callable[..., Any], Callable[..., int] | int]:
-    """The function to call with the arguments, and its cost.
+    """Returns the function that implements a call, and the call's cost.
 
     If several overloads are possible, the call costs 1, unless they all share one cost function.
     """

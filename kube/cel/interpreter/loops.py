@@ -1,6 +1,7 @@
-"""Closures for macros that loop.
+"""Closures for comprehension macros.
 
-An iteration costs as much as in cel-go's general form of loops (`tree.Fold`), but Python's own loops are faster.
+Iterations are charged as in cel-go's general comprehension form (`tree.Fold`), but run as plain Python loops
+for speed.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -13,9 +14,11 @@ from kube.cel.syntax.tree import Comprehension, Node
 
 _END: Final = object()
 _CHECK: Final = {"all": 2, "exists": 3}
-"""The cost of the test before each iteration whether the result is decided."""
+"""The cost of the loop condition, which checks before each iteration whether the result is already
+decided.
+"""
 _KEEP: Final = {"entries": 2, "exists_one": 2, "list": 12, "map": 3}
-"""The cost of adding an element to the result. A literal that is added to a list costs 10 less."""
+"""The cost of adding an element to the result, by macro. Appending a literal to a list costs 10 less."""
 
 
 class Planner(Protocol):
@@ -55,7 +58,9 @@ def plan_loop(planner: Planner, node: Comprehension) -> Step:
 
 
 def _range(run: Run, node: Comprehension) -> Run:
-    """Make a closure that returns the elements, and pays for reading the result of the loop."""
+    """Builds a closure that returns the elements to iterate over and charges for reading the loop's
+    result.
+    """
     pairs = bool(node.variables[1])
     cost = 2 if node.macro == "exists_one" else 1
 
@@ -71,7 +76,7 @@ def _range(run: Run, node: Comprehension) -> Run:
 
 
 def _quantifier(values: Run, slot: int, node: Comprehension, body: Step) -> Run:
-    """Plan `all` or `exists`. An error of one element doesn't matter if another element decides the result."""
+    """Plans `all` or `exists`. An error for one element is ignored if another element decides the result."""
     decisive = node.macro == "exists"
     check = _CHECK[node.macro]
     cost = check + 1 + body.cost
@@ -103,9 +108,10 @@ def _quantifier(values: Run, slot: int, node: Comprehension, body: Step) -> Run:
 def _rounds(
     values: Run, slot: int, node: Comprehension, test: Step | None, cost: int
 ) -> Callable[[Frame], Iterator[bool]]:
-    """Make a closure that sets the variable to each element that passes the test, and pays for keeping it.
+    """Builds a closure that binds the loop variable to each element that passes the filter, and charges
+    ``cost`` for it.
 
-    If the test fails for several elements, the last error counts.
+    If the filter raises for several elements, the last error is reported.
     """
     passes = boolean(test.run, node.test.type) if test and node.test else None
     price = test.cost if test else 0
@@ -155,7 +161,7 @@ _COLLECTORS: Final[dict[str, Callable[[_Rounds, int, Run], Run]]] = {
 
 
 def _bind(planner: Planner, node: Comprehension) -> Step:
-    """Plan the loop without iterations to which `optMap` expands. It only gives a value a name."""
+    """Plans the zero-iteration comprehension that `optMap` expands to, which only binds a value to a name."""
     value = planner.plan(node.fold.initial)
     slot = planner.allot()
     outer = planner.names

@@ -1,8 +1,8 @@
-"""Turns a checked tree into Python closures.
+"""Compiles a type-checked syntax tree to Python closures.
 
-The planner adds up the costs that don't depend on values. A closure pays them at once when a branch or iteration
-begins. The costs are those of cel-go. Some are surprising: a branch of `?:` costs nothing if it is
-only a variable, and neither does a list of literals.
+The planner sums the costs that don't depend on values, and a closure charges the sum when a branch or
+iteration starts. The costs match cel-go, including some surprises: a `?:` branch that is just a variable
+costs nothing, and neither does a list of literals.
 """
 
 import operator
@@ -23,7 +23,9 @@ _INDEXING: Final = ("_[_]", "_[?_]", "_?._")
 
 
 class Planner:
-    """Plans one expression. `names` has the steps of variables and types, `size` is the length of a frame."""
+    """Plans one expression. `names` maps variable and type names to steps, and `size` is the number of frame
+    slots.
+    """
 
     def __init__(self, variables: Mapping[str, Type], types: Mapping[str, Step]) -> None:
         inputs = {name: Step(operator.itemgetter(slot), raw=True) for slot, name in enumerate(variables, 2)}
@@ -36,7 +38,7 @@ class Planner:
         return self.size - 1
 
     def plan(self, node: syntax.Node) -> Step:
-        """The step that gives the CEL value of a node."""
+        """Returns the step that evaluates a node to a CEL value."""
         step = self.reference(node)
         if step is None:
             planned: Step = _PLANS[type(node)](self, node)
@@ -50,7 +52,7 @@ class Planner:
         return self.reference(node) or self.plan(node)
 
     def reference(self, node: syntax.Node) -> Step | None:
-        """Returns the step for a variable with its fields and indices, or for `?:`. Other nodes have none."""
+        """Returns the step for a variable, field access, index or `?:` node, or None for any other node."""
         if isinstance(node, syntax.Identifier):
             return self.names[node.name.removeprefix(".")]
         if isinstance(node, syntax.Select):
@@ -127,7 +129,7 @@ class Planner:
         return Step(lambda frame: _build_map(frame, rows), 40 + sum(step.cost for step in steps))
 
     def logical(self, node: syntax.Call) -> Step:
-        """Plan `&&` or `||`. An error of one term doesn't matter if another term decides the result."""
+        """Plans `&&` or `||`. An error in one operand is ignored if another operand decides the result."""
         decisive = node.function == "_||_"
         steps = [self.plan(argument) for argument in node.arguments]
         costs = [0, *(step.cost for step in steps[1:])]
@@ -164,7 +166,9 @@ class Planner:
         return plan_call(node, arguments, steps)
 
     def alternative(self, node: syntax.Call) -> Step:
-        """Plan `a.or(b)` or `a.orValue(b)`. They cost nothing themselves, and evaluate b only without a."""
+        """Plans `a.or(b)` or `a.orValue(b)`. The call itself costs nothing, and `b` is evaluated only if `a`
+        is empty.
+        """
         assert node.target is not None
         first, second = self.plan(node.target), self.plan(node.arguments[0])
         unwrap = node.function == "orValue"
@@ -196,7 +200,7 @@ def _unwrapped(declared: Type) -> Type:
 
 
 def field_key(declared: Type, field: str) -> str:
-    """The key in JSON of a field, whose name may be escaped in expressions."""
+    """Returns the JSON key for a field name, which may be escaped in expressions."""
     known = declared.fields.get(field) if declared.kind is Kind.OBJECT else None
     return known.key if known else field
 

@@ -1,8 +1,9 @@
-"""Steps: the planner makes one of each node, with a closure that computes the value, and its cost.
+"""The planner's output: one step per node, holding a closure that computes the value, and its cost.
 
-A closure takes a frame: a list with the budget that is left, the work that is left, and then the variables.
-Costs are cel-go's. Some operations are cheap there and can take long: adding lists, comparing deep values,
-matching a large pattern. Their work is limited separately, so that costs stay the same as upstream.
+A closure takes a frame, which is a list of the remaining cost budget, the remaining work, and the variables.
+Costs match cel-go. Some operations have a low cost but can be slow: concatenating lists, comparing deep
+values and matching large patterns. A separate work limit bounds them, so that the costs stay the same as
+upstream.
 """
 
 from collections.abc import Callable
@@ -17,10 +18,10 @@ _VARIABLE: Final = object()
 
 
 class Step(NamedTuple):
-    """A closure that returns a value, and the cost that it always has.
+    """A closure that computes a value, and the fixed part of its cost.
 
-    `constant` is the value if it is known. `raw` is set if the value is still JSON, and must be converted
-    to the type of the node.
+    `constant` is the value if it is known at compile time. `raw` is true if the value is still JSON and must
+    be converted to the node's type.
     """
 
     run: Run
@@ -33,7 +34,7 @@ class Step(NamedTuple):
         return self.constant is not _VARIABLE
 
     def converted(self, declared: Type) -> "Step":
-        """The step that gives the CEL value."""
+        """Returns a step that converts this step's raw JSON result to a CEL value."""
         if not self.raw:
             return self
         convert = declared.convert
@@ -54,11 +55,11 @@ def spend(frame: Frame, cost: int) -> None:
 
 
 MOST_WORK: Final = 100_000_000
-"""The most work of one evaluation, in steps of about 10 ns."""
+"""The work limit for one evaluation, in units of about 10 ns."""
 FAILURE: Final = 500
-"""The work of raising an error that `&&`, `||` or a loop then ignores."""
+"""The work charged for raising an error that `&&`, `||` or a loop then ignores."""
 WORK_PER_COST: Final = 10
-"""A unit of cost takes about as long as so many steps."""
+"""The number of work units that take about as long as one unit of CEL cost."""
 
 
 def work(frame: Frame, steps: int) -> None:
@@ -68,7 +69,7 @@ def work(frame: Frame, steps: int) -> None:
 
 
 def boolean(run: Run, declared: Type) -> Run:
-    """The closure itself, or one that refuses other values if the type is only known at run time."""
+    """Wraps a closure to reject non-bool results at run time, unless its static type is already bool."""
     if declared == BOOL:
         return run
 

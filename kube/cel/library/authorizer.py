@@ -1,9 +1,9 @@
-"""Questions to the authorizer: `authorizer.group('apps').resource('deployments').check('create').allowed()`.
+"""Authorization checks, such as `authorizer.group('apps').resource('deployments').check('create').allowed()`.
 
-Only admission policies and match conditions have the variables `authorizer` and `authorizer.requestResource`. They
-pass a function that answers the questions.
+Only admission policies and match conditions have the `authorizer` and `authorizer.requestResource` variables.
+They supply the function that makes the decisions.
 
-Semantics: k8s.io/apiserver/pkg/cel/library/authz.go.
+The behavior follows k8s.io/apiserver/pkg/cel/library/authz.go.
 """
 
 from collections.abc import Callable
@@ -33,14 +33,15 @@ class Decision:
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """Asks whether the user of the request may do something, or the service account if there is one.
+    """The attributes of an authorization check. The subject is ``service_account`` if set, and otherwise the
+    requesting user.
 
-    It is about the resource, or about the path of a request if that is set.
+    The check is for the non-resource ``path`` if that is set, and otherwise for the resource.
     """
 
     verb: str = ""
     service_account: tuple[str, str] | None = None
-    """Namespace and name."""
+    """The service account's namespace and name."""
     path: str = ""
     group: str = ""
     resource: str = ""
@@ -109,7 +110,7 @@ def _ask(check: _Check, verb: str) -> Decision:
 
 
 def _narrowed(function: str, overload: str, field: str, rule: costs.Rule | None = None) -> Overload:
-    """Returns a function that sets one more field of the question."""
+    """Builds the overload for a method that sets one field of a resource check."""
 
     def narrow(check: ResourceCheck, value: str) -> ResourceCheck:
         change: dict[str, Any] = {field: value}

@@ -1,8 +1,9 @@
-"""Rules for the costs of the library's functions, at run time and as an estimate.
+"""Runtime costs and static cost estimates for the library functions.
 
-A rule is passed to a row of the table of functions as `**RULE`. Functions without one cost 1.
+A rule is passed to an ``Overload`` as `**RULE`. A function without a rule costs 1.
 
-Semantics: k8s.io/apiserver/pkg/cel/library/cost.go, and cel-go's `ext` for its own lists and sets.
+The costs follow k8s.io/apiserver/pkg/cel/library/cost.go, and cel-go's `ext` package for its list and set
+functions.
 """
 
 import math
@@ -27,7 +28,7 @@ def _rule(cost: Callable[..., int] | int, estimate: Callable[..., Estimate]) -> 
 
 
 def _reading(times: int, keeps_length: bool = False) -> Rule:
-    """The rule of functions that read their first argument a given number of times."""
+    """Returns the cost rule for a function that traverses its first argument ``times`` times."""
 
     def estimate(sizes: Sizes, text: Node, *_: Node) -> Estimate:
         length = sizes.size(text)
@@ -57,7 +58,9 @@ def _replace_estimate(sizes: Sizes, text: Node, old: Node, new: Node, *_: Node) 
 
 
 def _replacements(length: int, found: int, keeps: bool) -> tuple[int, int]:
-    """Returns how often a text of one length can be replaced in another, and how much of the other text remains."""
+    """Returns the number of replacements of a ``found``-character substring in ``length`` characters, and the
+    length left unreplaced.
+    """
     if found == 0:
         return min(length + 1, UNLIMITED), length
     return (0, length) if keeps else (math.ceil(length / found), 0)
@@ -97,7 +100,7 @@ SEARCH: Final = _rule(lambda text, pattern, *_: matching_cost(text, pattern), _s
 
 
 def _content_cost(value: Any) -> int:
-    """Returns the cost of reading a whole value. Texts shorter than ten bytes cost nothing."""
+    """Returns the cost of traversing a whole value. Strings shorter than ten bytes cost nothing."""
     if isinstance(value, str):
         return len(value if value.isascii() else value.encode()) // 10
     if isinstance(value, bytes):
@@ -120,7 +123,9 @@ READS_CONTENT: Final = _rule(lambda value, *_: _content_cost(value), _content_es
 
 
 def set_operation(passes: int) -> Rule:
-    """The rule of functions that compare each element of one list with each element of another."""
+    """Returns the cost rule for a function that compares every element of one list with every element of
+    another.
+    """
 
     def estimate(sizes: Sizes, left: Node, right: Node) -> Estimate:
         return sizes.size(left).times(sizes.size(right)).scaled(passes).plus(ONE), None
@@ -164,7 +169,7 @@ FLATTEN: Final = _rule(_flatten_cost, _flatten_estimate)
 
 
 def _comparing(argument: int, texts: bool = False) -> Rule:
-    """The rule of functions that compare each element of a list with the others."""
+    """Returns the cost rule for a function that compares all pairs of elements in a list."""
 
     def cost(*values: Any) -> int:
         keys = values[argument]
@@ -186,7 +191,9 @@ def sorting(kind: Kind, by_keys: bool = False) -> Rule:
 
 
 def _address_rule(passes: int, base: int) -> Rule:
-    """The rule of functions that read an address a given number of times, and also the second argument if it is a text."""
+    """Returns the cost rule for a function that reads an address ``passes`` times, and parses its second
+    argument if that is a string.
+    """
 
     def cost(cidr: Any, other: Any, _: Any) -> int:
         octets = -(-cidr.prefix.bits // 8)
@@ -221,7 +228,9 @@ VALIDATE: Final = _rule(
 
 
 def _selector_cost(length: Range) -> Range:
-    """Half of a selector's characters may be requirements, each of which makes a list and an object."""
+    """Estimates the cost of parsing a selector, assuming up to one requirement (a list and an object) per two
+    characters.
+    """
     requirements = length.scaled(0.5).scaled(50)
     return exactly(_NEW_LIST).plus(length.scaled(TRAVERSAL)).plus(requirements)
 
@@ -231,4 +240,4 @@ SELECTOR: Final = _rule(
     lambda sizes, _, selector: (_selector_cost(sizes.size(selector)), None),
 )
 AUTHORIZATION: Final = _rule(350_000, lambda *_: (exactly(350_000), None))
-"""With this cost, one expression can ask the authorizer only twice."""
+"""This cost limits an expression to two authorization checks."""

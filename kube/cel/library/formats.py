@@ -1,6 +1,7 @@
-"""Named formats: `format.dns1123Label().validate('a.b').orValue([])` lists the reasons why a text is invalid.
+"""Named formats. For example, `format.dns1123Label().validate('a.b').orValue([])` lists the reasons why the
+string is invalid.
 
-Semantics: k8s.io/apiserver/pkg/cel/library/format.go.
+The behavior follows k8s.io/apiserver/pkg/cel/library/format.go.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -24,7 +25,7 @@ class Format:
     name: str
     check: Callable[[str], Sequence[str]]
     pattern_length: int
-    """Checking a text costs as much as matching it with a regular expression of this length."""
+    """Validating a string costs as much as matching it against a regular expression of this length."""
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Format) and self.name == other.name

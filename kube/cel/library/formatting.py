@@ -1,7 +1,7 @@
-"""`'%d of %s'.format([1, x])`.
+"""String formatting, as in `'%d of %s'.format([1, x])`.
 
-Semantics: cel-go's `ext/formatting.go`, for the locale `en_US`: fixed-point numbers are grouped by commas, and
-the precision of `%e` is taken as a width.
+The behavior follows cel-go's `ext/formatting.go` with the `en_US` locale: fixed-point numbers have thousands
+separators, and the precision of `%e` is treated as a width.
 """
 
 import math
@@ -52,7 +52,7 @@ ACCEPTED: Final[dict[str, tuple[tuple[Kind, ...], str]]] = {
     ),
     "o": (_NUMBERS, "octal clause can only be used on integers"),
 }
-"""The types that each clause accepts, and the message for other types."""
+"""Maps each format verb to the types that it accepts and the error message for other types."""
 
 
 def refusal(verb: str, found: Type) -> EvaluationError:
@@ -60,9 +60,7 @@ def refusal(verb: str, found: Type) -> EvaluationError:
 
 
 def interpolate(text: str, count: int, render: Callable[[int, str, int | None], str]) -> str:
-    """Returns the text with each clause replaced. `render` gets the index of an argument, the clause's letter and its
-    precision.
-    """
+    """Replaces each format clause with the result of `render(argument index, verb, precision)`."""
     parts = text.split("%")
     built, index = [parts[0]], 0
     position = 1
@@ -172,7 +170,7 @@ def _nested_key(key: Any) -> str:
 
 
 def _nested(value: Any) -> str:
-    """Returns a value inside a list or map as a literal of CEL."""
+    """Formats an element of a list or map as a CEL literal."""
     kind = type(value)
     if kind is str:
         return quote(value)

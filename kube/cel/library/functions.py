@@ -1,4 +1,4 @@
-"""All functions that expressions in Kubernetes can call besides the standard ones."""
+"""The table of all functions that Kubernetes adds to standard CEL."""
 
 from typing import Final
 

@@ -1,6 +1,6 @@
 """IP addresses and networks: `cidr('10.0.0.0/8').containsIP('10.1.2.3')`.
 
-Semantics: ip.go and cidr.go in k8s.io/apiserver/pkg/cel/library.
+The behavior follows ip.go and cidr.go in k8s.io/apiserver/pkg/cel/library.
 """
 
 from dataclasses import dataclass
@@ -98,7 +98,7 @@ def _contains_ip_text(cidr: Cidr, text: str) -> bool:
     try:
         return _contains_ip(cidr, _parse_ip(text))
     except EvaluationError:
-        raise EvaluationError("no such overload") from None  # as upstream has it
+        raise EvaluationError("no such overload") from None  # the same error as upstream
 
 
 def _contains_cidr(cidr: Cidr, other: Cidr) -> bool:

@@ -1,6 +1,7 @@
-"""Functions of lists: `[1, 2].sum()`, `[3, 1].sort()`, `sets.contains(a, b)`.
+"""List functions, such as `[1, 2].sum()`, `[3, 1].sort()` and `sets.contains(a, b)`.
 
-Semantics: k8s.io/apiserver/pkg/cel/library/lists.go, and cel-go's `ext/lists.go` in version 3 and `ext/sets.go`.
+The behavior follows k8s.io/apiserver/pkg/cel/library/lists.go, and cel-go's `ext/lists.go` (version 3) and
+`ext/sets.go`.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -43,7 +44,7 @@ _SUMS: Final[dict[str, tuple[Any, Callable[[Any, Any], Any]]]] = {
     "double": (0.0, lambda left, right: left + right),
     "duration": (Duration(0), lambda left, right: times.duration(left + right)),
 }
-"""For each type, the sum of an empty list, and a function that adds two elements."""
+"""Maps each summable type to its zero value and its addition function."""
 
 
 def _is_sorted(elements: Sequence[Any]) -> bool:
@@ -80,7 +81,9 @@ _MAX: Final = _extreme("max", lambda element, best: less(best, element))
 
 
 def _are_simple(*lists: Sequence[Any]) -> bool:
-    """Whether all elements are texts, or all integers. Python's own comparison is then right and fast."""
+    """Returns whether the elements are all strings or all ints, in which case Python's fast comparison
+    matches CEL's.
+    """
     return {type(element) for elements in lists for element in elements} in ({str}, {int})
 
 
@@ -180,7 +183,7 @@ _TWO: Final = (_LIST, _LIST)
 
 
 def _for_each_type() -> list[Overload]:
-    """Returns the functions that need an overload for each type of elements."""
+    """Returns the overloads of the functions that are declared once per element type."""
     rows = []
     for name, kind in _COMPARABLE.items():
         elements = list_of(kind)

@@ -1,6 +1,6 @@
 """Quantities: `quantity('1.5Gi').isGreaterThan(quantity('500Mi'))`.
 
-Semantics: k8s.io/apiserver/pkg/cel/library/quantity.go.
+The behavior follows k8s.io/apiserver/pkg/cel/library/quantity.go.
 """
 
 from dataclasses import dataclass
@@ -18,7 +18,9 @@ _INT64: Final = range(-(1 << 63), 1 << 63)
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Quantity:
-    """`number * 10**scale`, as Go keeps it: `1.0` is not an integer there, although its fraction is zero."""
+    """A quantity stored as `number * 10**scale`, as in Go. As a result, `1.0` is not considered an
+    integer.
+    """
 
     cel_type: ClassVar[Type] = QUANTITY
     number: int

@@ -1,6 +1,6 @@
-"""`'abc 123'.find('[0-9]+')` and `findAll`.
+"""Regular expression functions: `'abc 123'.find('[0-9]+')` and `findAll`.
 
-Semantics: k8s.io/apiserver/pkg/cel/library/regex.go.
+The behavior follows k8s.io/apiserver/pkg/cel/library/regex.go.
 """
 
 from collections.abc import Iterator

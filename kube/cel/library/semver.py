@@ -1,6 +1,6 @@
-"""Versions: `semver('1.2.3').isGreaterThan(semver('1.2.0-rc.1'))`.
+"""Semantic versions: `semver('1.2.3').isGreaterThan(semver('1.2.0-rc.1'))`.
 
-Semantics: k8s.io/apiserver/pkg/cel/library/semverlib.go and github.com/blang/semver/v4.
+The behavior follows k8s.io/apiserver/pkg/cel/library/semverlib.go and github.com/blang/semver/v4.
 """
 
 import re
@@ -45,7 +45,7 @@ def parse(text: str, normalize: bool = False) -> Semver:
         if not part:
             raise EvaluationError("Build meta data is empty")
         _check_word(part, "build meta data")
-    # A version without a prerelease comes after all that have one.
+    # A release sorts after all of its prereleases.
     return Semver((major, minor, patch), (major, minor, patch, not identifiers, tuple(identifiers)))
 
 
@@ -64,7 +64,7 @@ def _limited(text: str) -> int:
 
 
 def _identifier(text: str) -> tuple[bool, int, str]:
-    """Returns the sort key of one part of a pre-release, in which numbers come before words."""
+    """Returns the sort key of a prerelease identifier. Numeric identifiers sort before alphanumeric ones."""
     if not text:
         raise EvaluationError("Prerelease is empty")
     if text.isdecimal() and text.isascii():

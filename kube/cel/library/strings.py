@@ -1,6 +1,6 @@
 """String functions: `'a-b'.split('-')`, and `jsonpatch.escapeKey`.
 
-Semantics: cel-go's `ext/strings.go` in version 2, and k8s.io/apiserver/pkg/cel/library/jsonpatch.go.
+The behavior follows cel-go's `ext/strings.go` (version 2) and k8s.io/apiserver/pkg/cel/library/jsonpatch.go.
 """
 
 from string import ascii_lowercase, ascii_uppercase
@@ -223,4 +223,4 @@ JSON_PATCH: Final = (
         **costs.KEEPS_LENGTH,
     ),
 )
-"""Only expressions that make JSON patches have this function."""
+"""This function is available only in expressions that build JSON patches."""

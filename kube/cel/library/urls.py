@@ -1,6 +1,6 @@
-"""`url('https://example.com/a?b=c').getHost()`.
+"""URL functions, such as `url('https://example.com/a?b=c').getHost()`.
 
-Semantics: k8s.io/apiserver/pkg/cel/library/urls.go.
+The behavior follows k8s.io/apiserver/pkg/cel/library/urls.go.
 """
 
 from dataclasses import dataclass
@@ -18,7 +18,7 @@ URL: Final = opaque("kubernetes.URL")
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Url:
-    """Two URLs are equal if they are printed alike."""
+    """A parsed URL. Two URLs are equal if their string forms are equal."""
 
     cel_type: ClassVar[Type] = URL
     parsed: url.Url
@@ -33,7 +33,7 @@ class Url:
 def _parse(text: str) -> Url:
     try:
         url.parse_request_uri(text)
-        return Url(url.parse(text))  # The first parser takes a fragment for a part of the path or query.
+        return Url(url.parse(text))  # Parse again, because parse_request_uri does not split off the fragment.
     except url.UrlError as error:
         raise EvaluationError(f"URL parse error during conversion from string: {error}") from None
 

@@ -1,1 +1,1 @@
-"""Types of CEL for values that an OpenAPI schema describes."""
+"""CEL types for values that are described by an OpenAPI schema."""

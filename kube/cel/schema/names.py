@@ -1,6 +1,6 @@
-"""Names of properties in expressions: `foo-bar` becomes `foo__dash__bar`.
+"""Escapes property names for use in expressions: `foo-bar` becomes `foo__dash__bar`.
 
-Semantics: k8s.io/apiserver/pkg/cel/escaping.go.
+The behavior follows k8s.io/apiserver/pkg/cel/escaping.go.
 """
 
 import re
@@ -14,7 +14,7 @@ _NAME: Final = re.compile("[a-zA-Z_./-][a-zA-Z0-9_./-]*")
 
 
 def escape(name: str) -> str | None:
-    """Returns the name in expressions, or None if the property can't be named there."""
+    """Returns the escaped name, or None if the property is not accessible from CEL."""
     if name in WORDS:
         return f"__{name}__"
     if not _NAME.fullmatch(name):

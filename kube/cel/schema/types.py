@@ -1,6 +1,6 @@
-"""The type of CEL that a schema declares, with bounds for cost estimates.
+"""Converts a schema to a CEL type, with size bounds for cost estimation.
 
-Semantics: k8s.io/apiserver/pkg/cel/common/schemas.go.
+The behavior follows k8s.io/apiserver/pkg/cel/common/schemas.go.
 """
 
 from collections.abc import Mapping
@@ -15,14 +15,14 @@ from kube.cel.syntax.words import WORDS
 from kube.cel.types import Field, Kind, Type
 
 MAX_REQUEST: Final = 3 * 1024 * 1024
-"""No object is larger, so no text or list in it can be longer."""
+"""The maximum request size, which bounds the length of any string or list in an object."""
 
 _LONGEST_TEXT: Final = MAX_REQUEST - 2
 _QUOTED_TIME: Final = 32
 
 
 class Schema(Protocol):
-    """The fields of `JSONSchemaProps` from which types are made."""
+    """The fields of `JSONSchemaProps` that are needed to build CEL types."""
 
     @property
     def type(self) -> str: ...
@@ -69,8 +69,8 @@ _LONGEST_NAMES: Final = {"name": 253, "generateName": 252}
 def declared_type(schema: Schema, name: str, *, is_resource: bool = False) -> Type | None:
     """Returns the type of a schema's values, or None if expressions can't use them.
 
-    `name` is for messages. A resource, be it the whole object or an embedded one, has `kind`, `apiVersion` and
-    `metadata`.
+    `name` is used in error messages. A resource (top-level or embedded) always has `kind`, `apiVersion` and
+    `metadata` fields.
     """
     if schema.x_kubernetes_int_or_string:
         length = _LONGEST_TEXT if schema.max_length is None else _octets(schema.max_length)
@@ -193,7 +193,7 @@ def _object(schema: Schema, name: str, is_resource: bool) -> Type:
         if escaped := escape(key):
             fields[escaped] = Field(declared, key)
             if key in WORDS:
-                fields[key] = fields[escaped]  # After a dot, such a word needs no escaping.
+                fields[key] = fields[escaped]  # After a dot, a reserved word needs no escaping.
         if declared.convert:
             conversions[key] = values.nullable(declared.convert)
         if key in schema.required and default == NO_RAW:
@@ -203,7 +203,9 @@ def _object(schema: Schema, name: str, is_resource: bool) -> Type:
 
 
 def _names(schema: Schema) -> dict[str, Field]:
-    """The fields of a resource's metadata. The schema may make them shorter than every name has to be."""
+    """Returns the `name` and `generateName` fields of a resource's metadata. The schema may lower their
+    length limits.
+    """
     declared = schema.properties["metadata"].properties if "metadata" in schema.properties else {}
     fields = {}
     for key, longest in _LONGEST_NAMES.items():
@@ -214,7 +216,7 @@ def _names(schema: Schema) -> dict[str, Field]:
 
 
 def _has_metadata(schema: Schema) -> bool:
-    """Whether the schema itself declares the fields of every resource."""
+    """Returns whether the schema itself declares `kind`, `apiVersion` and the metadata name fields."""
     declared = schema.properties
     metadata = declared.get("metadata")
     return (

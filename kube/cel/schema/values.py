@@ -1,6 +1,6 @@
-"""Converts JSON values to the CEL values that their schema declares, such as a text to a timestamp.
+"""Converts JSON values to the CEL types that their schema declares, such as a string to a timestamp.
 
-Semantics: k8s.io/apiserver/pkg/cel/common/valuesunstructured.go.
+The behavior follows k8s.io/apiserver/pkg/cel/common/valuesunstructured.go.
 """
 
 import binascii
@@ -19,7 +19,7 @@ _BASE64: Final = re.compile("[A-Za-z0-9_=-]*")
 
 
 def to_timestamp(text: str) -> Timestamp:
-    """Without an offset, the time is in UTC."""
+    """Parses a date-time string. A time without an offset is taken as UTC."""
     moment = times.parse_timestamp(text or "1970-01-01T00:00:00Z") or times.parse_timestamp(f"{text}Z")
     if moment is None:
         raise EvaluationError(f"Invalid date-time formatted string {text}")
@@ -41,7 +41,7 @@ def to_duration(text: str) -> Duration:
 
 
 def to_bytes(text: str) -> bytes:
-    """Upstream decodes the alphabet for URLs, in which `+` and `/` are `-` and `_`."""
+    """Decodes URL-safe base64 (with `-` and `_` instead of `+` and `/`), as upstream does."""
     valid = _BASE64.match(text)
     try:
         if valid and valid.end() == len(text):
@@ -75,7 +75,9 @@ def list_of(convert: Convert) -> Convert:
 
 
 class SetList(list[Any]):
-    """A list of the type `set`: its order doesn't matter, and adding to it adds only new elements."""
+    """A list with `x-kubernetes-list-type: set`. Equality ignores order, and `+` appends only new
+    elements.
+    """
 
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, list) or len(self) != len(other):
@@ -91,14 +93,16 @@ class SetList(list[Any]):
 
 
 def _scalar(value: Any) -> tuple[type, Any]:
-    """Python takes `True` for 1, and CEL doesn't."""
+    """Returns a set key that includes the type, because `True == 1` in Python but not in CEL."""
     if isinstance(value, list | Mapping):
         raise EvaluationError("listSet operations are only supported on lists of scalar values")
     return type(value), value
 
 
 def keyed_list(keys: tuple[str, ...]) -> type[list[Any]]:
-    """A list of the type `map`: elements are found by their keys, and adding to it replaces those with equal keys."""
+    """Returns the class for a list with `x-kubernetes-list-type: map`. Elements are identified by ``keys``,
+    and `+` replaces those with equal keys.
+    """
 
     def key_of(element: Any) -> tuple[Any, ...]:
         found = map(element.get, keys) if isinstance(element, Mapping) else ()

@@ -1,1 +1,1 @@
-"""From the text of an expression to its syntax tree."""
+"""Parses an expression into a syntax tree."""

@@ -1,4 +1,4 @@
-"""From text to tokens."""
+"""Splits an expression into tokens."""
 
 import re
 from typing import NamedTuple
@@ -7,8 +7,8 @@ from kube.cel.errors import Issue
 
 
 class Token(NamedTuple):
-    """`kind` is FLOAT, UINT, INT, STRING, BYTES, NAME, QUOTED or EOF. Operators, `true`, `false`, `null` and
-    `in` are kinds of their own.
+    """`kind` is FLOAT, UINT, INT, STRING, BYTES, NAME, QUOTED or EOF. For operators, `true`, `false`, `null`
+    and `in`, it is the token's text.
     """
 
     kind: str
@@ -39,7 +39,7 @@ _TOKEN = re.compile(
     r"|(?P<OPERATOR>[=!<>]=|&&|\|\||[\[\]{}().,\-!?:+*/%<>])",
     re.ASCII,
 )
-# Matches the beginning of a token that is never completed, and the character that can't continue it.
+# Matches the start of an incomplete token, up to and including the offending character.
 _BROKEN = re.compile(
     rf"(?:'(?:{_ESCAPE}|[^\\'\n\r])*\\?|\"(?:{_ESCAPE}|[^\\\"\n\r])*\\?|`[\w.\-/ ]*|[=&|])?(?s:.)?"
 )
@@ -47,7 +47,7 @@ _WORDS = {"true", "false", "null", "in"}
 
 
 def tokenize(source: str) -> tuple[list[Token], list[Issue]]:
-    """Returns the tokens, of which the last has the kind EOF, and an issue for each text that is no token."""
+    """Returns the tokens, ending with EOF, and an issue for each piece of unrecognized input."""
     tokens: list[Token] = []
     issues: list[Issue] = []
     position = 0

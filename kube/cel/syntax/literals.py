@@ -1,4 +1,4 @@
-"""Turns the text of a literal into its value."""
+"""Parses literal tokens into values."""
 
 import re
 
@@ -24,7 +24,7 @@ def unsigned(text: str) -> Uint | None:
 
 
 def string(text: str) -> str | None:
-    """Returns None if an escape sequence stands for no character."""
+    """Parses a string literal. Returns None if an escape sequence is not a valid code point."""
     body, raw = _unquote(text)
     if raw or "\\" not in body:
         return body
@@ -35,7 +35,7 @@ def string(text: str) -> str | None:
 
 
 def octets(text: str) -> bytes | None:
-    """Returns None if the text has an escape for a character, which bytes don't allow."""
+    """Parses a bytes literal. Returns None if it contains a Unicode escape, which is not allowed in bytes."""
     body, raw = _unquote(text[1:])
     if raw or "\\" not in body:
         return body.encode()

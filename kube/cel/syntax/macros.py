@@ -1,6 +1,6 @@
-"""Macros: calls that the parser replaces by loops and conditions.
+"""Macros: calls that the parser expands into comprehensions and conditionals.
 
-The expansions are cel-go's, step by step, since types and costs depend on them.
+The expansions match cel-go exactly, because types and costs depend on them.
 """
 
 import copy
@@ -14,7 +14,7 @@ ACCUMULATOR: Final = "@result"
 
 
 class MacroError(Exception):
-    """The arguments don't fit the macro."""
+    """A macro was called with invalid arguments."""
 
     def __init__(self, position: int, message: str) -> None:
         super().__init__(message)
@@ -24,7 +24,7 @@ class MacroError(Exception):
 def expand(
     position: int, function: str, target: syntax.Node | None, arguments: list[syntax.Node]
 ) -> syntax.Node | None:
-    """The expression that replaces the call, or None if it is no macro."""
+    """Returns the expansion of a macro call, or None if the call is not a macro."""
     key = function, len(arguments)
     if target is None:
         return _has(position, arguments[0]) if key == ("has", 1) else None
@@ -39,7 +39,7 @@ def expand(
 def expand_binding(
     position: int, function: str, target: syntax.Node | None, arguments: list[syntax.Node]
 ) -> syntax.Node | None:
-    """The expression that replaces `cel.bind(name, value, body)`, or None if this is another call."""
+    """Returns the expansion of `cel.bind(name, value, body)`, or None for any other call."""
     if (
         (function, len(arguments)) != ("bind", 3)
         or not isinstance(target, syntax.Identifier)
@@ -90,7 +90,7 @@ def _variables(arguments: list[syntax.Node], complaint: str) -> tuple[str, str]:
 
 
 class _Maker:
-    """Makes the nodes of an expansion, which are all at the position of the macro."""
+    """Builds the nodes of a macro expansion. All of them get the macro's source position."""
 
     def __init__(self, position: int) -> None:
         self.position = position
@@ -183,7 +183,7 @@ _OPTIONALS: Final = {("optMap", 2), ("optFlatMap", 2)}
 
 
 def _optional(position: int, function: str, target: syntax.Node, arguments: list[syntax.Node]) -> syntax.Node:
-    """A condition on `hasValue()`, and an empty loop that only binds the value to a name."""
+    """Expands `optMap` or `optFlatMap` to a `hasValue()` conditional around a binding of the value."""
     variable, body = arguments
     if not isinstance(variable, syntax.Identifier):
         message = f"{function}() variable name must be a simple identifier"
@@ -199,7 +199,7 @@ def _optional(position: int, function: str, target: syntax.Node, arguments: list
 
 
 def _sort(position: int, target: syntax.Node, arguments: list[syntax.Node]) -> syntax.Node:
-    """The list is named, and sorted by the keys that `map` makes of it."""
+    """Expands `sortBy`: binds the list to a name, computes the keys with `map`, and sorts by them."""
     if isinstance(target, (syntax.Literal, syntax.MapLiteral, syntax.ObjectLiteral)):
         only = "a list, identifier, comprehension, call or select expression"
         raise MacroError(target.position, f"sortBy can only be applied to {only}")
@@ -210,7 +210,7 @@ def _sort(position: int, target: syntax.Node, arguments: list[syntax.Node]) -> s
 
 
 def _bind(make: _Maker, name: str, value: syntax.Node, body: syntax.Node) -> syntax.Node:
-    """An empty loop, which only binds a value to a name."""
+    """Builds a comprehension with no iterations, which only binds a value to a name."""
     nothing = syntax.ListLiteral(make.position, [])
     fold = syntax.Fold(name, value, make.literal(False), syntax.Identifier(make.position, name), body)
     return syntax.Comprehension(make.position, "bind", nothing, ("#unused", ""), fold)

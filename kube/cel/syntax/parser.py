@@ -1,6 +1,6 @@
-"""From text to syntax tree, with the messages of cel-go's parser.
+"""Parses an expression into a syntax tree, with the same error messages as cel-go.
 
-Operators wait on a stack of their own, so that only brackets, arguments and `?:` need recursion.
+Binary operators are kept on an explicit stack, so that only brackets, arguments and `?:` need recursion.
 """
 
 from collections.abc import Callable
@@ -34,7 +34,7 @@ _CONSTANTS: Final = {"true": True, "false": False, "null": None}
 
 
 def parse(source: str, *, binds: bool = False) -> syntax.Node:
-    """Raise CompileError if the text is no expression. With `binds`, there is the macro `cel.bind`."""
+    """Parses an expression. Raises CompileError for a syntax error. `binds` enables the `cel.bind` macro."""
     if len(source) > _MOST_CHARACTERS:
         message = f"expression code point size exceeds limit: size: {len(source)}, limit {_MOST_CHARACTERS}"
         raise report(source, [Issue(-1, message)])
@@ -107,7 +107,7 @@ class _Parser(TokenStream):
         return node
 
     def operand(self, *more: str) -> syntax.Node:
-        """A member expression with its signs: `!a.b[c].d(e)`."""
+        """Parses a member expression with optional unary operators, such as `!a.b[c].d(e)`."""
         sign = self.token
         if sign.kind not in ("!", "-"):
             return self.member(*more)

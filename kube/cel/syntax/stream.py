@@ -1,7 +1,7 @@
-"""Reads the tokens of a text one by one, and recovers from wrong ones.
+"""A token stream with syntax error recovery.
 
-As cel-go's parser (ANTLR), this one skips a wrong token or assumes a missing bracket if the text makes sense
-then, so that one error doesn't hide the next.
+Like cel-go's ANTLR parser, it skips an unexpected token or assumes a missing bracket if parsing can then
+continue, so that one error doesn't hide the next.
 """
 
 from collections.abc import Collection
@@ -23,23 +23,27 @@ _TOKENS: Final = (
     "IDENTIFIER",
     "ESC_IDENTIFIER",
 )
-"""The tokens that messages list, in the order of the messages."""
+"""The tokens that "expecting ..." messages can list, in the order in which they appear there."""
 _START: Final = frozenset(("[", "{", "(", ".", "-", "!", *_TOKENS[11:-1]))
 _FOLLOWING: Final = frozenset(
     ("EOF", ")", "]", "}", "?", ":", "||", "&&", "in", *"<>+-*/%", "<=", ">=", "==", "!=")
 )
-"""The tokens that can follow a closing bracket, and so show that one is missing."""
+"""The tokens that can follow a closing bracket. Seeing one of them instead means that the bracket is
+missing.
+"""
 
 
 def expecting(*more: str, start: Collection[str] = _START) -> str:
-    """Returns the list of tokens for a message: those that an expression can begin with, and `more`."""
+    """Formats the expected tokens for an error message: the tokens that can start an expression, plus
+    `more`.
+    """
     shown = [
         token if token.isupper() else f"'{token}'" for token in _TOKENS if token in start or token in more
     ]
     return f"{{{', '.join(shown)}}}"
 
 
-class Abort(Exception):  # noqa: N818 - the issue is reported already
+class Abort(Exception):  # noqa: N818 - the issue has already been reported
     """The parser can't recover from this error."""
 
 
@@ -58,7 +62,7 @@ class TokenStream:
         return token
 
     def following(self) -> str:
-        """The kind of the token after this one."""
+        """Returns the kind of the token after the current one."""
         return "EOF" if self.token.kind == "EOF" else self.tokens[self.index + 1].kind
 
     def accept(self, kind: str) -> bool:
@@ -75,21 +79,23 @@ class TokenStream:
         return Abort()
 
     def unexpected(self, expected: str, kinds: Collection[str]) -> None:
-        """Skip a token if one of the expected kinds follows it, otherwise give up."""
+        """Reports the current token as unexpected. Skips it if the next token is one of ``kinds``, and
+        otherwise raises Abort.
+        """
         if self.token.kind == "EOF" or self.following() not in kinds:
             raise self.fail(f"mismatched input '{self.token.text}' expecting {expected}")
         self.complain(f"extraneous input '{self.token.text}' expecting {expected}")
         self.advance()
 
     def colon(self) -> int:
-        """Take a colon, and return its position."""
+        """Consumes a colon and returns its position."""
         position = self.token.position
         if not self.accept(":"):
             raise self.fail(f"mismatched input '{self.token.text}' expecting ':'")
         return position
 
     def close(self, kind: str) -> None:
-        """Take the closing bracket, or go on as if it were there."""
+        """Consumes the closing bracket, or reports that it is missing and continues."""
         if self.accept(kind):
             return
         if self.token.kind in _FOLLOWING and self.following() != kind:
@@ -99,14 +105,14 @@ class TokenStream:
             self.advance()
 
     def another(self, kind: str) -> bool:
-        """Whether another element follows. A comma directly before the closing bracket starts no element."""
+        """Consumes a comma and returns True if another element follows. A trailing comma is not consumed."""
         if self.token.kind != "," or self.following() in (kind, "EOF"):
             return False
         self.advance()
         return True
 
     def finish(self, kind: str) -> None:
-        """Take the bracket after a list of elements, and a comma before it."""
+        """Consumes an optional trailing comma and the closing bracket of a list of elements."""
         if self.accept(","):
             self.close(kind)
         elif not self.accept(kind):

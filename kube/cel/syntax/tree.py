@@ -1,4 +1,4 @@
-"""The syntax tree. Macros are expanded in it, and the checker adds types and overloads."""
+"""The syntax tree. The parser expands macros, and the checker adds types and overloads."""
 
 from typing import Any, NamedTuple
 
@@ -7,9 +7,9 @@ from kube.cel.types import DYN, Type
 
 
 class Node:
-    """An expression. `position` is the character that messages point at, and `type` is set by the checker.
+    """An expression. `position` is the source offset for error messages, and `type` is set by the checker.
 
-    `height` is the longest chain of operators and selections below, which the parser limits.
+    `height` is the nesting depth of operators and selections under this node, which the parser limits.
     """
 
     __slots__ = ("height", "position", "type")
@@ -21,7 +21,7 @@ class Node:
 
 
 class Literal(Node):
-    """A constant, also the name of a type, such as `int`."""
+    """A constant. This includes type names such as `int`."""
 
     __slots__ = ("value",)
 
@@ -54,7 +54,7 @@ class Call(Node):
     """A function or operator, such as `_+_`.
 
     `target` is the receiver of a member function. `&&` and `||` have two or more arguments. The checker sets
-    `overloads` to those that fit: several, if types are only known at run time.
+    `overloads` to the matching overloads. There can be several if the types are known only at run time.
     """
 
     __slots__ = ("arguments", "function", "overloads", "target")
@@ -70,7 +70,7 @@ class Call(Node):
 
 
 class ListLiteral(Node):
-    """`optional` has the indices of elements that were written with a question mark."""
+    """A list literal. `optional` holds the indices of the elements that are prefixed with `?`."""
 
     __slots__ = ("elements", "optional")
 
@@ -101,7 +101,7 @@ class MapLiteral(Node):
 
 
 class ObjectLiteral(Node):
-    """`Name{field: value}`."""
+    """An object literal: `Name{field: value}`."""
 
     __slots__ = ("entries", "name")
 
@@ -112,9 +112,10 @@ class ObjectLiteral(Node):
 
 
 class Fold(NamedTuple):
-    """A loop in general: the accumulator starts as `initial`, and becomes `step` while `condition` holds.
+    """The general form of a comprehension. The accumulator starts as `initial` and is updated to `step` while
+    `condition` holds.
 
-    The value of the whole is `result`.
+    The comprehension evaluates to `result`.
     """
 
     accumulator: str
@@ -127,11 +128,11 @@ class Fold(NamedTuple):
 class Comprehension(Node):
     """A macro that loops over a list or over the keys of a map.
 
-    With one variable, it stands for the element or key, and the name of the second is empty. With two
-    variables, they stand for the index and the element, or for the key and the value. `macro` is `all`,
-    `exists` or `exists_one`; `list`, `map` or `entries` after the result that the loop builds; or `bind`,
-    which only gives a value a name. `test` and `body` are the arguments of the macro. The fold contains them
-    too, and shows the loop in the general form that determines types and costs.
+    A single variable is bound to the element or key, and the second name in `variables` is then empty. Two
+    variables are bound to the index and element, or to the key and value. `macro` is `all`, `exists`,
+    `exists_one`, the kind of result that is built (`list`, `map` or `entries`), or `bind`, which only names a
+    value. `test` and `body` are the macro's arguments. `fold` holds the same loop in the general form, which
+    determines types and costs.
     """
 
     __slots__ = ("body", "fold", "macro", "over", "test", "variables")
@@ -147,7 +148,7 @@ class Comprehension(Node):
 
 
 def qualified(node: Node) -> str:
-    """The name `a.b.c` that the expression consists of, or "" if it is something else."""
+    """Returns the dotted name, such as `a.b.c`, if the expression is one, and "" otherwise."""
     if isinstance(node, Identifier):
         return node.name
     if isinstance(node, Select) and not node.test and (prefix := qualified(node.operand)):
@@ -156,7 +157,7 @@ def qualified(node: Node) -> str:
 
 
 def parts(node: Node) -> list[Node]:
-    """The expressions directly inside a node."""
+    """Returns the direct children of a node."""
     match node:
         case Call():
             return node.arguments if node.target is None else [node.target, *node.arguments]

@@ -8,7 +8,7 @@ RESERVED: Final = frozenset(
         *("namespace", "package", "return", "var", "void", "while"),
     )
 )
-"""They have no meaning yet."""
+"""Words that are reserved for future use."""
 
 WORDS: Final = RESERVED | {"true", "false", "null", "in"}
-"""All words of the language."""
+"""All reserved words and keywords."""

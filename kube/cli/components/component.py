@@ -1,4 +1,4 @@
-"""What the commands that run one component against any API server have in common."""
+"""Shared code for the commands that run a single component against any API server."""
 
 import asyncio
 import os
@@ -30,18 +30,20 @@ from kube.tracing.options import TracingOptions
 
 Say = Callable[[str], None]
 Start = Callable[[ActorSystem, HTTPTransport, AsyncExitStack, Say], Awaitable[None]]
-"""Starts a component in an actor system, over a transport. The stack is closed after the actors have stopped.
-The last argument is called with ``RUNS`` or ``STANDS_BY`` once that is known.
+"""A function that starts a component in an actor system. The exit stack is closed after the actors have
+stopped. The function calls its last argument with ``RUNS`` or ``STANDS_BY`` to report its state.
 """
 RUNS: Final = "runs against"
 STANDS_BY: Final = "stands by, since another process leads, at"
 
 CONNECT_SECONDS: Final = 10.0
-"""How long an API server may take for its first answer, as in upstream's WaitForAPIServer."""
+"""The timeout for the API server's first response, as in upstream's WaitForAPIServer."""
 
 
 def component_options(function: Callable[..., None]) -> Callable[..., None]:
-    """Adds ``kubeconfig`` and ``log_level``, and the flags for traces, which ``run_component`` applies."""
+    """Adds the ``kubeconfig`` and ``log_level`` options, and the tracing flags that ``run_component``
+    applies.
+    """
 
     @wraps(function)
     def command(**arguments: Any) -> None:
@@ -87,7 +89,7 @@ async def _serve(
 
 
 async def _reach(transport: HTTPTransport, connection: Connection) -> None:
-    """Fail with one clear line if the API server does not answer. Raises CommandError."""
+    """Raises CommandError with a one-line message if the API server does not respond."""
     try:
         async with asyncio.timeout(CONNECT_SECONDS):
             await transport.get_raw("/version")
@@ -108,10 +110,12 @@ def connection_of(path: Path | None) -> Connection:
 
 
 def causes(options: TracingOptions | None, clock: Clock, stack: AsyncExitStack) -> Causes:
-    """The causes of a component that runs alone. Its traces are exported until the stack is closed."""
+    """Returns the cause factory for a standalone component. If tracing is on, spans are exported until the
+    stack is closed.
+    """
     if options is None:
         return Causes()
-    from kube.tracing.tracing import Tracing  # noqa: PLC0415  # few components are traced
+    from kube.tracing.tracing import Tracing  # noqa: PLC0415  # tracing is rarely enabled
 
     traces = Tracing(options, clock, Chance.system(), Metrics())
     stack.push_async_callback(traces.aclose)

@@ -1,7 +1,7 @@
 """Lets each controller act as its own service account, as upstream's ``--use-service-account-credentials`` does.
 
-The user ``system:kube-controller-manager`` may read everything, but write little besides these accounts and their tokens.
-Source of the semantics: k8s.io/controller-manager/pkg/clientbuilder.
+The user ``system:kube-controller-manager`` can read everything, but can write little except these service
+accounts and their tokens. The behavior follows k8s.io/controller-manager/pkg/clientbuilder.
 """
 
 import asyncio
@@ -34,7 +34,9 @@ async def is_controller_manager(client: TypedClient) -> bool:
 
 
 async def without_role(client: TypedClient, controllers: Sequence[str]) -> dict[str, str]:
-    """Return the controllers whose service account is bound to no role, each with that account. Raises ApiError."""
+    """Returns {controller: service account} for the controllers whose account has no role binding. Raises
+    ApiError.
+    """
     bindings: list[ClusterRoleBinding | RoleBinding] = [
         *await client.list(ClusterRoleBinding),
         *await client.list(RoleBinding, namespace=NAMESPACE),
@@ -50,7 +52,9 @@ async def without_role(client: TypedClient, controllers: Sequence[str]) -> dict[
 
 
 class AccountTransport(HTTPTransport):
-    """Sends a request that names a service account with a token of that account, and others as the connection's user."""
+    """Authenticates each request as the service account that it names, or as the connection's user if it
+    names no account.
+    """
 
     def __init__(self, manager: HTTPTransport, clock: Clock, metrics: Metrics) -> None:
         super().__init__(manager.connection, clock=clock, tracer=manager.tracer, metrics=metrics)
@@ -78,7 +82,7 @@ class AccountTransport(HTTPTransport):
 
 
 def _without_credentials(connection: Connection) -> Connection:
-    """A server prefers a client certificate to a token."""
+    """Strips the credentials, because the server would prefer a client certificate over the token."""
     return Connection(
         server=connection.server,
         ca=connection.ca,
@@ -89,7 +93,7 @@ def _without_credentials(connection: Connection) -> Connection:
 
 
 class _AccountToken:
-    """Implements ``Credentials``. It creates the account if that is missing."""
+    """``Credentials`` for a service account. The account is created if it does not exist."""
 
     def __init__(self, client: TypedClient, name: str, clock: Clock) -> None:
         self._client = client

@@ -1,4 +1,4 @@
-"""``kube controller-manager``: the controllers alone, against any API server."""
+"""``kube controller-manager``: runs only the controllers, against any API server."""
 
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
@@ -79,7 +79,7 @@ def controller_manager(  # noqa: PLR0917  # click passes them by name
     lease_namespace: str,
     **leader_election: Any,
 ) -> None:
-    """Run the controllers alone against an API server."""
+    """Run a standalone controller manager against an API server."""
     root_ca = _root_ca(kubeconfig, root_ca_file)
     machines = ExternalNodes()
     settings = Settings(
@@ -91,7 +91,7 @@ def controller_manager(  # noqa: PLR0917  # click passes them by name
     table = initializers(settings)
 
     names = enabled(table, controllers)
-    election(**leader_election)  # refuse wrong flags before connecting
+    election(**leader_election)  # validate the flags before connecting
 
     async def start(system: ActorSystem, transport: HTTPTransport, stack: AsyncExitStack, say: Say) -> None:
         stack.push_async_callback(machines.aclose)
@@ -131,7 +131,9 @@ async def _permitted(client: TypedClient, names: Sequence[str]) -> tuple[str, ..
 
 
 def _root_ca(kubeconfig: Path | None, file: Path | None) -> str:
-    """In PEM; empty if the kubeconfig has none. Raises CommandError."""
+    """Returns the root CA as PEM, or "" if neither the file nor the kubeconfig provides one. Raises
+    CommandError.
+    """
     try:
         data = connection_of(kubeconfig).ca if file is None else file.read_bytes()
         return pem.certificates(data).decode() if data else ""

@@ -1,4 +1,4 @@
-"""``kube dns``: the DNS server for Services and pods alone, against any API server."""
+"""``kube dns``: runs only the cluster DNS server, against any API server."""
 
 from contextlib import AsyncExitStack
 from pathlib import Path
@@ -48,7 +48,7 @@ def dns(  # noqa: PLR0917  # click passes them by name
     servers: tuple[str, ...],
     verify_pods: bool,
 ) -> None:
-    """Run a DNS server for the names of Services and pods alone against an API server."""
+    """Run a standalone DNS server for Service and pod names against an API server."""
     settings = Settings(
         domain=cluster_domain.strip(".").lower(),
         upstreams=upstreams(servers or None),

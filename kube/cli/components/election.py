@@ -1,4 +1,4 @@
-"""Starts the scheduler or the controller manager in a process of its own, after an election if there is one."""
+"""Starts a standalone scheduler or controller manager, with optional leader election."""
 
 from collections.abc import Callable
 from contextlib import AsyncExitStack
@@ -23,8 +23,8 @@ def elected(
     part: str = "",
     **times: Any,
 ) -> Start:
-    """A function that starts the component, after an election if there is one. ``make`` takes the transport and the
-    table of the resources that the API serves. Raises click.UsageError.
+    """Returns a function that starts the component, after winning the leader election if that is enabled.
+    ``make`` receives the transport and the table of served resources. Raises click.UsageError.
     """
     config = election(**times)
 
@@ -56,7 +56,9 @@ def elected(
 
 
 async def served_resources(transport: HTTPTransport) -> ResourceTable:
-    """The table of the built-in resources, with the versions that are off by default if this API server has them."""
+    """Returns the table of built-in resources, including any off-by-default versions that this API server
+    serves.
+    """
     served = {}
     for version in OPTIONAL_VERSIONS:
         try:

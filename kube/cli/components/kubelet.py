@@ -1,4 +1,4 @@
-"""``kube kubelet``: one node alone, against any API server."""
+"""``kube kubelet``: runs a single node against any API server."""
 
 from contextlib import AsyncExitStack
 from pathlib import Path
@@ -41,7 +41,7 @@ def kubelet(  # noqa: PLR0917  # click passes them by name
     programs_file: Path | None,
     pod_manifest_path: str,
 ) -> None:
-    """Run one node alone against an API server."""
+    """Run a standalone node against an API server."""
     rules = image_rules(programs, programs_file)
     registries = RegistrySettings.of(plain_http, registry_mirrors)
 

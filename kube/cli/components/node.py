@@ -1,4 +1,4 @@
-"""A node in a process of its own: what ``kube kubelet`` and ``kube join`` have in common."""
+"""Runs a node in its own process. ``kube kubelet`` and ``kube join`` share this code."""
 
 import errno
 from collections.abc import Sequence
@@ -35,9 +35,9 @@ async def start_node(
     rules: Sequence[ImageRule] = (),
     registries: RegistrySettings | None = None,
 ) -> KubeletApi:
-    """Returns when the Node is registered. ``port`` is the kubelet's; None: 10250, or a free one if that is in use.
-    ``folder`` keeps the files of a node with real containers, which are ``lasting`` if they run on after the process.
-    ``rules`` name the programs of this host that pods may run.
+    """Starts the node and returns once its Node is registered. If the kubelet's ``port`` is None, 10250 is
+    used, or a free port if that is taken. ``folder`` holds the files of a node with real containers, and with
+    ``lasting`` the containers outlive this process. ``rules`` select the host programs that pods may run.
 
     The stack must be closed after the actor system. Raises CommandError.
     """
@@ -49,7 +49,7 @@ async def start_node(
     config = replace(config, port=await _listen(api, config.node_ip, port))
     programs = None
     if rules:
-        from kube.cri.programs.runner import HostPrograms  # noqa: PLC0415  # few nodes have programs
+        from kube.cri.programs.runner import HostPrograms  # noqa: PLC0415  # few nodes run host programs
 
         connection = transport.connection
         programs = HostPrograms(rules, system.clock, lambda: (connection.server, connection.ca))
@@ -58,7 +58,7 @@ async def start_node(
     if config.runtime in ("", SIMULATED):
         node: KubeletNode = shared.node(config)
     else:
-        from kube.cli.components.real_node import real_node  # noqa: PLC0415  # simulated nodes need none of it
+        from kube.cli.components.real_node import real_node  # noqa: PLC0415  # not needed for simulated nodes
 
         node = await real_node(
             system,
@@ -72,13 +72,15 @@ async def start_node(
             registries=registries,
         )
     await node.start(system)
-    if api.kubelet is None and node.server is not None:  # real nodes serve already
+    if api.kubelet is None and node.server is not None:  # a real node is already serving
         api.serve(node.server, node.config)
     return api
 
 
 async def _listen(api: KubeletApi, node_ip: str, port: int | None) -> int:
-    """With a loopback ``node_ip``, the server listens only there. Raises CommandError."""
+    """Starts the kubelet API and returns its port. With a loopback ``node_ip``, it listens only on that
+    address. Raises CommandError.
+    """
     address = ip_address(node_ip)
     host = node_ip if address.is_loopback else "::" if address.version == 6 else "0.0.0.0"
     try:

@@ -1,4 +1,4 @@
-"""``kube proxy``: kube-proxy alone, against any API server."""
+"""``kube proxy``: runs only kube-proxy, against any API server."""
 
 import math
 import socket
@@ -90,10 +90,10 @@ def proxy(  # noqa: PLR0917  # click passes them by name
     status: str,
     cleanup: bool,
 ) -> None:
-    """Run kube-proxy alone against an API server.
+    """Run a standalone kube-proxy against an API server.
 
-    It changes the network in which it runs, and needs the rights of root for that. The rules of nftables stay
-    when it stops, so that connections work until it runs again.
+    It modifies the network that it runs in, which requires root. The nftables rules remain after it stops, so
+    that connections keep working until it restarts.
     """
     name = node_name or socket.gethostname().lower()
     if cleanup:

@@ -1,4 +1,4 @@
-"""A node with real containers in a process of its own, whose pods reach those of all other machines."""
+"""A standalone node with real containers, whose pods can reach the pods on all other machines."""
 
 import asyncio
 import os
@@ -50,8 +50,9 @@ async def real_node(
     lasting: bool = False,
     registries: RegistrySettings | None = None,
 ) -> KubeletNode:
-    """``config.node_ip`` is the host's address, at which the API server reaches the kubelet. ``lasting``: the
-    containers run on, and the next process with this folder takes them over. Raises CommandError.
+    """Creates the node. ``config.node_ip`` is the host address at which the API server reaches the kubelet.
+    With ``lasting``, containers outlive this process, and the next process with the same ``folder`` adopts
+    them. Raises CommandError.
     """
     server = urlsplit(transport.connection.server)
 
@@ -101,7 +102,9 @@ async def real_node(
 
 
 def range_around(cidr: str, others: Iterable[str]) -> str:
-    """The cluster CIDR, which the API does not report: the default, or else the smallest that contains all pod CIDRs."""
+    """Guesses the cluster CIDR, which the API does not report: a default range, or else the smallest range
+    that covers all pod CIDRs.
+    """
     own = ip_network(cidr)
     for usual in (SMALL, LARGE):
         if own[0] in ip_network(usual):
@@ -113,8 +116,8 @@ def range_around(cidr: str, others: Iterable[str]) -> str:
 
 
 async def _may_run_network(client: TypedClient) -> bool:
-    """Whether the node may also do the work of kube-proxy, DNS and a network plugin. kubeadm gives nodes no rights for
-    that. Raises CommandError.
+    """Returns whether the node has the permissions to also run kube-proxy, DNS and a network plugin. kubeadm
+    does not grant them to nodes. Raises CommandError.
     """
     try:
         for kind in (Node, EndpointSlice, NetworkPolicy):
@@ -130,8 +133,8 @@ async def _may_run_network(client: TypedClient) -> bool:
 
 
 async def _pod_cidrs(client: TypedClient, name: str) -> tuple[str, ...]:
-    """The pod CIDRs that the cluster assigns to the node. A new node is registered for that, because its own address
-    is in the range. Raises CommandError.
+    """Returns the node's pod CIDRs. It registers the Node early to get them, because the node's own address
+    is in that range. Raises CommandError.
     """
     try:
         await client.create(Node(metadata=ObjectMeta(name=name)))

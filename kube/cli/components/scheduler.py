@@ -1,4 +1,4 @@
-"""``kube scheduler``: the scheduler alone, against any API server."""
+"""``kube scheduler``: runs only the scheduler, against any API server."""
 
 from pathlib import Path
 from typing import Any, Final
@@ -29,7 +29,7 @@ _TIMES: Final = ("lease_duration", "renew_deadline", "retry_period")
 @lease_options("kube-scheduler")
 @serving_options(10259)
 def scheduler(config: Path | None, kubeconfig: Path | None, log_level: str, **leader_election: Any) -> None:
-    """Run a scheduler alone against an API server."""
+    """Run a standalone scheduler against an API server."""
     options: dict[str, Any] = {}
     if config is not None:
         found = read_scheduler_config(config)

@@ -1,1 +1,1 @@
-"""``kube envtest``, and the two programs that it puts in the place of etcd and kube-apiserver."""
+"""``kube envtest``, and its drop-in replacements for the etcd and kube-apiserver binaries."""

@@ -1,4 +1,6 @@
-"""The program ``kube-apiserver`` of ``kube envtest``: turns upstream's flags into the arguments of ``Cluster``."""
+"""The ``kube-apiserver`` replacement of ``kube envtest``. It translates upstream's flags to ``Cluster``
+arguments.
+"""
 
 import gc
 import os
@@ -51,12 +53,12 @@ _LISTS: Final = (
     "-admission-plugins", "-allowed-names", "-headers", "-headers-prefix", "api-audiences", "authorization-mode",
     "emulated-version", "etcd-servers", "feature-gates", "oidc-signing-algs", "runtime-config",
 )  # fmt: skip
-"""The ends of the names of flags whose values add up. envtest repeats a flag for each value."""
+"""The name suffixes of flags whose values accumulate. envtest repeats such a flag for each value."""
 
 
 class _Command(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Rewrites pflag's syntax into click's, and checks the flags that set nothing."""
+        """Rewrites pflag syntax to click syntax, and validates the flags that have no effect here."""
         own = {each.opts[-1][2:]: each for each in self.get_params(ctx) if isinstance(each, click.Option)}
         switches = {name: other_flags.is_switch(name) for name in other_flags.FLAGS}
         switches |= {name: each.type.name == "boolean" for name, each in own.items()}
@@ -81,15 +83,16 @@ def _values(name: str, option: click.Option, values: list[str]) -> list[str]:
         return values
     if name.endswith(_LISTS):
         items = [item for each in values for item in pflag.convert(name, each, pflag.strings)]
-        if name in ("feature-gates", "emulated-version"):  # they may name the component
+        if name in ("feature-gates", "emulated-version"):  # items may have a component prefix
             items = [item.strip().removeprefix("kube:").removeprefix("kube=") for item in items]
-        # Of two values for one gate the last counts, while authorizers keep their first place.
+        # For a repeated feature gate the last value wins, whereas a repeated authorizer keeps its first
+        # position.
         values = [",".join(items if name in ("feature-gates", "runtime-config") else dict.fromkeys(items))]
     if option.type.name == "boolean":
         return [str(pflag.convert(name, values[-1], pflag.boolean))]
     if option.type.name.startswith("integer"):
         return [str(pflag.convert(name, values[-1], pflag.integer))]
-    return values[-1:] if values[-1] or option.type is DURATION else []  # Go's empty string means not set
+    return values[-1:] if values[-1] or option.type is DURATION else []  # in Go, an empty string means unset
 
 
 def _options(function: Any) -> Any:
@@ -110,19 +113,19 @@ def _options(function: Any) -> Any:
 def apiserver(**flags: Any) -> None:
     """The API server of kube-actors with the flags of kube-apiserver, for envtest.
 
-    Upstream's other flags are reported as having no effect, or refused.
+    Other upstream flags are either ignored with a warning or rejected.
     """
     for each in listed(flags["emulated_version"]):
         flags["kubernetes_version"] = pflag.convert("emulated-version", each, minor_version)
     if flags["version"]:
         click.echo(f"Kubernetes v{flags['kubernetes_version'] or KUBERNETES_VERSIONS[-1]}.0")
         return
-    gc.disable()  # the start makes hardly any garbage; the running cluster enables it again
+    gc.disable()  # startup creates little garbage, and the running cluster re-enables GC
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    # envtest asks for the help before each start, so the help comes without the cluster.
-    from kube.base import logging  # noqa: PLC0415  # see above
-    from kube.cli.envtest import process, settings  # noqa: PLC0415  # as above
-    from kube.cli.runner import run  # noqa: PLC0415  # as above
+    # envtest runs --help before each start, so import the cluster late to keep that fast.
+    from kube.base import logging  # noqa: PLC0415  # keeps --help fast
+    from kube.cli.envtest import process, settings  # noqa: PLC0415  # keeps --help fast
+    from kube.cli.runner import run  # noqa: PLC0415  # keeps --help fast
 
     logging.configure(level="DEBUG" if flags["v"] >= 4 else "INFO" if flags["v"] >= 1 else "WARNING")
     run(process.serve_with_etcd(settings.of_flags(flags), flags["etcd_servers"], flags["etcd_prefix"]))

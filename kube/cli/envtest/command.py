@@ -1,4 +1,4 @@
-"""``kube envtest``: a folder of programs for envtest, and for the tools that look for them elsewhere."""
+"""``kube envtest``: writes a directory of binaries for envtest and for similar tools with other layouts."""
 
 import platform
 import re
@@ -20,7 +20,7 @@ _LAYOUTS: Final = {
     "download-binary-assets": "{}",
     "kube-api-test": "k8s/{}",
 }
-"""Where each tool looks below its folder. ``{}`` is a name such as 1.37.0-linux-amd64."""
+"""The subdirectory in which each tool looks for the binaries. ``{}`` is a name such as 1.37.0-linux-amd64."""
 _GO_ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
 _NO_KUBECTL: Final = ("sh", "-c", "echo 'install kubectl, and run kube envtest again' >&2; exit 1")
 
@@ -61,7 +61,7 @@ _NO_KUBECTL: Final = ("sh", "-c", "echo 'install kubectl, and run kube envtest a
 def envtest(
     controllers: tuple[str, ...], nodes: int, version: str | None, root: Path | None, layout: str
 ) -> None:
-    """Print a folder with etcd and kube-apiserver for the tests of operators.
+    """Print a directory with etcd and kube-apiserver binaries for operator tests.
 
     Use it as: export KUBEBUILDER_ASSETS=$(kube envtest)
     """
@@ -90,7 +90,7 @@ def envtest(
 
 
 def _release(version: str) -> str:
-    """The version with a patch number, as folders are named."""
+    """Returns the version with a patch number, as used in directory names."""
     try:
         minor = minor_version(version)
     except ValueError as error:
@@ -100,7 +100,7 @@ def _release(version: str) -> str:
 
 
 def _kubectl(folder: Path | None, layout: str) -> tuple[str, ...]:
-    """The command of the script ``kubectl``, or () if none is to be written."""
+    """Returns the command for the ``kubectl`` wrapper script, or () if no script should be written."""
     found = shutil.which("kubectl")
     if folder is not None:
         own = folder / "kubectl"
@@ -114,4 +114,4 @@ def _kubectl(folder: Path | None, layout: str) -> tuple[str, ...]:
         raise CommandError("kube-api-test runs kubectl at each start: put kubectl on the PATH")
     return (
         _NO_KUBECTL if layout == "download-binary-assets" else ()
-    )  # if one is missing, envtest downloads all three
+    )  # if any binary is missing, envtest downloads all three

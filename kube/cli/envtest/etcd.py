@@ -1,6 +1,7 @@
-"""The program ``etcd`` of ``kube envtest``. It answers ``/health``, and relays other clients to ``shared_store``.
+"""The ``etcd`` replacement of ``kube envtest``. It serves ``/health`` and proxies all other connections to
+``shared_store``.
 
-Every start of a suite runs it twice, and few suites use it. So it imports little, not even click.
+A test suite runs it twice on each start but rarely uses it, so it keeps imports minimal and avoids click.
 """
 
 import os
@@ -27,7 +28,7 @@ _IMPLIED: Final = (
     *("advertise-client-urls", "initial-advertise-peer-urls", "initial-cluster", "listen-peer-urls"),
     *("unsafe-no-fsync", "wal-dir"),
 )
-"""Launchers pass these flags, which mean nothing to one member that never syncs."""
+"""Flags that launchers pass and that are irrelevant to a single member that never syncs to disk."""
 _HEALTH: Final = b"GET /health"
 _HEALTHY: Final = (
     b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 29\r\nConnection: close\r\n\r\n"
@@ -39,14 +40,15 @@ class _Etcd:
     def __init__(self, folder: Path) -> None:
         self._folder = folder
         self._turn = threading.Lock()
-        """Held while the store changes hands."""
+        """Held while the store is handed over between processes."""
         self._release: Callable[[], None] | None = None
-        """Set while this process holds the store."""
+        """The function that releases the store, or None if this process does not own the store."""
 
     def handle(self, client: socket.socket) -> None:
         with client, suppress(OSError):
             head = b""
-            while b"\r\n\r\n" not in head and len(head) < 65536:  # the preface of HTTP/2 has it too
+            # The HTTP/2 preface also contains a blank line.
+            while b"\r\n\r\n" not in head and len(head) < 65536:
                 if not (data := client.recv(65536)):
                     return
                 head += data
@@ -69,7 +71,7 @@ class _Etcd:
                 self._release = None
             client.settimeout(60)
             client.sendall(GRANTED + os.fsencode(self._folder).hex().encode() + b"\r\n")
-            client.recv(1)  # the API server closes the connection when it has the store
+            client.recv(1)  # the API server closes the connection once it owns the store
 
     def _connect(self) -> socket.socket:
         with self._turn:
@@ -79,11 +81,11 @@ class _Etcd:
             return _dial(self._folder)
 
     def _hold(self) -> None:
-        import asyncio  # noqa: PLC0415  # see the module's docstring
+        import asyncio  # noqa: PLC0415  # keeps startup fast
 
-        from kube.base import logging  # noqa: PLC0415  # as above
-        from kube.cli.envtest.shared_store import SharedStore  # noqa: PLC0415  # as above
-        from kube.cli.errors import CommandError  # noqa: PLC0415  # as above
+        from kube.base import logging  # noqa: PLC0415  # keeps startup fast
+        from kube.cli.envtest.shared_store import SharedStore  # noqa: PLC0415  # keeps startup fast
+        from kube.cli.errors import CommandError  # noqa: PLC0415  # keeps startup fast
 
         logging.configure(level="WARNING")
         try:
@@ -112,11 +114,13 @@ def _relay(source: socket.socket, target: socket.socket) -> None:
         while data := source.recv(65536):
             target.sendall(data)
     with suppress(OSError):
-        target.shutdown(socket.SHUT_RDWR)  # which ends the other direction too
+        target.shutdown(socket.SHUT_RDWR)  # this also stops the relay in the other direction
 
 
 def read_flags(args: list[str]) -> dict[str, str]:
-    """Go's package flag takes one dash or two, and the value after ``=`` or as the next argument."""
+    """Parses flags like Go's flag package: one or two dashes, with the value after ``=`` or in the next
+    argument.
+    """
     flags, name = dict[str, str](), ""
     for arg in args:
         if arg.startswith("-"):

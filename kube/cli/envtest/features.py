@@ -1,4 +1,6 @@
-"""kube-apiserver's flags that switch features on and off. What can't be honoured raises UsageError with its name."""
+"""Handles the kube-apiserver flags that enable or disable features. An unsupported value raises a UsageError
+that names it.
+"""
 
 from collections.abc import Sequence
 from typing import Any, Final
@@ -19,13 +21,13 @@ _MISSING_PLUGINS: Final = (
     *("NamespaceAutoProvision", "NamespaceExists", "PodGroupProtection", "PodNodeSelector"),
     "PodTolerationRestriction",
 )  # fmt: skip
-"""Upstream's other plugins. They can be disabled, which changes nothing."""
+"""Upstream admission plugins that are not implemented here. Disabling them is accepted and has no effect."""
 
 
 def settings(
     runtime_config: str, feature_gates: str, enable: str, disable: str, version: str | None = None
 ) -> dict[str, Any]:
-    """The arguments of ``Cluster`` for these flags and ``--enable-`` and ``--disable-admission-plugins``."""
+    """Returns the ``Cluster`` arguments for the runtime config, feature gate and admission plugin flags."""
     versions = optional_versions(runtime_config, "--runtime-config", version)
     enabled, disabled = _plugins(listed(enable), listed(disable))
     gates = chosen_gates(feature_gates, "--feature-gates")
@@ -43,7 +45,9 @@ def settings(
 
 
 def _plugins(enable: Sequence[str], disable: Sequence[str]) -> tuple[set[str], set[str]]:
-    """NodeRestriction is on in other clusters of this package, as with kubeadm, but off in a plain kube-apiserver."""
+    """Returns the enabled and disabled plugins. NodeRestriction defaults to off, as in a plain kube-apiserver
+    (but not in kubeadm or our other clusters).
+    """
     disable = [name for name in disable if name not in _MISSING_PLUGINS]
     try:
         names.check(enable, disable)
@@ -53,14 +57,16 @@ def _plugins(enable: Sequence[str], disable: Sequence[str]) -> tuple[set[str], s
 
 
 def optional_versions(text: str, flag: str, version: str | None = None) -> dict[str, bool]:
-    """The versions and resources that ``--runtime-config`` switches. Messages call it ``flag``."""
+    """Parses ``--runtime-config`` into enabled and disabled versions and resources. ``flag`` is the flag's
+    name in messages.
+    """
     chosen = dict[str, bool]()
     for given, is_on in switches(flag, text):
         name = f"api/{given}" if given.partition("/")[0] == "v1" else given
         is_served = serving(features_of(version), {})
         if name in switchable_names() and is_served(name):
             chosen[name] = is_on
-        elif is_on:  # a test that does use it fails with the version's name
+        elif is_on:  # only warn, since a test that needs the version fails with a clear error
             warn([f"{flag}: {name} does not exist here, so requests for it get 404"])
         if name in ("api/all", "api/beta") and is_on:
             added = [each for each in OPTIONAL_VERSIONS if is_served(each)]

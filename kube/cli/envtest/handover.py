@@ -1,10 +1,10 @@
-"""What ``kube-apiserver`` and ``etcd`` agree on to pass the store between them."""
+"""The protocol that ``kube-apiserver`` and ``etcd`` use to hand over the store."""
 
 from typing import Final
 
 REQUEST: Final = b"POST /kube-actors/store HTTP/1.0\r\n\r\n"
-"""Asks etcd to release the store. It is HTTP, so that a real etcd answers 404."""
+"""The request that makes etcd release the store. It is valid HTTP, so that a real etcd responds with 404."""
 GRANTED: Final = b"HTTP/1.0 200 kube-actors "
-"""The response is one line: this, and the path of the data directory in hexadecimal."""
+"""The prefix of the one-line response. The hex-encoded path of the data directory follows it."""
 SOCKET: Final = "clients.sock"
-"""In the data directory. The process that holds the store serves etcd's API there."""
+"""The Unix socket in the data directory on which the store's current owner serves the etcd API."""

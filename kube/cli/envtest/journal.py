@@ -1,7 +1,8 @@
-"""The file in etcd's data directory that carries a store in memory from one process to the next.
+"""A journal file in etcd's data directory that passes an in-memory store from one process to the next.
 
-It has a copy of all keys, and then the changes. A change is written before its writer gets a response, so it survives SIGKILL.
-Nothing is synced to the disk. A data directory would be safer, but makes the start and every write slower.
+It holds a snapshot of all keys, followed by changes. Each change is written before it is acknowledged, so it
+survives SIGKILL, but nothing is fsynced. A durable store would be safer, but would slow down startup and
+every write.
 """
 
 import fcntl
@@ -22,14 +23,16 @@ from kube.store.lease import LeaseSnapshot
 from kube.store.local import LocalStore
 
 SLACK_BYTES: Final = 64 << 20
-"""The file is rewritten when it is this much larger than twice its copy of all keys."""
+"""The file is rewritten when it exceeds twice the snapshot size by this many bytes."""
 LOCK_SECONDS: Final = 5.0
-"""How long the previous owner may take to stop."""
+"""How long to wait for the previous owner to release the lock."""
 _LENGTH_BYTES: Final = 8
 
 
 class State(msgspec.Struct, array_like=True):
-    """All keys, or some changes, in which a deleted key has version 0. ``time`` is that of a clock that may have jumped."""
+    """A journal record: a full snapshot, or changes in which a deleted key has version 0. ``time`` includes
+    any clock jumps.
+    """
 
     time: float
     revision: int
@@ -51,7 +54,7 @@ class Journal:
             raise
 
     async def follow(self, store: LocalStore, clock: Clock) -> None:
-        """Record the store's contents from now on."""
+        """Starts recording the store's contents and all later changes."""
         machine = (await store.front.reader()).machine
         earliest = 0.0 if self.state is None else self.state.time
 
@@ -72,7 +75,7 @@ class Journal:
                 get_logger(__name__).error("the store will not survive a restart", error=str(error))
                 watch.cancel()
                 if self._file >= 0:
-                    os.ftruncate(self._file, 0)  # so that the next start does not continue with old data
+                    os.ftruncate(self._file, 0)  # keep the next start from loading stale data
 
         watch = await store.watch(b"\0", b"\0", sink=record, patient=True)
         record(WatchBatch((), 0))
@@ -94,7 +97,7 @@ class Journal:
             data = data[os.write(self._file, data) :]
 
     def close(self) -> None:
-        """The store must have stopped."""
+        """Closes the journal. The store must already be stopped."""
         if self._file >= 0:
             os.close(self._file)
         os.close(self._lock)

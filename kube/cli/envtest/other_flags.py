@@ -1,6 +1,8 @@
-"""The flags of kube-apiserver 1.33 to 1.37 that set nothing here: each is reported as harmless, or refused.
+"""The kube-apiserver 1.33 to 1.37 flags that have no effect here. Each is either ignored with a warning or
+rejected.
 
-A flag is written with the value that describes this server, which is accepted without a word, and which implies its type.
+Each flag is listed with the value that matches this server's behavior. That value is accepted silently and
+determines the flag's type.
 """
 
 import re
@@ -63,14 +65,14 @@ _FIXED: Final = """
     service-account-signing-endpoint= storage-backend=etcd3 strict-transport-security-directives= tls-cipher-suites=
     tls-curve-preferences= tls-min-version=VersionTLS12 tls-sni-cert-key=
 """
-"""Another value would change what clients see, so it is refused."""
+"""Flags for which any other value is rejected, because it would change what clients see."""
 
 FLAGS: Final = {
     name: (value, why)
     for why, flags in (*_HARMLESS.items(), ("", _FIXED))
     for name, _, value in (each.partition("=") for each in flags.split())
 }
-"""Each flag's value here, and why another one is harmless; "" if it is not."""
+"""Maps each flag to its fixed value and the reason why other values are harmless ("" if they are not)."""
 
 
 def is_switch(name: str) -> bool:
@@ -78,7 +80,7 @@ def is_switch(name: str) -> bool:
 
 
 def check(name: str, text: str) -> None:
-    """Warn or raise UsageError, unless the value is the one that this server has."""
+    """Warns or raises UsageError unless the value matches this server's behavior."""
     value, why = FLAGS[name]
     kind = _type_of(value)
     if pflag.convert(name, text, kind) == kind(value):
@@ -94,7 +96,7 @@ def check(name: str, text: str) -> None:
 
 def _type_of(value: str) -> Callable[[str], Any]:
     if re.fullmatch(r"\d+[sm]", value):
-        from kube.apimachinery.time import duration_seconds  # noqa: PLC0415  # the help comes without it
+        from kube.apimachinery.time import duration_seconds  # noqa: PLC0415  # keeps --help fast
 
         return cast("Callable[[str], Any]", duration_seconds)
     types: dict[str, Callable[[str], Any]] = {

@@ -1,4 +1,4 @@
-"""Reads a command line as Go's pflag does for kube-apiserver. Mistakes raise UsageError."""
+"""Parses a command line like Go's pflag does for kube-apiserver. Invalid input raises UsageError."""
 
 import csv
 import re
@@ -18,12 +18,12 @@ def boolean(text: str) -> bool:
 
 
 def integer(text: str) -> int:
-    """Go reads a leading 0 as octal."""
+    """Parses an integer like Go, where a leading 0 means octal."""
     return int(text, 8 if re.fullmatch(r"[-+]?0[\d_]+", text) else 0)
 
 
 def strings(text: str) -> list[str]:
-    """One line of CSV."""
+    """Parses a string list, which is one line of CSV."""
     try:
         return next(csv.reader([text], strict=True))
     except csv.Error as error:
@@ -31,7 +31,9 @@ def strings(text: str) -> list[str]:
 
 
 def split(args: Sequence[str], is_switch: Mapping[str, bool]) -> Iterator[tuple[str, str]]:
-    """Yield each flag's name and value. ``is_switch`` has all flags: a switch does not take the next argument."""
+    """Yields each flag's name and value. ``is_switch`` maps every known flag to whether it is boolean and so
+    takes no separate value.
+    """
     rest = iter(args)
     for arg in rest:
         if arg in ("--", "-") or not arg.startswith("-"):

@@ -1,4 +1,4 @@
-"""What the programs ``kube-apiserver`` and ``kind`` run in their process: a cluster until SIGTERM."""
+"""Runs a cluster until SIGTERM, for the ``kube-apiserver`` and ``kind`` replacements."""
 
 import asyncio
 import gc
@@ -22,12 +22,14 @@ if TYPE_CHECKING:
 
 
 class _ClusterWithEtcd(Cluster):
-    """Continues with the data that the program ``etcd`` has kept, and shares its store with etcd's clients."""
+    """A cluster that restores the data kept by the ``etcd`` replacement, and shares its store with etcd
+    clients.
+    """
 
     def __init__(self, shared: SharedStore, **settings: Any) -> None:
         if (state := shared.journal.state) is not None:
-            from kube.actors.snapshots.contents import Contents  # noqa: PLC0415  # a first start restores nothing
-            from kube.actors.snapshots.snapshot import Snapshot  # noqa: PLC0415  # as above
+            from kube.actors.snapshots.contents import Contents  # noqa: PLC0415  # only needed to restore data
+            from kube.actors.snapshots.snapshot import Snapshot  # noqa: PLC0415  # only needed to restore data
 
             contents = Contents(
                 revision=state.revision, keys=state.keys, leases=state.leases, time=state.time
@@ -45,7 +47,9 @@ class _ClusterWithEtcd(Cluster):
 
 
 async def serve_with_etcd(settings: dict[str, Any], servers: str, prefix: str) -> None:
-    """``servers`` and ``prefix`` are the flags ``--etcd-servers`` and ``--etcd-prefix``. Raises CommandError."""
+    """Runs the cluster with the store of ``--etcd-servers`` (``servers``) and ``--etcd-prefix`` (``prefix``).
+    Raises CommandError.
+    """
     shared = take_over(servers, prefix)
     await serve(settings, make=Cluster if shared is None else partial(_ClusterWithEtcd, shared))
 
@@ -55,7 +59,9 @@ async def serve(
     when_ready: Callable[[Cluster], AbstractContextManager[object]] = nullcontext,
     make: Callable[..., Cluster] = Cluster,
 ) -> None:
-    """``settings`` are the arguments of ``Cluster``, which runs in the context of ``when_ready``. Raises CommandError."""
+    """Runs ``Cluster(**settings)`` until it is signalled, and enters ``when_ready`` once it has started.
+    Raises CommandError.
+    """
     stopped = asyncio.Event()
     at_signals(stopped.set)
     try:

@@ -1,4 +1,4 @@
-"""The arguments of ``Cluster`` for the parsed flags of ``kube-apiserver``."""
+"""Converts the parsed ``kube-apiserver`` flags to ``Cluster`` arguments."""
 
 import re
 from pathlib import Path
@@ -23,13 +23,14 @@ from kube.cli.flags.text import listed
 Flags = dict[str, Any]
 
 _NODE_CONTROLLERS: Final = ("nodeipam", "nodelifecycle")
-"""Without them a node does not become Ready, and keeps its first taint."""
+"""Without these controllers, a node never becomes Ready and keeps its initial taint."""
 
 
 def of_flags(flags: Flags) -> dict[str, Any]:
     """Raises UsageError, CommandError."""
     nodes = flags["nodes"]
-    if nodes and "Node" not in listed(flags["authorization_mode"]):  # RBAC gives kubelets no rights
+    # RBAC alone grants kubelets no permissions.
+    if nodes and "Node" not in listed(flags["authorization_mode"]):
         flags = flags | {"authorization_mode": f"Node,{flags['authorization_mode']}"}
     settings = features.settings(
         flags["runtime_config"],
@@ -88,7 +89,7 @@ def _request_header(flags: Flags) -> RequestHeader | None:
         return None
     try:
         authorities = pem.certificates(path.read_bytes())
-        server_context(None, authorities)  # to name the flag if they are damaged
+        server_context(None, authorities)  # validate now, so that the error names the flag
     except (OSError, pem.PEMError) as error:
         raise CommandError(f"--requestheader-client-ca-file {path}: {error}") from None
     return RequestHeader(client_ca=authorities, **lists)
@@ -103,7 +104,9 @@ def _given_pair(flags: Flags, *names: str) -> tuple[bytes, bytes] | None:
 
 
 def _pair_in(folder: Path | None, host: str) -> tuple[bytes, bytes]:
-    """The certificate and the key in ``--cert-dir``. As upstream, it makes them if both are missing."""
+    """Loads the certificate and key from ``--cert-dir``. Like upstream, it generates them if both are
+    missing.
+    """
     if folder is None:
         raise click.UsageError("give --cert-dir, or --tls-cert-file and --tls-private-key-file")
     certificate, key = folder / "apiserver.crt", folder / "apiserver.key"
@@ -122,7 +125,7 @@ def _pair_in(folder: Path | None, host: str) -> tuple[bytes, bytes]:
 def _read_pair(flag: str, certificate: Path, key: Path) -> tuple[bytes, bytes]:
     try:
         pair = KeyPair(certificate.read_bytes(), key.read_bytes())
-        server_context(pair, b"")  # to name the flag if they are damaged
+        server_context(pair, b"")  # validate now, so that the error names the flag
     except (OSError, pem.PEMError) as error:
         raise CommandError(f"{flag}: {error}") from None
     return pair.certificate, pair.key

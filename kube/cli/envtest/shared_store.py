@@ -1,7 +1,8 @@
-"""The store that ``kube-apiserver`` and ``etcd`` take turns to hold.
+"""The store that the ``kube-apiserver`` and ``etcd`` replacements hand back and forth.
 
-The API server holds it while it runs, so its requests pass no socket. Otherwise ``etcd`` holds it, but only once a client
-asks for it. The holder writes the journal, and serves etcd's API at a Unix socket to which ``etcd`` relays its clients.
+The API server owns the store while it runs, so its requests need no socket. Otherwise ``etcd`` owns it, but
+only once a client connects. The owner writes the journal and serves the etcd API on a Unix socket, to which
+``etcd`` proxies its clients.
 """
 
 import asyncio
@@ -35,14 +36,16 @@ CONNECT_SECONDS: Final = 5.0
 
 class SharedStore:
     def __init__(self, folder: Path, prefix: str = PREFIX) -> None:
-        """Another ``prefix`` has a journal of its own, and no clients. Raises CommandError."""
+        """A non-default ``prefix`` gets its own journal and is not served to etcd clients. Raises
+        CommandError.
+        """
         self._listener: socket.socket | None = None
         self._parts = AsyncExitStack()
         suffix = "" if prefix == PREFIX else f"-{sha256(prefix.encode()).hexdigest()[:12]}"
         try:
             self.journal = Journal(folder / f"journal{suffix}")
             if not suffix:
-                with chdir(folder):  # the path of a socket can have only about 100 bytes
+                with chdir(folder):  # a socket path is limited to about 100 bytes
                     Path(SOCKET).unlink(missing_ok=True)
                     self._listener = socket.socket(socket.AF_UNIX)
                     self._listener.bind(SOCKET)
@@ -52,7 +55,7 @@ class SharedStore:
             raise CommandError(f"cannot use etcd's data directory {folder}: {error}") from None
 
     async def share(self, store: LocalStore, clock: Clock) -> None:
-        """Write the journal, and serve clients until ``close_front``."""
+        """Starts journaling the store, and serves etcd clients until ``close_front`` is called."""
         await self.journal.follow(store, clock)
         if self._listener is not None:
             self._parts.callback(self._listener.close)
@@ -63,20 +66,20 @@ class SharedStore:
         await self._parts.aclose()
 
     def close(self) -> None:
-        """After the store has stopped."""
+        """Closes the socket and the journal. Call this after the store has stopped."""
         if self._listener is not None:
             self._listener.close()
         self.journal.close()
 
     async def hold(self, released: threading.Event) -> None:
-        """Run the store without an API server until ``released`` is set, and close it."""
+        """Runs the store without an API server until ``released`` is set, and then closes it."""
         clock, chance = SystemClock(), Chance.system()
         async with AsyncExitStack() as parts:
             parts.callback(self.close)
             store = LocalStore(StoreConfig(replicas=1), clock, chance.fork("store"))
             parts.push_async_callback(store.aclose)
             if (state := self.journal.state) is not None:
-                from kube.actors.snapshots.store import load  # noqa: PLC0415  # a first start restores nothing
+                from kube.actors.snapshots.store import load  # noqa: PLC0415  # only needed to restore data
 
                 load(store.front, state.revision, state.keys, state.leases)
             system = ActorSystem(clock=clock, chance=chance)
@@ -88,7 +91,9 @@ class SharedStore:
 
 
 async def _serve_on_demand(listener: socket.socket, store: LocalStore) -> None:
-    """Few suites talk to etcd, so the gRPC server is imported when the first client connects."""
+    """Serves the etcd API. Few test suites use it, so the gRPC server is not imported until the first client
+    connects.
+    """
     loop, called = asyncio.get_running_loop(), asyncio.Event()
     loop.add_reader(listener.fileno(), called.set)
     try:
@@ -102,7 +107,7 @@ async def _serve_on_demand(listener: socket.socket, store: LocalStore) -> None:
         listener.setblocking(False)
         while True:
             (await loop.sock_accept(listener))[0].close()
-    from kube.etcd.server.server import EtcdServer  # noqa: PLC0415  # see above
+    from kube.etcd.server.server import EtcdServer  # noqa: PLC0415  # rarely needed
 
     async with EtcdServer(store, SystemClock()) as server:
         server.serve(listener)
@@ -110,7 +115,9 @@ async def _serve_on_demand(listener: socket.socket, store: LocalStore) -> None:
 
 
 def take_over(servers: str, prefix: str) -> SharedStore | None:
-    """Take the store from the etcd of ``--etcd-servers``. Returns None if that is not ours. Raises CommandError."""
+    """Takes over the store from the etcd at ``--etcd-servers``. Returns None if that is not our ``etcd``
+    replacement. Raises CommandError.
+    """
     prefix = "/" + prefix.strip("/")
     with _handed_over(servers) as folder:
         if folder is not None:
@@ -130,7 +137,9 @@ def take_over(servers: str, prefix: str) -> SharedStore | None:
 
 @contextmanager
 def _handed_over(servers: str) -> Iterator[Path | None]:
-    """Yields etcd's data directory. Within the block, etcd does not take the store back."""
+    """Asks etcd to release the store and yields its data directory. etcd does not reclaim the store until the
+    block exits.
+    """
     connection = _connect(servers.partition(",")[0])
     if connection is None:
         yield None

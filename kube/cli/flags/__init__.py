@@ -1,1 +1,1 @@
-"""Flags by subject: those that several commands share, and those whose values need a parser of their own."""
+"""Flags that several commands share or that need their own parser, grouped by topic."""

@@ -1,4 +1,4 @@
-"""Turns the flags of ``access_options`` into the arguments of ``Cluster``."""
+"""Converts the flags in ``access_options`` to ``Cluster`` arguments."""
 
 from collections.abc import Mapping
 from functools import partial
@@ -40,7 +40,9 @@ Flags = Mapping[str, Any]
 
 
 def settings(flags: Flags, given: frozenset[str]) -> dict[str, Any]:
-    """``given`` are the flags on the command line. Raises click.UsageError, CommandError."""
+    """Returns the ``Cluster`` arguments. ``given`` names the flags that were set explicitly. Raises
+    click.UsageError or CommandError.
+    """
     found: dict[str, Any] = {
         "authentication": _authentication(flags, given),
         "authorization": _authorization(flags, given),
@@ -111,7 +113,7 @@ def _max_token_seconds(seconds: float) -> int:
 
 
 def _tokens(path: Path) -> dict[str, UserInfo]:
-    """The users of a token file, by token. Raises CommandError."""
+    """Reads a token file and returns the users by token. Raises CommandError."""
     try:
         users, warnings = token_file.read(path.read_bytes(), str(path))
     except ConfigurationError as error:
@@ -135,7 +137,7 @@ def _configuration(flags: Flags, given: frozenset[str], issuer: str) -> Authenti
     else:
         if path is not None and by_flags:
             raise click.UsageError("authentication-config file and oidc-* flags are mutually exclusive")
-        from kube.apiserver.authentication import configuration_file  # noqa: PLC0415  # with it comes CEL
+        from kube.apiserver.authentication import configuration_file  # noqa: PLC0415  # imports CEL
 
         try:
             if path is not None:
@@ -155,13 +157,13 @@ def _configuration(flags: Flags, given: frozenset[str], issuer: str) -> Authenti
 
 
 def _issuers(path: Path, issuer: str, data: bytes) -> AuthenticationConfiguration:
-    from kube.apiserver.authentication import configuration_file  # noqa: PLC0415  # with it comes CEL
+    from kube.apiserver.authentication import configuration_file  # noqa: PLC0415  # imports CEL
 
     return configuration_file.read(data, issuer, str(path))
 
 
 def _provider(flags: Flags) -> JWTAuthenticator:
-    """The provider of the flags ``--oidc-*``."""
+    """Builds the JWT authenticator from the ``--oidc-*`` flags."""
     url, client = flags["oidc-issuer-url"], flags["oidc-client-id"]
     if not url or not client:
         raise click.UsageError(
@@ -241,7 +243,7 @@ def webhook_of(path: Path, version: str) -> ReviewWebhook:
 
 
 def target_of(path: Path) -> Target:
-    """The server of a kubeconfig's current context. Raises CommandError."""
+    """Returns the server of a kubeconfig's current context. Raises CommandError."""
     try:
         return files.webhook_target(path)
     except KubeconfigError as error:

@@ -1,4 +1,4 @@
-"""kube-apiserver's flags for users, their rights and the audit log, by upstream's names."""
+"""kube-apiserver's authentication, authorization and audit flags, with their upstream names."""
 
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -52,23 +52,25 @@ _FLAGS: Final[Mapping[str, dict[str, Any]]] = {
 
 
 def access_options(function: C) -> C:
-    """Adds the flags, which ``access`` takes as one mapping."""
+    """Adds the flags to a command. Pass their values to ``access`` as one mapping."""
     for name, settings in reversed(tuple(_FLAGS.items())):
         function = click.option(f"--{name}", **settings)(function)
     return function
 
 
 def is_access_option(name: str) -> bool:
-    """Whether a parameter belongs to one of the flags."""
+    """Returns whether a click parameter name belongs to one of these flags."""
     return name.replace("_", "-") in _FLAGS
 
 
 def access(given: Mapping[str, Any]) -> dict[str, Any]:
-    """The arguments of ``Cluster`` for flags that differ from their defaults. Raises UsageError, CommandError."""
+    """Returns the ``Cluster`` arguments for these flags, or {} if none was set. Raises UsageError or
+    CommandError.
+    """
     source = click.get_current_context().get_parameter_source
     changed = {name.replace("_", "-") for name in given if source(name) is not ParameterSource.DEFAULT}
     if not changed:
         return {}
-    from kube.cli.flags.access import settings  # noqa: PLC0415  # most clusters need none of it
+    from kube.cli.flags.access import settings  # noqa: PLC0415  # most clusters don't need it
 
     return settings({name.replace("_", "-"): value for name, value in given.items()}, frozenset(changed))

@@ -1,4 +1,4 @@
-"""The type of ``--data-dir``."""
+"""The click parameter type for ``--data-dir``."""
 
 from pathlib import Path
 from typing import Any, Final
@@ -7,8 +7,8 @@ import click
 
 
 class _DataDirectory(click.Path):
-    """click takes an empty string for the working directory, but it usually comes from a shell variable that is
-    not set.
+    """Rejects an empty path. click would treat it as the working directory, but it usually comes from an
+    unset shell variable.
     """
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:

@@ -1,4 +1,4 @@
-"""Help with the flags in groups, for a command that has many."""
+"""Help output that groups the flags, for commands that have many."""
 
 from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase
@@ -8,9 +8,9 @@ import click
 
 
 class GroupedCommand(click.Command):
-    """``--help`` shows all groups, and ``-h`` only the first.
+    """A command whose ``--help`` shows all flag groups and whose ``-h`` shows only the first.
 
-    ``groups`` has the patterns of each title's flags. A flag is in the first group that fits it.
+    ``groups`` maps each title to glob patterns of flags. A flag belongs to the first group that matches.
     """
 
     def __init__(self, *args: Any, groups: Mapping[str, Sequence[str]], **kwargs: Any) -> None:

@@ -1,4 +1,4 @@
-"""The option ``--kubernetes-version``."""
+"""The ``--kubernetes-version`` option."""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""Upstream's flags of leader election, for commands with components of which only one may run at a time."""
+"""Upstream's leader election flags, for components that must have only one active instance."""
 
 from collections.abc import Callable
 from typing import Any, Final, TypeVar
@@ -14,7 +14,7 @@ class _Duration(click.ParamType):  # type: ignore[type-arg]  # generic in some v
     name = "duration"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        from kube.apimachinery.time import duration_seconds  # noqa: PLC0415  # help comes without it
+        from kube.apimachinery.time import duration_seconds  # noqa: PLC0415  # keeps --help fast
 
         try:
             return duration_seconds(value)
@@ -32,7 +32,9 @@ _DURATIONS: Final = {
 
 
 def election_options(function: C) -> C:
-    """Adds ``leader_elect``, ``lease_duration``, ``renew_deadline`` and ``retry_period``, which ``election`` takes."""
+    """Adds the options ``leader_elect``, ``lease_duration``, ``renew_deadline`` and ``retry_period``, to be
+    passed to ``election``.
+    """
     for name, (default, text) in reversed(_DURATIONS.items()):
         flags = f"--leader-elect-{name}", name.replace("-", "_")
         function = click.option(*flags, default=default, show_default=True, type=DURATION, help=text)(
@@ -51,7 +53,7 @@ def election_options(function: C) -> C:
 
 
 def lease_options(name: str) -> Callable[[C], C]:
-    """Adds ``lease_name`` and ``lease_namespace``."""
+    """Adds the ``lease_name`` and ``lease_namespace`` options."""
 
     def add(function: C) -> C:
         function = click.option(
@@ -71,8 +73,10 @@ def lease_options(name: str) -> Callable[[C], C]:
 
 
 def election(leader_elect: bool, lease_duration: float, renew_deadline: float, retry_period: float) -> Any:
-    """An ElectionConfig, or False. Raises click.UsageError for durations that do not fit together."""
-    from kube.client.leaderelection.candidate import ElectionConfig  # noqa: PLC0415  # as above
+    """Returns an ElectionConfig, or False if leader election is off. Raises click.UsageError for inconsistent
+    durations.
+    """
+    from kube.client.leaderelection.candidate import ElectionConfig  # noqa: PLC0415  # keeps --help fast
 
     if not leader_elect:
         return False

@@ -1,4 +1,4 @@
-"""Flags and settings that several commands have."""
+"""Flags and settings that several commands share."""
 
 import os
 from collections.abc import Callable
@@ -14,7 +14,7 @@ RUNTIMES: Final = ("simulated", "process", "oci", "containerd", "auto")
 IMAGE_DIRECTORY: Final = Path("~/.local/share/kube-actors/images")
 IMAGE_VARIABLE: Final = "KUBE_IMAGE_DIR"
 SERVER: Final = "kube.server"
-"""The key of the context's ``meta`` for the function that starts the component's server, if it has one."""
+"""The key in click's ``ctx.meta`` for the function that starts the component's metrics server, if any."""
 output_option: Final = click.option(
     "--output",
     "-o",
@@ -26,7 +26,7 @@ output_option: Final = click.option(
 
 
 def log_level(default: str) -> Callable[[F], F]:
-    """Returns a decorator that adds the option."""
+    """Returns a decorator that adds the ``--log-level`` option."""
     return click.option(
         "--log-level",
         default=default,
@@ -57,8 +57,8 @@ def controller_names(text: str) -> tuple[str, ...]:
     """Raises BadParameter."""
     chosen = tuple(name.strip() for name in text.split(","))
     if chosen != ("*",):
-        from kube.controllers.initializers import INITIALIZERS  # noqa: PLC0415  # most commands start all
-        from kube.controllers.names import enabled  # noqa: PLC0415  # as above
+        from kube.controllers.initializers import INITIALIZERS  # noqa: PLC0415  # not needed for the default
+        from kube.controllers.names import enabled  # noqa: PLC0415  # not needed for the default
 
         try:
             enabled((*INITIALIZERS, "root-ca-certificate-publisher"), chosen)
@@ -77,12 +77,14 @@ controllers_option: Final = click.option(
 
 
 def image_directory() -> Path:
-    """The image directory of the real nodes that a command starts."""
+    """Returns the image directory for the real nodes that a command starts."""
     return Path(os.environ.get(IMAGE_VARIABLE) or IMAGE_DIRECTORY).expanduser()
 
 
 def registry_options(function: F) -> F:
-    """Adds ``plain_http`` and ``registry_mirrors``, with the values of the same arguments of ``Cluster``."""
+    """Adds the ``plain_http`` and ``registry_mirrors`` options, whose values match the ``Cluster`` arguments
+    of the same names.
+    """
     function = click.option(
         "--registry-mirror",
         "registry_mirrors",
@@ -119,7 +121,7 @@ def _mirrors(texts: tuple[str, ...]) -> dict[str, list[str]]:
 def _check_registries(plain_http: tuple[str, ...], mirrors: dict[str, list[str]]) -> None:
     """Raises BadParameter."""
     if plain_http or mirrors:
-        from kube.cri.registries import RegistrySettings  # noqa: PLC0415  # most commands have neither
+        from kube.cri.registries import RegistrySettings  # noqa: PLC0415  # these flags are rarely used
 
         try:
             RegistrySettings.of(plain_http, mirrors)
@@ -128,6 +130,6 @@ def _check_registries(plain_http: tuple[str, ...], mirrors: dict[str, list[str]]
 
 
 def is_given(name: str) -> bool:
-    """Whether the user has given the flag."""
+    """Returns whether the user set the flag explicitly."""
     source = click.get_current_context().get_parameter_source(name)
     return source not in (None, ParameterSource.DEFAULT)

@@ -1,4 +1,4 @@
-"""The flags ``--program``, ``--programs`` and ``--host-image``: programs of this host that run for pods."""
+"""The ``--program``, ``--programs`` and ``--host-image`` flags, which run host programs for pods."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -21,7 +21,7 @@ host_image_option: Final = click.option(
 
 
 def program_options(function: C) -> C:
-    """Adds ``programs`` and ``programs_file``, which are the arguments of `image_rules`."""
+    """Adds the ``programs`` and ``programs_file`` options, to be passed to ``image_rules``."""
     function = click.option(
         "--programs",
         "programs_file",
@@ -40,7 +40,7 @@ def program_options(function: C) -> C:
 
 
 def image_rules(texts: tuple[str, ...], file: Path | None) -> tuple[Any, ...]:
-    """ImageRules, those of the command line first. Raises CommandError."""
+    """Returns the ImageRules from the command line, followed by those from the file. Raises CommandError."""
     from kube.cri.programs.rules import parse_rules, parse_short_rule  # noqa: PLC0415  # only these flags need it
 
     try:

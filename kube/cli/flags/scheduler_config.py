@@ -1,5 +1,5 @@
-"""The configuration of a scheduler: the file of ``kube scheduler --config`` and ``kube up --scheduler-config``, and what
-a running cluster says about it.
+"""Loads the scheduler configuration file for ``kube scheduler --config`` and ``kube up
+--scheduler-config``.
 """
 
 from pathlib import Path
@@ -12,9 +12,9 @@ if TYPE_CHECKING:
 
 
 def read_scheduler_config(file: Path, *, warns: bool = True) -> "SchedulerConfiguration":
-    """Raises CommandError, which names the mistakes."""
-    from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # few schedulers have a file
-    from kube.scheduler.config.load import load  # noqa: PLC0415  # as above
+    """Reads the configuration. Raises CommandError with the validation errors."""
+    from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # a config file is rarely used
+    from kube.scheduler.config.load import load  # noqa: PLC0415  # a config file is rarely used
 
     try:
         found = load(file.read_bytes(), name=str(file))

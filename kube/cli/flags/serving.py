@@ -1,4 +1,4 @@
-"""The flags for the metrics and health server of a component that runs alone."""
+"""The flags for the metrics and health server of a standalone component."""
 
 import errno
 from collections.abc import Callable
@@ -23,7 +23,7 @@ from kube.client.typed import TypedClient
 
 
 def serving_options(usual_port: int) -> Callable[[Callable[..., None]], Callable[..., None]]:
-    """Adds the flags. ``run_component`` starts the server."""
+    """Returns a decorator that adds the serving flags. ``run_component`` starts the server."""
     file = click.Path(path_type=Path, dir_okay=False, exists=True)
     options = (
         click.option(
@@ -92,7 +92,9 @@ async def _serve(
     port: int | None,
     usual_port: int,
 ) -> None:
-    """Without a chosen port, the component runs without metrics if the usual one is in use. Raises CommandError."""
+    """Starts the server. If no port was given and the default port is in use, the component runs without it.
+    Raises CommandError.
+    """
     api = ComponentApi(TypedClient(transport), system.metrics, system.clock, connection.ca, pair)
     try:
         await api.listen(host, usual_port if port is None else port)

@@ -10,7 +10,9 @@ from kube.cli.flags.text import listed
 
 
 def chosen_gates(text: str, flag: str) -> dict[str, bool]:
-    """The gates of ``--feature-gates``, unchecked. It warns of those that no client can see."""
+    """Parses ``--feature-gates`` without validating the names. Warns about gates that have no client-visible
+    effect.
+    """
     gates = dict(switches(flag, text))
     warn(
         f"{flag}: {name} has no effect: it changes no answer of an API server"

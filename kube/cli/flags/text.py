@@ -1,4 +1,4 @@
-"""The types of flags that take text or an address of this machine."""
+"""click parameter types for strings and host names."""
 
 from typing import Any, Final
 
@@ -6,7 +6,9 @@ import click
 
 
 class _Text(click.types.StringParamType):
-    """Refuses text that is not UTF-8, which could not be written to messages, logs and files. (Paths are bytes.)"""
+    """Rejects strings that are not valid UTF-8, because they could not be written to messages, logs or files.
+    Paths are exempt.
+    """
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
         text: str = super().convert(value, param, ctx)
@@ -18,7 +20,7 @@ class _Text(click.types.StringParamType):
 
 
 class _Host(_Text):
-    """Converts a name to the form that DNS and certificates use (RFC 3490)."""
+    """Converts a host name to the ASCII form that DNS and certificates use (IDNA, RFC 3490)."""
 
     name = "host"
 
@@ -35,12 +37,14 @@ HOST: Final = _Host()
 
 
 def listed(text: str) -> tuple[str, ...]:
-    """The items of a list with commas."""
+    """Splits a comma-separated list, dropping empty items."""
     return tuple(filter(None, map(str.strip, text.split(","))))
 
 
 def with_checked_texts(command: click.Command) -> click.Command:
-    """The same command, with ``TEXT`` in place of click's type for text, also in its subcommands."""
+    """Replaces click's string type with ``TEXT`` in a command and its subcommands, and returns the
+    command.
+    """
     for parameter in command.params:
         if parameter.type is click.STRING:
             parameter.type = TEXT

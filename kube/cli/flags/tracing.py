@@ -1,4 +1,4 @@
-"""The flags for traces."""
+"""The tracing flags."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -34,8 +34,8 @@ def tracing(file: Path | None, endpoint: str | None) -> "TracingOptions | None":
         return None
     if file is not None and endpoint is not None:
         raise click.UsageError("--tracing-config-file names an endpoint too: give only one of the two")
-    from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # few clusters are traced
-    from kube.tracing import configuration  # noqa: PLC0415  # as above
+    from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # tracing is rarely enabled
+    from kube.tracing import configuration  # noqa: PLC0415  # tracing is rarely enabled
 
     try:
         if file is not None:

@@ -1,1 +1,1 @@
-"""``kube join``."""
+"""The ``kube join`` command."""

@@ -1,4 +1,4 @@
-"""``kube join``: this machine becomes a node of a cluster that runs elsewhere."""
+"""``kube join``: adds this machine as a node to a cluster that runs elsewhere."""
 
 import socket
 from pathlib import Path
@@ -76,8 +76,8 @@ def join(  # noqa: PLR0917  # click passes them by name
 ) -> None:
     """Make this machine a node of the cluster at HOST. Ctrl-C stops it.
 
-    The token names the cluster's certificate authority, so that the node joins no other cluster. The node gets a
-    certificate of its own and renews it. After a restart the same command continues with it.
+    The token identifies the cluster's CA, so that the node cannot join the wrong cluster. The node gets its
+    own certificate and renews it. After a restart, the same command reuses that certificate.
     """
     end_at_ctrl_c()
     logging.configure(level=log_level.upper())
@@ -100,7 +100,7 @@ def join(  # noqa: PLR0917  # click passes them by name
 
 
 def with_port(server: str) -> str:
-    """The URL with a port, by default that of kube up."""
+    """Adds the default port of ``kube up`` to a URL that has no port."""
     host = server.partition("://")[2]
     has_port = ":" in host.rpartition("]")[2]
     return server if has_port else f"{server}:{API_PORT}"

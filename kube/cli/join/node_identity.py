@@ -1,6 +1,6 @@
-"""The credentials of a node: the file ``kubelet.conf``, a kubeconfig that other programs can use as well.
+"""Stores a node's credentials in ``kubelet.conf``, a kubeconfig that other programs can also use.
 
-It is written as JSON, which is YAML too, because a node has no other use for the YAML library.
+The file is written as JSON, which is valid YAML, so that a node does not have to import the YAML library.
 """
 
 import json
@@ -19,7 +19,9 @@ _NAME: Final = "kubernetes"
 
 
 class NodeIdentity:
-    """Implements ``kube.client.http.transport.Credentials`` with a certificate that is renewed meanwhile."""
+    """Implements ``kube.client.http.transport.Credentials`` with a client certificate that is renewed in the
+    background.
+    """
 
     def __init__(self, path: Path, node: str, connection: Connection, current: Credential) -> None:
         self.connection = connection
@@ -29,7 +31,7 @@ class NodeIdentity:
 
     @classmethod
     def load(cls, path: Path, node: str) -> "NodeIdentity | None":
-        """None if the node has never joined. Raises KubeconfigError."""
+        """Loads the stored identity, or returns None if the node has never joined. Raises KubeconfigError."""
         try:
             connection = kubeconfig.load(path).connection()
         except ConfigNotFoundError:
@@ -41,7 +43,9 @@ class NodeIdentity:
         return cls(path, node, connection, current)
 
     def use(self, renewed: Credential) -> None:
-        """Use the new certificate for new connections, and after the next start. Raises KubeconfigError."""
+        """Uses a renewed certificate for new connections and saves it for the next start. Raises
+        KubeconfigError.
+        """
         self.current = renewed
         self.write()
 
@@ -65,4 +69,4 @@ class NodeIdentity:
         return self.current
 
     def forget(self, refused: Credential) -> None:
-        """There is no other credential until the next renewal."""
+        """Does nothing, because there is no other credential until the next renewal."""

@@ -1,4 +1,4 @@
-"""What ``kube join`` runs in its process: a node, until Ctrl-C."""
+"""Runs the node of ``kube join`` until Ctrl-C."""
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
@@ -48,7 +48,9 @@ _NO_SERVER: Final = (
 
 
 class Joining(NamedTuple):
-    """``server`` is the API server's URL. ``folder`` keeps the node's certificate."""
+    """The options for joining. ``server`` is the API server's URL, and ``folder`` stores the node's
+    certificate.
+    """
 
     server: str
     token: JoinToken | None
@@ -59,7 +61,7 @@ class Joining(NamedTuple):
     runtime: str = "simulated"
     keep_containers: bool = False
     rules: Sequence[ImageRule] = ()
-    """The programs of this host that pods may run."""
+    """The host programs that pods may run."""
     tracing: TracingOptions | None = None
     registries: RegistrySettings | None = None
 
@@ -75,7 +77,7 @@ async def serve(wanted: Joining) -> None:
 
 @asynccontextmanager
 async def joined(wanted: Joining) -> AsyncIterator[ActorSystem]:
-    """The node runs during the block. Raises CommandError."""
+    """Runs the node for the duration of the block. Raises CommandError."""
     disk = OsDisk(wanted.folder)
     try:
         disk.lock()
@@ -135,7 +137,9 @@ def _config(wanted: Joining) -> KubeletConfig:
 
 
 def own_address(server: str) -> str:
-    """The source address of this machine's route to the server. Nothing is sent. Raises CommandError."""
+    """Returns the local address that this machine uses to reach the server, without sending a packet. Raises
+    CommandError.
+    """
     parts = urlsplit(server)
     try:
         family, kind, _, _, address = getaddrinfo(parts.hostname, parts.port, type=SOCK_DGRAM)[0]
@@ -147,7 +151,8 @@ def own_address(server: str) -> str:
 
 
 async def _identity(wanted: Joining, now: float) -> NodeIdentity:
-    """Return the stored identity. Request a new one on the first start, or if the token is for another cluster.
+    """Returns the stored identity, or requests a new one on the first start or if the token is for another
+    cluster.
 
     Raises CommandError.
     """
@@ -179,7 +184,7 @@ async def _identity(wanted: Joining, now: float) -> NodeIdentity:
 
 
 async def _bootstrap(name: str, connection: Connection, token: JoinToken) -> Credential:
-    """The first certificate of a node. Raises CommandError."""
+    """Requests a node's first client certificate with the bootstrap token. Raises CommandError."""
     transport = HTTPTransport(replace(connection, token=token.bearer))
     client = TypedClient(transport)
     try:
@@ -200,7 +205,9 @@ async def _bootstrap(name: str, connection: Connection, token: JoinToken) -> Cre
 
 
 async def _check_free(name: str, client: TypedClient) -> None:
-    """Two machines with one name would both run the same pods. Raises ApiError, CommandError."""
+    """Rejects a name that a Ready node already has, since both machines would run the same pods. Raises
+    ApiError or CommandError.
+    """
     try:
         node = await client.get(Node, name)
     except ApiError as error:

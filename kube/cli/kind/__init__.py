@@ -1,1 +1,1 @@
-"""``kube kind``, and the program that it puts in the place of kind."""
+"""``kube kind``, and its drop-in replacement for the kind binary."""

@@ -1,4 +1,6 @@
-"""The clusters that ``kind`` has created. ``kube list`` and ``kube down`` know each by the name of its context."""
+"""The clusters that ``kind`` has created. ``kube list`` and ``kube down`` identify them by their context
+name.
+"""
 
 from typing import Final
 
@@ -12,5 +14,7 @@ def named(name: str) -> NamedCluster:
 
 
 def running_clusters() -> dict[str, Facts]:
-    """By kind's name. Their facts also have ``nodeNames``, ``hostImages`` and ``imageDir``."""
+    """Returns the running clusters by kind name. Their info also includes ``nodeNames``, ``hostImages`` and
+    ``imageDir``.
+    """
     return {facts["name"].removeprefix(PREFIX): facts for facts in running() if "nodeNames" in facts}

@@ -1,4 +1,4 @@
-"""``kube kind``: a folder for the PATH with a program ``kind``."""
+"""``kube kind``: writes a directory with a ``kind`` replacement, to be put on the PATH."""
 
 import json
 
@@ -23,7 +23,7 @@ from kube.cli.stand_ins import PYTHON, write_programs
     help="Also add a program docker that skips docker build for host images, and passes other commands to Docker.",
 )
 def kind(runtime: str, host_images: tuple[str, ...], skip_docker_build: bool) -> None:
-    """Print a folder with a program kind that creates clusters of this project.
+    """Print a directory with a kind replacement that creates kube-actors clusters.
 
     Use it as: PATH=$(kube kind):$PATH
     """

@@ -18,7 +18,7 @@ from kube.cri.network.node_network import NODE_CIDRS
 CONTROL_PLANE: Final = "node-role.kubernetes.io/control-plane"
 _NO_LOAD_BALANCER: Final = "node.kubernetes.io/exclude-from-external-load-balancers"
 _NODE_FILES: Final = ("/etc/containerd", "/etc/kubernetes", "/var/lib/containerd", "/var/lib/etcd", "/var/lib/kubelet")  # fmt: skip
-"""Folders of the programs in kind's nodes, none of which runs here."""
+"""The directories of the components that run inside real kind nodes. Those components do not run here."""
 _REMEDY: Final = "leave it out, or use the real kind"
 
 
@@ -60,7 +60,9 @@ class _Registration(_Part):
 
 
 class _LabelPatch(_Part):
-    """The only patch that is honoured. kind's guide to Ingress has spread it."""
+    """The only supported kubeadm patch, which sets node labels. It is common because kind's Ingress guide
+    uses it.
+    """
 
     kind: Literal["InitConfiguration", "JoinConfiguration"]
     node_registration: _Registration
@@ -68,7 +70,7 @@ class _LabelPatch(_Part):
 
 
 def _patched_labels(patches: list[str]) -> dict[str, dict[str, str]]:
-    """The labels that each kind of kubeadm's configuration gets. Raises FieldError."""
+    """Returns the node labels that the patches set, by kubeadm configuration kind. Raises FieldError."""
     labels: dict[str, dict[str, str]] = {}
     for index, text in enumerate(patches):
         try:
@@ -154,8 +156,8 @@ def read(data: bytes, source: str) -> KindConfig:
 
 
 def settings(config: KindConfig, name: str, image: str, runtime: str) -> dict[str, Any]:
-    """The arguments of ``Cluster`` as JSON values, with the fields of KubeletConfig for each node. It warns about what has no
-    effect. Raises UsageError.
+    """Returns the ``Cluster`` arguments as JSON values, with KubeletConfig fields for each node. Warns about
+    settings that have no effect. Raises UsageError.
     """
     warn(dict.fromkeys(_without_effect(config, image, runtime)))
     nodes, publish, roles = [], [], Counter[str]()
@@ -211,13 +213,15 @@ def _image_version(image: str) -> str | None:
 
 
 def _features(config: KindConfig, image: str) -> dict[str, Any]:
-    """The first control-plane node's image decides the version. Raises UsageError."""
+    """Returns the version and feature settings. The version comes from the first control-plane node's image.
+    Raises UsageError.
+    """
     version = _version(config, image)
     if not config.runtime_config and not config.feature_gates:
         return {"kubernetes_version": version, "runtime_config": {}}
-    from kube.api.releases.features import features_of  # noqa: PLC0415  # these import the API
-    from kube.cli.envtest.features import optional_versions  # noqa: PLC0415  # as above
-    from kube.cli.flags.switches import chosen_gates  # noqa: PLC0415  # as above
+    from kube.api.releases.features import features_of  # noqa: PLC0415  # imports the API types
+    from kube.cli.envtest.features import optional_versions  # noqa: PLC0415  # imports the API types
+    from kube.cli.flags.switches import chosen_gates  # noqa: PLC0415  # imports the API types
 
     versions = optional_versions(_flag(config.runtime_config), "runtimeConfig", version)
     gates = chosen_gates(_flag(config.feature_gates), "featureGates")

@@ -1,4 +1,6 @@
-"""The program ``docker`` of ``kube kind --skip-docker-build``. Its first argument has the host images as JSON."""
+"""The ``docker`` wrapper of ``kube kind --skip-docker-build``. Its first argument is the host images as
+JSON.
+"""
 
 import json
 import os
@@ -12,13 +14,15 @@ from kube.cri.host_image_rules import find_host_image, parse_host_images
 
 
 def find_docker() -> str | None:
-    """The first ``docker`` on the PATH that ``kube kind`` has not written."""
+    """Returns the first ``docker`` on the PATH that is not a ``kube kind`` wrapper."""
     folders = [each for each in os.get_exec_path() if Path(each).parent.parts[-2:] != ("kube-actors", "kind")]
     return shutil.which("docker", path=os.pathsep.join(folders))
 
 
 def built_tags(arguments: Sequence[str]) -> list[str]:
-    """The tags of a command that builds an image and does not push it."""
+    """Returns the tags of a docker command that builds an image without pushing it, or [] for any other
+    command.
+    """
     command = arguments[1:] if arguments and arguments[0] in ("buildx", "image") else arguments
     words = [part for each in command for part in (each.split("=", 1) if each.startswith("-") else (each,))]
     if words[:1] != ["build"] or not {"--push", "--output", "-o"}.isdisjoint(words):
@@ -32,7 +36,7 @@ def main() -> None:
     if tags and all(find_host_image(rules, tag) for tag in tags):
         sys.stderr.write(f"Skipped the build of {', '.join(tags)}: this machine stands in for the image.\n")
     elif docker := find_docker():
-        os.execv(docker, (docker, *arguments))  # noqa: S606  # the program that the user has called
+        os.execv(docker, (docker, *arguments))  # noqa: S606  # runs the real docker that the user asked for
     else:
         sys.exit("docker is not installed, and kube kind only skips docker build -t IMAGE for a host image")
 

@@ -1,4 +1,4 @@
-"""``kind export logs``: the logs of the containers, at the paths that they have in an export of kind."""
+"""``kind export logs``: writes container logs in the same directory layout as kind."""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -39,7 +39,7 @@ async def _export_pod(client: Client, pod: Pod, folder: Path) -> None:
                     previous=previous,
                     timestamps=True,
                 )
-            except ApiError as error:  # the pod may have been deleted meanwhile
+            except ApiError as error:  # the pod may have been deleted since it was listed
                 warn([f"no log of {meta.namespace}/{meta.name}, container {each.name}: {error}"])
                 continue
             _write(

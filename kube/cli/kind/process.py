@@ -1,4 +1,6 @@
-"""The process that ``kind create cluster`` leaves running. Its arguments are the cluster's name, and its settings as JSON."""
+"""The background process of ``kind create cluster``. Its arguments are the cluster's name and its settings as
+JSON.
+"""
 
 import gc
 import json
@@ -27,7 +29,7 @@ if TYPE_CHECKING:
 
 
 def _node(number: int, fields: dict[str, Any]) -> "KubeletConfig":
-    from kube.actors.cluster.config import node_config  # noqa: PLC0415  # after the collector is off
+    from kube.actors.cluster.config import node_config  # noqa: PLC0415  # imported after GC is disabled
 
     default = node_config(number)
     return msgspec.convert(msgspec.to_builtins(default) | fields, type(default))
@@ -37,7 +39,7 @@ def _node(number: int, fields: dict[str, Any]) -> "KubeletConfig":
 def _listed(named: NamedCluster, cluster: "Cluster") -> Iterator[None]:
     path = named.folder / "kubeconfig"
     name, config = named.name, cluster.kubeconfig(named.name)
-    (user,) = config.users.values()  # kind names it like the context
+    (user,) = config.users.values()  # kind gives the user the same name as the context
     contexts = {name: {"cluster": name, "user": name}}
     kubeconfig.write(path, kubeconfig.Kubeconfig(config.clusters, {name: user}, contexts, name))
     facts = {
@@ -58,13 +60,13 @@ def _listed(named: NamedCluster, cluster: "Cluster") -> Iterator[None]:
 
 
 def main() -> None:
-    gc.disable()  # as in kube up
+    gc.disable()  # speeds up startup, as in kube up
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     settings = json.loads(sys.argv[2])
     try:
         named = take(PREFIX + sys.argv[1])
         switch_to_log(named)
-        from kube.cli.envtest.process import serve  # noqa: PLC0415  # after the collector is off
+        from kube.cli.envtest.process import serve  # noqa: PLC0415  # imported after GC is disabled
 
         logging.configure(level="WARNING")
         settings["nodes"] = [_node(number, fields) for number, fields in enumerate(settings["nodes"])]

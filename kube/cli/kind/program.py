@@ -1,5 +1,5 @@
-"""The program ``kind``, with kind's commands, flags and messages. Its first argument has the options of ``kube kind``
-as JSON. Source: pkg/cmd/kind of kind.
+"""The ``kind`` replacement, with the commands, flags and messages of kind's pkg/cmd/kind. Its first argument
+is the options of ``kube kind`` as JSON.
 """
 
 import asyncio
@@ -33,13 +33,15 @@ from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 
 KIND_VERSION: Final = "0.32.0"
-"""The release of kind whose command line this is. Scripts compare it."""
+"""The kind release whose command line this emulates. Scripts check this version."""
 _MACHINE: Final = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
 _VERSION_LINE: Final = f"kind v{KIND_VERSION} kube-actors-{VERSION} {sys.platform}/{_MACHINE}"
 
 
 def _check_name(name: str) -> str:
-    """With its prefix, the name must suit ``kube down``. Raises CommandError."""
+    """Validates a cluster name, which must still be valid for ``kube down`` once it is prefixed. Raises
+    CommandError.
+    """
     if not re.fullmatch(r"[a-z0-9]([a-z0-9.-]{0,43}[a-z0-9])?", name):
         raise CommandError(
             f"'{name}' is not a valid cluster name: use up to 45 of a-z, 0-9, '-' and '.', with a letter or digit at both ends"
@@ -70,7 +72,7 @@ def _say(text: str) -> None:
 
 
 def _quoted(names: list[str]) -> str:
-    """Go's %q of a list."""
+    """Formats a list like Go's %q."""
     return f"[{' '.join(map(json.dumps, names))}]"
 
 
@@ -114,7 +116,7 @@ def _delete(name: str, path: str) -> None:
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(KIND_VERSION, message="kind version %(version)s")
 def kind() -> None:
-    """Manages local clusters of kube-actors with kind's commands. -q silences standard error."""
+    """Manages local kube-actors clusters with kind's commands. -q silences standard error."""
 
 
 create = click.Group("create", help="Creates a cluster.")
@@ -240,7 +242,7 @@ def export_kubeconfig(name: str, path: str) -> None:
 def export_logs(folder: Path | None, name: str) -> None:
     """Exports the logs to FOLDER, or to a temporary folder."""
     from kube.apimachinery.errors import ApiError  # noqa: PLC0415  # only this command needs a client
-    from kube.cli.kind import logs  # noqa: PLC0415  # as above
+    from kube.cli.kind import logs  # noqa: PLC0415  # only this command needs a client
 
     facts = running_clusters().get(name)
     log = named(name).log.expanduser()
@@ -299,7 +301,7 @@ def _be_quiet(context: click.Context, _: click.Parameter, is_quiet: bool) -> Non
 
 
 def _add_global_options(command: click.Command) -> None:
-    """Kind accepts them before and after each word of a command."""
+    """Adds --quiet and --verbosity to every subcommand, because kind accepts them at any position."""
     command.params += [
         click.Option(["--quiet", "-q"], is_flag=True, expose_value=False, callback=_be_quiet, hidden=True),
         click.Option(["--verbosity", "-v"], type=int, expose_value=False, hidden=True),
@@ -309,7 +311,7 @@ def _add_global_options(command: click.Command) -> None:
 
 
 def main() -> None:
-    """As in kind, every failure is a line with ERROR, and the exit code 1."""
+    """Runs the command. Like kind, it reports any failure as an ERROR line and exits with code 1."""
     _add_global_options(kind)
     try:
         with_checked_texts(kind).main(

@@ -1,1 +1,1 @@
-"""``kube shake``."""
+"""The ``kube shake`` command."""

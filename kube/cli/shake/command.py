@@ -1,4 +1,4 @@
-"""``kube shake``: its flags."""
+"""The command line of ``kube shake``."""
 
 import re
 import shlex
@@ -24,12 +24,12 @@ _REPLAYED: Final = (
     "nodes",
     "controllers",
 )
-"""The flags that a replay needs."""
+"""The flags that are copied into the command that replays a trial."""
 _EXCLUSIVE: Final = {
     "replay": ("only", "shard", "list", "accept"),
     "list": ("junit", "known"),
 }
-"""The flags that mean nothing beside another one."""
+"""Maps a flag to the flags that have no effect when it is given."""
 
 
 def _shard(_context: click.Context, _parameter: click.Parameter, text: str) -> tuple[int, int]:
@@ -118,12 +118,13 @@ def _shard(_context: click.Context, _parameter: click.Parameter, text: str) -> t
 @click.option("--nodes", type=click.IntRange(min=0), default=1, show_default=True, help="Simulated nodes.")
 @controllers_option
 @output_option
-@log_level("error")  # the warnings would be about the faults
+@log_level("error")  # warnings would only report the injected faults
 def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None:
     """Find an operator's bugs by running its test with one fault at a time.
 
-    The operator is killed after each of its writes, loses answers, gets errors, and sees late, missed and old states.
-    Each trial must end as the runs without faults do. The operator and the test find their cluster through $KUBECONFIG.
+    The operator is killed after each of its writes, loses responses, gets errors, and sees delayed, missed
+    and stale states. Each trial must end in the same state as the runs without faults. The operator and the
+    test find their cluster through $KUBECONFIG.
 
     \b
       kube shake -- ./bin/manager    # in a kubebuilder project
@@ -133,11 +134,11 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
     The exit status is 1 if there are new findings, 2 if the test can't pass even without faults, and 3 if a trial was not
     reached or not confirmed.
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
-    from kube.cli.shake import project  # noqa: PLC0415  # help comes without the cluster
-    from kube.cli.shake.process import ShakeProcess  # noqa: PLC0415  # as above
-    from kube.cli.shake.reports import Reports  # noqa: PLC0415  # as above
-    from kube.shake.core.plan import check_action  # noqa: PLC0415  # as above
-    from kube.shake.settings import ShakeSetupError, settings_of  # noqa: PLC0415  # as above
+    from kube.cli.shake import project  # noqa: PLC0415  # keeps --help fast
+    from kube.cli.shake.process import ShakeProcess  # noqa: PLC0415  # keeps --help fast
+    from kube.cli.shake.reports import Reports  # noqa: PLC0415  # keeps --help fast
+    from kube.shake.core.plan import check_action  # noqa: PLC0415  # keeps --help fast
+    from kube.shake.settings import ShakeSetupError, settings_of  # noqa: PLC0415  # keeps --help fast
 
     for name, others in _EXCLUSIVE.items():
         for other in filter(is_given, others if is_given(name) else ()):
@@ -163,7 +164,7 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
 
 
 def _operator(program: str | None, words: tuple[str, ...]) -> tuple[str, tuple[str, ...]]:
-    """The image, or "", and the command. Raises ValueError."""
+    """Returns the operator's image (or "") and its command. Raises ValueError."""
     if (program is None) == (not words):
         raise ValueError("give the operator's command once: after --, or with --program IMAGE=COMMAND")
     if program is None:
@@ -175,7 +176,7 @@ def _operator(program: str | None, words: tuple[str, ...]) -> tuple[str, tuple[s
 
 
 def _words(name: str, value: Any) -> list[str]:
-    """A flag as the user has given it."""
+    """Rebuilds the command-line arguments for a flag, or returns [] if the user did not set it."""
     if not is_given(name):
         return []
     values = [",".join(value)] if name == "controllers" else value if isinstance(value, tuple) else [value]

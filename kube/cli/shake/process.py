@@ -1,4 +1,4 @@
-"""What ``kube shake`` does in its process: signals, the progress and the exit status."""
+"""Runs ``kube shake``: handles signals, shows progress and sets the exit status."""
 
 import asyncio
 import ctypes
@@ -32,7 +32,7 @@ _SET_CHILD_SUBREAPER: Final = 36
 
 
 class ShakeProcess:
-    """Raises ValueError for the settings."""
+    """Runs the trials for the command. The constructor raises ValueError for invalid settings."""
 
     def __init__(self, settings: Settings, reports: Reports) -> None:
         self._shaker = Shaker(settings, self._show_progress)
@@ -45,12 +45,12 @@ class ShakeProcess:
         self._row = self._bar.add_task("Learning without faults", total=None)
 
     def run(self, replay: str | None, *, is_listing: bool) -> None:
-        """Ends the process."""
+        """Runs the trials and exits the process."""
         gc.freeze()
         gc.set_threshold(*GC_THRESHOLDS)
         if (
             sys.platform == "linux"
-        ):  # daemons that the commands start become children of this process, to be killed below
+        ):  # adopt any daemons that the commands start, so that they can be killed below
             ctypes.CDLL(None).prctl(_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
         result = self._shaker.result
         try:
@@ -79,7 +79,7 @@ class ShakeProcess:
         at_signals(stopped.set)
         if (
             sys.platform != "win32"
-        ):  # the commands have sessions of their own, so a closed terminal does not end them
+        ):  # the commands run in their own sessions, so closing the terminal would not stop them
             asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, stopped.set)
         if replay is not None:
             return await until(stopped, self._shaker.replay(replay, self._stay))

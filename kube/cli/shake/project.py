@@ -1,4 +1,6 @@
-"""Finds the folders of a project of kubebuilder or operator-sdk, which both write the file PROJECT."""
+"""Detects the directories of a kubebuilder or operator-sdk project, which is identified by its PROJECT
+file.
+"""
 
 import shlex
 from pathlib import Path
@@ -11,7 +13,9 @@ from kube.shake.core.installation import manager_image
 
 
 def complete(flags: dict[str, Any]) -> None:
-    """Fill in what the user has left out, and say so. Raises UsageError and ShakeSetupError."""
+    """Fills in missing flags from the project layout and prints them. Raises UsageError or
+    ShakeSetupError.
+    """
     default, crds, samples = (Path("config", name) for name in ("default", "crd", "samples"))
     is_project = Path("PROJECT").is_file() and default.is_dir()
     taken = []

@@ -1,4 +1,4 @@
-"""Where the result of ``kube shake`` goes: the standard output, the JUnit file and the file of known findings."""
+"""Writes the results of ``kube shake`` to standard output, the JUnit file and the known findings file."""
 
 import os
 from collections.abc import Sequence
@@ -13,7 +13,9 @@ from kube.shake.core.report import ShakeResult, left_out_lines, text
 
 
 class Reports:
-    """Raises ValueError for files that can't be used, so that this shows before the trials."""
+    """Writes the reports. The constructor raises ValueError for unusable files, so that this fails before the
+    trials run.
+    """
 
     def __init__(self, *, as_json: bool, junit: Path | None, known: Path | None, accept: bool) -> None:
         if accept and known is None:
@@ -36,7 +38,7 @@ class Reports:
             click.echo(line, err=True)
 
     def publish(self, result: ShakeResult, error: str) -> None:
-        """``error`` is what has stopped the trials, or empty."""
+        """Prints and writes the results. ``error`` is the reason why the trials stopped early, or ""."""
         accepted = known_findings.with_findings(self._known, result)
         known_findings.mark(known_findings.parse(accepted) if self._accepted_in else self._known, result)
         click.echo(msgspec.json.encode(result).decode() if self._as_json else text(result))

@@ -1,1 +1,1 @@
-"""``kube simulate``."""
+"""The ``kube simulate`` command."""

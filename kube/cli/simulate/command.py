@@ -75,7 +75,7 @@ from kube.cli.flags.options import log_level
     show_default=True,
     help="csv has a row for each pod.",
 )
-@log_level("error")  # the warnings would be about the failures that the scenario asks for
+@log_level("error")  # warnings would only report the scenario's own injected failures
 def simulate(  # noqa: PLR0917  # click passes them by name
     scenarios: tuple[Path, ...],
     schedulers: tuple[Path, ...],
@@ -87,14 +87,17 @@ def simulate(  # noqa: PLR0917  # click passes them by name
     log_level: str,
     **question: Any,
 ) -> None:
-    """Act out a scenario on a simulated cluster, and say how its pods fared.
+    """Run a scenario on a simulated cluster, and report what happened to its pods.
 
-    An hour passes in seconds. Several scenarios are compared. Ctrl-C ends the run early and reports what has happened
-    until then. The exit status is 1 if an expectation fails or the answer is no, and 3 if something could not be checked.
+    A simulated hour takes seconds. If you give several scenarios, they are compared. Ctrl-C stops the run
+    early and reports the results so far. The exit status is 1 if an expectation fails or the answer is no,
+    and 3 if something could not be checked.
 
-    Three questions about your own cluster need no scenario, such as: kube simulate --from cluster.yaml --survive
+    You can ask three questions about your own cluster without a scenario, for example: kube simulate --from
+    cluster.yaml --survive
 
-    A scenario can start from such a dump too, with the field from. Or it names the nodes and the workloads:
+    A scenario can also start from such a dump, using its "from" field, or it can define the nodes and
+    workloads itself:
 
     \b
       duration: 30m
@@ -109,14 +112,14 @@ def simulate(  # noqa: PLR0917  # click passes them by name
       steps: [{at: 20m, drain: {zone: a}}]
       expect: [{stepsComplete: true}]
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
-    from kube.cli.simulate.process import NOT_CONFIGURED, ScenarioRuns  # noqa: PLC0415  # help comes without the cluster
+    from kube.cli.simulate.process import NOT_CONFIGURED, ScenarioRuns  # noqa: PLC0415  # keeps --help fast
 
     if kubeconfig is not None and schedulers:
         raise CommandError(f"--scheduler-config: {NOT_CONFIGURED}")
     logging.configure(level=log_level.upper())
     if not scenarios:
         _check_question(question, schedulers, output)
-        from kube.cli.simulate.questions import Asker, Question  # noqa: PLC0415  # as above
+        from kube.cli.simulate.questions import Asker, Question  # noqa: PLC0415  # keeps --help fast
 
         Asker(Question(**question), next(iter(schedulers), None), seed).ask(as_json=output == "json")
     if flags := _given(question):
@@ -126,7 +129,8 @@ def simulate(  # noqa: PLR0917  # click passes them by name
     if report is None and output == "text":
         report = Path(f"{'-'.join([path.stem for path in scenarios])}.html")
         _keep(report)
-    if report is not None and not os.access(report.parent, os.W_OK):  # before the run, not after it
+    # Fail before the run rather than after it.
+    if report is not None and not os.access(report.parent, os.W_OK):
         raise CommandError(
             f"cannot write the report {report}: {report.parent} is no folder that you can write to"
         )
@@ -135,7 +139,7 @@ def simulate(  # noqa: PLR0917  # click passes them by name
 
 
 def _given(names: Container[str]) -> list[str]:
-    """The flags of these parameters that the user has given."""
+    """Returns the flags that the user set explicitly, out of the parameters in ``names``."""
     context = click.get_current_context()
     return [
         each.opts[0]
@@ -163,8 +167,8 @@ def _check_question(question: Mapping[str, Any], schedulers: Sequence[Path], out
 
 
 def _keep(report: Path) -> None:
-    """Only an earlier report may be replaced by one whose name the user has not chosen. Raises CommandError."""
-    from kube.simulation.scenario.reporting.report import MARK  # noqa: PLC0415  # as above
+    """Raises CommandError if the default report path would overwrite a file that is not an earlier report."""
+    from kube.simulation.scenario.reporting.report import MARK  # noqa: PLC0415  # keeps --help fast
 
     if report.is_dir() or (report.exists() and MARK.encode() not in report.read_bytes()[:1000]):
         raise CommandError(f"{report} exists and is no report: name another file with --report")

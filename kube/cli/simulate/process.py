@@ -1,4 +1,4 @@
-"""What ``kube simulate`` does in its process: runs, their progress, the summaries and the report."""
+"""Runs the scenarios of ``kube simulate``, shows their progress, and writes the summaries and the report."""
 
 import csv
 import gc
@@ -51,7 +51,9 @@ NOT_CONFIGURED: Final = (
 
 
 class ScenarioRuns:
-    """``kubeconfig`` is where a scheduler in another process finds its credentials, if there is one."""
+    """Runs scenarios. If ``kubeconfig`` is set, credentials for an external scheduler are written to that
+    path.
+    """
 
     def __init__(self, seed: int | None, kubeconfig: Path | None, output: str, *, real_time: bool) -> None:
         self._seed = seed
@@ -60,9 +62,9 @@ class ScenarioRuns:
         self._real_time = real_time
 
     def run(self, scenarios: Sequence[Path], schedulers: Sequence[Path], report: Path | None) -> None:
-        """``schedulers`` are further configurations for each scenario.
+        """Runs each scenario, and again with each of the extra scheduler configurations in ``schedulers``.
 
-        The report has all scenarios that have run, even if a later one is rejected. Raises CommandError.
+        The report includes every scenario that ran, even if a later one is rejected. Raises CommandError.
         """
         own_process()
         results: list[Result] = []
@@ -77,7 +79,7 @@ class ScenarioRuns:
                     break
         except ConfigFileError as error:
             rejected = str(error)
-        except KeyboardInterrupt:  # before the next scenario has begun
+        except KeyboardInterrupt:  # Ctrl-C between two scenarios
             is_interrupted = True
         if self._output == "text" and len(results) > 1:
             click.echo(f"{table(*comparison(results))}\n")
@@ -130,7 +132,7 @@ class ScenarioRuns:
 def own_process() -> None:
     gc.freeze()
     gc.set_threshold(*GC_THRESHOLDS)
-    # The background jobs of scripts start with SIGINT ignored.
+    # A shell script starts its background jobs with SIGINT ignored.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
 

@@ -1,4 +1,4 @@
-"""What ``kube simulate --survive``, ``--fit`` and ``--fewest-nodes`` do in their process."""
+"""Implements ``kube simulate --survive``, ``--fit`` and ``--fewest-nodes``."""
 
 import os
 import sys
@@ -46,7 +46,7 @@ from kube.simulation.scenario.result import Result
 from kube.simulation.scenario.run import ScenarioRun, in_virtual_time
 
 _LONGEST_TURN: Final = 1500
-"""The seconds that the drain of one node may take, with the waits for replacements."""
+"""The simulated seconds allowed for draining one node, including the waits for replacement pods."""
 _MOST_ROWS: Final = 20
 _MOST_REASONS: Final = 10
 _NO_BUDGETS: Final = "The dump has no PodDisruptionBudgets. If the cluster has some, add pdb to kubectl get."
@@ -131,7 +131,7 @@ class Asker:
 
     @staticmethod
     def _play(path: Path, tree: dict[str, Any], origin: Origin, *, ends_with_steps: bool) -> Result:
-        """The file gets the duration that the run has taken."""
+        """Runs a scenario and writes it to ``path``, with the duration that the run actually took."""
         _keep(path, _MARK.encode())
         loaded = from_text(_yaml(tree), path, origin)
         with ProgressLine(loaded) as line:
@@ -145,7 +145,7 @@ def _yaml(tree: Mapping[str, Any]) -> bytes:
 
 
 def _keep(path: Path, beginning: bytes) -> None:
-    """Only what an earlier question has written may be replaced. Raises CommandError."""
+    """Raises CommandError if ``path`` exists and was not written by an earlier run of this command."""
     if path.exists() and not path.read_bytes().startswith(beginning):
         raise CommandError(f"{path} exists already: name another folder with --write-scenario")
 
@@ -157,7 +157,7 @@ async def _dump(path: Path | None, context: str | None) -> tuple[bytes, list[str
         raise in_file(path, error) from None
     try:
         return await live.dump(TypedClient(transport, resources=builtin_table()))
-    except KubeconfigError as error:  # of an exec plugin
+    except KubeconfigError as error:  # raised by an exec credential plugin
         raise CommandError(str(error)) from None
     except ApiError as error:
         raise CommandError(error.message) from None

@@ -1,4 +1,4 @@
-"""``kube store``: the commands for the store alone. The module of each is imported when it is called."""
+"""``kube store``: the commands for a standalone store. Each command's module is imported on demand."""
 
 from typing import Final
 
@@ -11,9 +11,9 @@ COMMANDS: Final = {
     "member": ("kube.cli.store.member", "Run one member of a store whose other members are elsewhere."),
     "snapshot": ("kube.cli.store.snapshot", "Save, restore and describe backups of the store."),
 }
-"""As ``kube.cli.main.COMMANDS``."""
+"""The subcommands, in the format of ``kube.cli.main.COMMANDS``."""
 
 
 @click.group(cls=LazyGroup, table=COMMANDS, context_settings={"help_option_names": ["-h", "--help"]})
 def store() -> None:
-    """The key-value store alone, which can replace etcd."""
+    """Run and back up a standalone key-value store, which can replace etcd."""

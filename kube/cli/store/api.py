@@ -1,4 +1,4 @@
-"""The flags for etcd's API, which ``kube store serve`` and ``kube store member`` have in common."""
+"""The etcd API flags that ``kube store serve`` and ``kube store member`` share."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -94,7 +94,7 @@ _API_OPTIONS: Final = (
     output_option,
     log_level_option,
 )
-"""Most of these flags are etcd's own."""
+"""Most of these flags are the same as etcd's."""
 
 
 def api_options(command: Callable[..., None]) -> Callable[..., None]:

@@ -1,4 +1,4 @@
-"""The work of ``kube store snapshot``: reads stores and backups, and writes them."""
+"""Implements ``kube store snapshot``: saves and restores backups."""
 
 import contextlib
 import os
@@ -30,7 +30,9 @@ from kube.store.wal.disk import DataDirectoryError
 
 
 async def write(file: Path, pieces: AsyncGenerator[bytes, None]) -> None:
-    """Writes to another file first, so that a file with the final name is always complete. Raises CommandError."""
+    """Writes the chunks to a temporary file and renames it, so that ``file`` is never incomplete. Raises
+    CommandError.
+    """
     part = file.with_name(f"{file.name}.part")
     try:
         with open(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as out:  # noqa: ASYNC230, PTH123  # no other task needs the loop
@@ -52,7 +54,7 @@ async def write(file: Path, pieces: AsyncGenerator[bytes, None]) -> None:
 
 
 async def from_endpoint(endpoint: str, cacert: str, cert: str, key: str) -> AsyncGenerator[bytes, None]:
-    """Backs up a running store. Raises StoreError, CommandError."""
+    """Yields the chunks of a running store's backup. Raises StoreError or CommandError."""
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
     scheme, _, address = endpoint.rpartition("://")
     if "," in endpoint:
@@ -86,7 +88,7 @@ async def from_endpoint(endpoint: str, cacert: str, cert: str, key: str) -> Asyn
 
 
 def member_wanted(path: Path, given: str | None) -> int | None:
-    """The member whose data is to be saved; None for a whole store. Raises CommandError."""
+    """Returns the ID of the member to back up, or None to back up the whole store. Raises CommandError."""
     try:
         stored = stored_at(path)
     except DataDirectoryError as error:
@@ -102,7 +104,9 @@ def member_wanted(path: Path, given: str | None) -> int | None:
 
 
 async def from_member(path: Path, member: int) -> AsyncGenerator[bytes, None]:
-    """Reads the member's data without starting it. Writes that only other members have are missing."""
+    """Yields a backup of one member's data without starting it. Writes that only other members received are
+    missing.
+    """
     try:
         directory = open_one(path, member, Chance.system())
     except DataDirectoryError as error:
@@ -119,7 +123,9 @@ async def from_member(path: Path, member: int) -> AsyncGenerator[bytes, None]:
 
 
 async def from_directory(path: Path) -> AsyncGenerator[bytes, None]:
-    """Starts the store, which recovers every acknowledged write, and stops it again."""
+    """Yields a backup of a data directory. The store is started briefly, so that it recovers every
+    acknowledged write.
+    """
     chance = Chance.system()
     try:
         stored = stored_at(path)
@@ -146,7 +152,9 @@ async def from_directory(path: Path) -> AsyncGenerator[bytes, None]:
 
 
 class Reading(NamedTuple):
-    """The options for reading FILE. It is read after all other arguments have been checked."""
+    """A backup file and the options for reading it. It is not read until all other arguments have been
+    validated.
+    """
 
     file: Path
     skip_hash_check: bool
@@ -170,16 +178,20 @@ class Reading(NamedTuple):
 
 
 def new_store(file: Reading, data_dir: Path, replicas: int) -> None:
-    """A store whose members all run in one process. Raises like ``Reading.read``, and DataDirectoryError."""
+    """Restores a store whose members all run in one process. Raises DataDirectoryError or the errors of
+    ``Reading.read``.
+    """
     state = file.read().contents.state
     voters = tuple(range(1, replicas + 1))
     restore_store(data_dir, voters, restored(state, ConfState(voters)), Chance.system())
 
 
-def new_member(  # noqa: PLR0917  # as the command's
+def new_member(  # noqa: PLR0917  # mirrors the command's flags
     file: Reading, data_dir: Path, name: str, initial_cluster: str, token: str, advertised: str
 ) -> None:
-    """One member of a store of several processes. Raises as above, and AddressError."""
+    """Restores one member of a multi-process store. Raises AddressError, DataDirectoryError or the errors of
+    ``Reading.read``.
+    """
     urls = parse_initial_cluster(initial_cluster)
     own = parse_urls(advertised) if advertised else urls.get(name, ())
     InitialCluster(name=name, members=urls, token=token, advertised=own).check()

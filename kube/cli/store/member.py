@@ -1,4 +1,6 @@
-"""``kube store member``: one member of a store whose other members run elsewhere. Most flags are etcd's."""
+"""``kube store member``: runs one member of a store whose other members run elsewhere. Most flags match
+etcd's.
+"""
 
 from typing import Any, Final
 

@@ -1,4 +1,4 @@
-"""The process of ``kube store member``: creates the parts of one member from its flags."""
+"""Runs ``kube store member``: builds a member's components from its flags."""
 
 import asyncio
 import contextlib
@@ -43,17 +43,19 @@ from kube.store.wal.disk import DataDirectoryError
 from kube.store.wal.segment import Identity
 
 TICKS: Final = 2
-"""Ticks between two heartbeats. With more ticks fewer members begin an election at the same moment."""
+"""The number of Raft ticks per heartbeat. More ticks make it less likely that members start elections
+simultaneously.
+"""
 HAND_OVER_SECONDS: Final = 0.7
 FAREWELL_SECONDS: Final = 0.5
-"""The time between a member's removal and its end, in which it sends its last messages."""
+"""How long a removed member keeps running so that it can send its last messages."""
 
 
 MAX_ELECTION_MS: Final = 50_000
-"""etcd's bound."""
+"""The maximum election timeout, as in etcd."""
 
 
-# ---- what the flags say
+# ---- flag parsing
 
 
 def _initial_cluster(flags: dict[str, Any]) -> InitialCluster:
@@ -74,7 +76,7 @@ def _initial_cluster(flags: dict[str, Any]) -> InitialCluster:
 
 
 def _peer_tls(flags: dict[str, Any]) -> TLSFiles | None:
-    """None without certificates. Raises CommandError."""
+    """Returns the peer TLS files, or None if no certificates are given. Raises CommandError."""
     given = [flags[name] for name in ("peer_cert_file", "peer_key_file", "peer_trusted_ca_file")]
     if not any(given):
         if flags["peer_client_cert_auth"]:
@@ -117,7 +119,7 @@ def _store_config(flags: dict[str, Any], limits: dict[str, Any]) -> StoreConfig:
 
 
 async def run_member(flags: dict[str, Any]) -> None:
-    """Until it is told to stop. Raises AddressError, CommandError."""
+    """Runs the member until it is signalled to stop. Raises AddressError or CommandError."""
     stopped = _Stop()
     at_signals(stopped.signal)
     async with stopped, contextlib.AsyncExitStack() as parts:
@@ -133,8 +135,8 @@ async def run_member(flags: dict[str, Any]) -> None:
 
 
 class _Stop(asyncio.Event):
-    """Set by a signal. If the signal comes while the process still starts, which may include waiting for
-    other members, that ends too, without an error.
+    """An event that a signal sets. A signal during startup, which may include waiting for other members, also
+    cancels the startup without an error.
     """
 
     def __init__(self) -> None:
@@ -159,7 +161,9 @@ class _Stop(asyncio.Event):
 
 
 class _Identity(NamedTuple):
-    """``stored``: whether the data directory has the member. ``initial``: its first snapshot if it does not."""
+    """A member's identity. ``stored`` is true if the data directory already has the member. Otherwise
+    ``initial`` is its first snapshot.
+    """
 
     cluster_id: int
     member: int
@@ -173,8 +177,8 @@ class _Identity(NamedTuple):
 
 
 class _MemberProcess:
-    """The parts of the process. They are created in the order of their dependencies, and ``parts`` closes
-    them in reverse.
+    """The components of a member process. They are created in dependency order, and ``parts`` closes them in
+    reverse.
     """
 
     def __init__(
@@ -193,8 +197,8 @@ class _MemberProcess:
         self._peer_tls = _peer_tls(flags)
 
     async def run(self) -> None:
-        """Runs until the process is told to stop. Raises AddressError, BootstrapError, ListenError,
-        DataDirectoryError, CommandError.
+        """Runs until the process is signalled to stop. Raises AddressError, BootstrapError, ListenError,
+        DataDirectoryError or CommandError.
         """
         flags, parts = self._flags, self._parts
         await parts.enter_async_context(self._tasks)
@@ -214,7 +218,7 @@ class _MemberProcess:
         if self._removed:
             raise CommandError(f"member {flags['name']} ({identity.member:x}) was removed from the cluster")
 
-    # ---- who it is
+    # ---- identity
 
     def _asker(self) -> Asker:
         return Asker(None if self._peer_tls is None else self._peer_tls.client_context(), self._clock)
@@ -252,7 +256,7 @@ class _MemberProcess:
         )
         self._parts.push_async_callback(network.aclose)
         if identity.members:
-            network.use(MemberTable(identity.members))  # so that other members can ask for the table
+            network.use(MemberTable(identity.members))  # so that other members can fetch the member table
         return network
 
     def _on_removed(self) -> None:
@@ -264,10 +268,12 @@ class _MemberProcess:
         await self._clock.sleep(FAREWELL_SECONDS)
         self._stopped.set()
 
-    # ---- what it keeps, and what it serves
+    # ---- storage and serving
 
     async def _log(self, identity: _Identity) -> StoreDirectory | MemoryStorage:
-        """The member's data directory or storage. Raises DataDirectoryError, BootstrapError."""
+        """Opens the member's data directory or in-memory storage. Raises DataDirectoryError or
+        BootstrapError.
+        """
         path = self._flags["data_dir"]
         if path is None:
             return await self._memory(identity)
@@ -312,7 +318,7 @@ class _MemberProcess:
     async def _start(
         self, member: int, front: Standalone, network: TCPNetwork
     ) -> tuple[StandaloneStore, ActorSystem]:
-        """The store and the actor of its member."""
+        """Creates the store and starts the member's actor."""
         strict = self._flags["strict_reconfig_check"]
         rng = self._chance.fork("leases")
         store = StandaloneStore(self._config, self._clock, rng, front, network, strict=strict)

@@ -1,4 +1,6 @@
-"""``kube store serve``: the store alone, served over etcd's gRPC API. Flags are etcd's where etcd has them."""
+"""``kube store serve``: serves a standalone store over etcd's gRPC API. The flags match etcd's where they
+exist there.
+"""
 
 from typing import Any
 
@@ -29,7 +31,7 @@ from kube.cli.store.api import api_options
 def serve(log_level: str, **flags: Any) -> None:
     """Serve etcd's gRPC API from a store in this process. Ctrl-C stops it.
 
-    etcdctl and other clients of etcd work with it. Without --data-dir, all data is lost when the process ends.
+    It works with etcdctl and other etcd clients. Without --data-dir, all data is lost when the process exits.
     """
     end_at_ctrl_c()
     require_etcd()

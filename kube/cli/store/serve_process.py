@@ -1,4 +1,4 @@
-"""The process of ``kube store serve``: a store with all its members, served over etcd's API."""
+"""Runs ``kube store serve``: a store with all its members in one process, served over etcd's API."""
 
 import asyncio
 import contextlib
@@ -23,7 +23,7 @@ from kube.store.wal.disk import DataDirectoryError
 
 
 async def serve_store(flags: dict[str, Any]) -> None:
-    """Runs until the process is told to stop. Raises CommandError."""
+    """Runs until the process is signalled to stop. Raises CommandError."""
     api = Api(flags)
     config = StoreConfig(replicas=int(flags["replicas"]), **api.limits)
     stopped = asyncio.Event()
@@ -50,7 +50,7 @@ async def serve_store(flags: dict[str, Any]) -> None:
 def _open_directory(
     flags: dict[str, Any], chance: Chance, parts: contextlib.AsyncExitStack
 ) -> StoreDirectory | None:
-    """None without --data-dir. Raises CommandError."""
+    """Opens the data directory, or returns None without --data-dir. Raises CommandError."""
     path = flags["data_dir"]
     if path is None:
         return None

@@ -1,4 +1,4 @@
-"""Serves etcd's API as the flags in ``kube.cli.store.api`` say."""
+"""Serves etcd's API as configured by the flags in ``kube.cli.store.api``."""
 
 import contextlib
 import os
@@ -19,7 +19,7 @@ from kube.store.kv import MAX_REQUEST_BYTES, MAX_TXN_OPS
 from kube.store.local import LocalStore
 
 KEEPALIVE_INTERVAL: Final = 7_200.0
-"""The interval in seconds if the flag is 0: etcd uses gRPC's default then."""
+"""gRPC's default keepalive interval in seconds, which etcd uses if the flag is 0."""
 _CLIENTS: Final = "--listen-client-urls"
 _METRICS: Final = "--listen-metrics-urls"
 _UNIX: Final = ("unix", "unixs")
@@ -33,7 +33,7 @@ class SocketFile(NamedTuple):
 
 
 class Served(NamedTuple):
-    """The URLs at which a store is served, and those which the list of members gives to clients."""
+    """The URLs that a store listens on, and the client URLs that it advertises in the member list."""
 
     clients: list[str]
     metrics: list[str]
@@ -41,7 +41,9 @@ class Served(NamedTuple):
 
 
 class Api:
-    """The checked flags. ``limits`` are those of StoreConfig."""
+    """Serves etcd's API according to the validated flags. ``limits`` holds keyword arguments for
+    StoreConfig.
+    """
 
     def __init__(self, flags: dict[str, Any]) -> None:
         """Raises CommandError."""
@@ -78,14 +80,14 @@ class Api:
         return Served(clients, metrics, self._advertised or tuple(clients))
 
     async def compact(self, store: LocalStore, clock: Clock) -> None:
-        """Compact as --auto-compaction-mode and --auto-compaction-retention say."""
+        """Runs auto-compaction as configured by --auto-compaction-mode and --auto-compaction-retention."""
         if self._retention and self._compaction_mode == "periodic":
             await compact_periodically(store, clock, self._retention)
         elif self._retention:
             await compact_revisions(store, clock, int(self._retention))
 
     async def _listen(self, server: EtcdServer, url: Address | SocketFile, flag: str) -> str:
-        """Returns the URL that is served, with its port."""
+        """Starts listening and returns the URL with the actual port."""
         pages_alone = flag == _METRICS
         try:
             tls = self._tls.server_context() if url.secure and self._tls is not None else None
@@ -96,7 +98,7 @@ class Api:
         except AddressError as error:
             raise CommandError(str(error)) from None
         except OSError as error:
-            number = error.errno or 0  # errors of name resolution have negative numbers
+            number = error.errno or 0  # name resolution errors have negative numbers
             why = os.strerror(number) if number > 0 else str(error)
             where = url.path if isinstance(url, SocketFile) else f"{url.host}:{url.port}"
             raise CommandError(
@@ -123,7 +125,9 @@ def _tls_files(flags: dict[str, Any], *, secure: bool) -> TLSFiles | None:
 
 
 def _retention(flags: dict[str, Any]) -> float:
-    """The history to keep: seconds, or in mode revision a number of revisions; 0 means all. Raises CommandError."""
+    """Returns how much history to keep: seconds, or revisions in revision mode. 0 keeps everything. Raises
+    CommandError.
+    """
     wanted = flags["auto_compaction_retention"]
     if flags["auto_compaction_mode"] == "periodic":
         return seconds(wanted)
@@ -135,7 +139,7 @@ def _retention(flags: dict[str, Any]) -> float:
 
 
 def seconds(text: str) -> float:
-    """A duration in the form of etcd's flags: ``1h30m``, ``1.5s``, ``500ms``; a number without a unit means
+    """Parses an etcd duration flag such as ``1h30m``, ``1.5s`` or ``500ms`` to seconds. A bare number means
     hours. Raises CommandError.
     """
     if text.isdecimal():
@@ -147,7 +151,9 @@ def seconds(text: str) -> float:
 
 
 def listen_urls(text: str, flag: str) -> Sequence[Address | SocketFile]:
-    """``http://host:port`` and ``unix:///path``, separated by commas. Raises CommandError."""
+    """Parses a comma-separated list of ``http://host:port`` and ``unix:///path`` URLs. Raises
+    CommandError.
+    """
     found: list[Address | SocketFile] = []
     for url in _urls(text, flag):
         scheme, _, path = url.partition("://")
@@ -156,7 +162,7 @@ def listen_urls(text: str, flag: str) -> Sequence[Address | SocketFile]:
 
 
 def _urls(text: str, flag: str) -> tuple[str, ...]:
-    """The checked URLs of a flag. Raises CommandError."""
+    """Splits and validates a comma-separated list of URLs. Raises CommandError."""
     return tuple(_checked(each.strip(), flag) for each in text.split(",") if each.strip())
 
 

@@ -1,4 +1,6 @@
-"""``kube store snapshot``: save, restore and describe backups. Commands and flags are etcdutl's."""
+"""``kube store snapshot``: saves, restores and describes backups, with the same commands and flags as
+etcdutl.
+"""
 
 import json
 from pathlib import Path
@@ -57,8 +59,8 @@ def save(  # noqa: PLR0917  # click passes them by name
 ) -> None:
     """Write a backup of a running store, or of a data directory, to FILE.
 
-    If most members of a store are lost for good, save the data directory of each one that is left. Compare the
-    backups with kube store snapshot status, and restore the one with the highest revision.
+    If a majority of a store's members are permanently lost, save the data directory of each remaining member.
+    Compare the backups with kube store snapshot status, and restore the one with the highest revision.
     """
     if file.exists() and not file.is_file():
         raise CommandError(f"{file} exists and is not a file: name another one")
@@ -122,7 +124,7 @@ _HEADINGS: Final = ("HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE")
 
 
 def human_size(size: int) -> str:
-    """A size in etcdutl's form: in powers of a thousand, with two digits."""
+    """Formats a size like etcdutl: in powers of 1000, with at least two significant digits."""
     number, unit = float(size), "B"
     for larger in ("kB", "MB", "GB", "TB"):
         if number < 1000:
@@ -132,7 +134,7 @@ def human_size(size: int) -> str:
 
 
 def table(headings: tuple[str, ...], row: tuple[str, ...]) -> str:
-    """One row in the form of etcdutl's tables, with centred cells."""
+    """Formats a one-row table like etcdutl, with centred cells."""
     widths = [max(len(each) for each in pair) for pair in zip(headings, row, strict=True)]
     line = "+" + "+".join("-" * (width + 2) for width in widths) + "+"
 
@@ -196,7 +198,7 @@ def table(headings: tuple[str, ...], row: tuple[str, ...]) -> str:
     is_flag=True,
     help="Mark the history as compacted, so that watching clients read everything again. Needs --bump-revision.",
 )
-def restore(  # noqa: PLR0917  # as above
+def restore(  # noqa: PLR0917  # click passes them by name
     file: Path,
     data_dir: Path,
     replicas: str | None,
@@ -211,8 +213,9 @@ def restore(  # noqa: PLR0917  # as above
 ) -> None:
     """Create a new store from the backup in FILE, which may also come from etcd.
 
-    For a store of several processes, restore the same FILE once for each member, with another --name and the same
-    --initial-cluster. The new members have new ids, so members of the old store can't join them by mistake.
+    For a multi-process store, restore the same FILE once for each member, with a different --name and the
+    same --initial-cluster. The new members get new IDs, so members of the old store can't join them by
+    mistake.
     """
     if is_given("name") and not initial_cluster:
         raise click.UsageError("--name needs --initial-cluster")

@@ -1,1 +1,1 @@
-"""The commands that make tokens: ``kube token`` for machines that join, and ``kube env`` for HTTP clients."""
+"""The commands that create tokens: ``kube token`` for joining machines, and ``kube env`` for HTTP clients."""

@@ -35,14 +35,14 @@ class Made(NamedTuple):
     host: str
     token: JoinToken
     is_local: bool
-    """Whether only this machine reaches the host."""
+    """Whether ``host`` is reachable only from this machine."""
 
 
 async def create(
     client: TypedClient, connection: Connection, now: float, ttl: float, description: str
 ) -> Made:
-    """Prepare the cluster for new nodes, and make a token. Returns when the token can be used. Raises ApiError,
-    CommandError.
+    """Prepares the cluster for new nodes and creates a token. Waits until the token is usable. Raises
+    ApiError or CommandError.
     """
     if not connection.ca:
         raise CommandError("the kubeconfig has no certificate authority, which the token must name")
@@ -63,12 +63,12 @@ async def create(
 
 
 async def access(client: TypedClient, connection: Connection, role: str, authority: Path) -> dict[str, str]:
-    """Make a token with a ClusterRole, and write the cluster's CA certificate to ``authority``. Returns the
-    variables of ``kube env``. Raises ApiError, CommandError.
+    """Creates a token for a ClusterRole and writes the cluster's CA certificate to ``authority``. Returns the
+    environment variables for ``kube env``. Raises ApiError or CommandError.
     """
     if not connection.ca:
         raise CommandError("the kubeconfig has no certificate authority, which curl needs")
-    await client.get(ClusterRole, role)  # a binding to a misspelt role would be accepted, and allow nothing
+    await client.get(ClusterRole, role)  # a binding to a misspelled role would succeed but grant nothing
     name = f"kube-env-{role.replace(':', '.')}"
     await _ensure(client, ServiceAccount(metadata=ObjectMeta(name=name, namespace=NAMESPACE)))
     binding = ClusterRoleBinding(
@@ -87,8 +87,8 @@ async def access(client: TypedClient, connection: Connection, role: str, authori
 
 
 async def _ensure(client: TypedClient, obj: Any) -> None:
-    """Create the object. The data of an existing ConfigMap is renewed, because the server's address can change. Raises
-    ApiError.
+    """Creates the object if it is missing. An existing ConfigMap is updated, because the server's address can
+    change. Raises ApiError.
     """
     try:
         await client.create(obj)
@@ -99,14 +99,14 @@ async def _ensure(client: TypedClient, obj: Any) -> None:
             return
         meta, patch = obj.metadata, {"data": dict(obj.data)}
         stored = await client.get(ConfigMap, meta.name, namespace=meta.namespace)
-        # kubeadm writes YAML, and its settings must stay.
+        # Don't overwrite settings from kubeadm, which writes YAML rather than JSON.
         if all(stored.data.get(key, "{").startswith("{") for key in obj.data):
             await client.patch(ConfigMap, meta.name, patch, type="merge", namespace=meta.namespace)
 
 
 def _host(connection: Connection) -> str:
-    """Host and port at which new nodes reach the API server. A server that listens at all addresses has none
-    in its URL. Raises CommandError.
+    """Returns the host and port at which new nodes reach the API server, replacing a wildcard address with
+    this machine's IP. Raises CommandError.
     """
     parts = urlsplit(connection.server)
     if parts.hostname not in ("0.0.0.0", "::"):
@@ -121,7 +121,7 @@ def _host(connection: Connection) -> str:
 
 
 async def listed(client: TypedClient, now: float) -> list[dict[str, str]]:
-    """A row for each token. Raises ApiError."""
+    """Returns a table row for each bootstrap token. Raises ApiError."""
     secrets = await client.list(Secret, namespace=NAMESPACE, field_selector=f"type={TYPE}")
     rows = []
     for secret in secrets:

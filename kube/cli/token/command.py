@@ -29,11 +29,11 @@ T = TypeVar("T")
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
 def token() -> None:
-    """Make, list and delete the tokens with which machines join a cluster."""
+    """Create, list and delete the tokens that machines use to join a cluster."""
 
 
 def _cluster_options(function: C) -> C:
-    """Adds ``name`` and ``kubeconfig``."""
+    """Adds the ``--name`` and ``--kubeconfig`` options."""
     function = click.option(
         "--kubeconfig",
         type=click.Path(path_type=Path, dir_okay=False),
@@ -53,7 +53,7 @@ def _cluster_options(function: C) -> C:
 )
 @click.option("--description", default="", help="What the token is for. kube token list shows it.")
 def create(name: str | None, kubeconfig: Path | None, ttl: float, description: str) -> None:
-    """Make a token, and print the command that joins a machine with it."""
+    """Create a token, and print the command that joins a machine with it."""
     if ttl < 0:
         raise click.BadParameter("a token can't have expired before it is made", param_hint="--ttl")
     made = _call(
@@ -71,7 +71,7 @@ def create(name: str | None, kubeconfig: Path | None, ttl: float, description: s
 @_cluster_options
 @output_option
 def list_(name: str | None, kubeconfig: Path | None, output: str) -> None:
-    """List a cluster's tokens by the part before the dot. The rest is secret."""
+    """List a cluster's token IDs (the part before the dot). The rest of a token is secret."""
     rows = _call(name, kubeconfig, lambda client, _, now: calls.listed(client, now))
     if output == "json":
         click.echo(json.dumps(rows))
@@ -85,7 +85,8 @@ def list_(name: str | None, kubeconfig: Path | None, output: str) -> None:
 @_cluster_options
 @click.argument("tokens", metavar="TOKEN...", nargs=-1, required=True)
 def delete(name: str | None, kubeconfig: Path | None, tokens: tuple[str, ...]) -> None:
-    """Delete tokens, so that no more machines can join with them. Nodes that have joined stay.
+    """Delete tokens, so that no more machines can join with them. Nodes that have already joined are not
+    affected.
 
     A TOKEN is the whole token or the part before the dot.
     """
@@ -102,15 +103,15 @@ def delete(name: str | None, kubeconfig: Path | None, tokens: tuple[str, ...]) -
 )
 @output_option
 def env(name: str | None, kubeconfig: Path | None, role: str, output: str) -> None:
-    """Print a running cluster's address and a token, as commands for the shell. This watches all pods:
+    """Print a running cluster's address and a token as shell commands. For example, this watches all pods:
 
     \b
       eval "$(kube env)"
       curl -N --cacert "$KUBE_CA" -H "Authorization: Bearer $KUBE_TOKEN" \\
         "$KUBE_URL/api/v1/pods?watch=true"
 
-    The token lasts a day. It belongs to the service account kube-env-ROLE in kube-system, which the command
-    creates and binds to the role. Deleting the account revokes its tokens.
+    The token is valid for one day. It belongs to the service account kube-env-ROLE in kube-system, which the
+    command creates and binds to the role. Deleting the account revokes its tokens.
     """  # noqa: D301  # click needs the \b as a character
     path = find_own_kubeconfig(kubeconfig, name).absolute()
     authority = path.with_name(f"{path.name}.ca.crt")
@@ -129,7 +130,7 @@ def env(name: str | None, kubeconfig: Path | None, role: str, output: str) -> No
 def _call(
     name: str | None, path: Path | None, work: Callable[[TypedClient, Connection, float], Awaitable[T]]
 ) -> T:
-    """Run the work with a client, its connection, and the time. Raises CommandError."""
+    """Calls ``work`` with a client, its connection and the current time. Raises CommandError."""
     path = find_own_kubeconfig(path, name)
 
     async def call() -> T:

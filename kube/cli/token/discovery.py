@@ -1,7 +1,7 @@
-"""Finds out whether an API server belongs to the cluster whose token a new node has.
+"""Verifies that an API server belongs to the cluster that issued a join token.
 
-The server is first asked without verifying its certificate, so nothing secret is sent. What it says about the cluster has
-to be signed with the token, and its certificate authority has to be the one in the token. Source of the semantics:
+The first request does not verify the server's certificate, so it sends no secrets. The cluster-info in the
+response must be signed with the token, and its CA must match the hash in the token. The behavior follows
 cmd/kubeadm/app/discovery/token.
 """
 
@@ -29,7 +29,7 @@ from kube.client.typed import TypedClient
 from kube.controllers.bootstrap_tokens import CLUSTER_INFO, PUBLIC, SIGNATURE_PREFIX, SIGNED, signature
 
 SERVER_NAME: Final = "kubernetes"
-"""A name that the certificate of every API server has, whichever name or address a node uses to reach it."""
+"""A name that is in every API server's certificate, regardless of the address that a node connects to."""
 CONNECT_SECONDS: Final = 10.0
 _ELSEWHERE: Final = (
     ". This address is the machine's own: if the cluster runs on another one, start it there with kube up --host 0.0.0.0, "
@@ -38,7 +38,7 @@ _ELSEWHERE: Final = (
 
 
 def is_loopback(host: str) -> bool:
-    """Whether only programs of the same machine reach this host. It may have a port."""
+    """Returns whether ``host``, which may include a port, is a loopback address or localhost."""
     name = urlsplit(f"//{host}").hostname or ""
     try:
         return ip_address(name).is_loopback
@@ -47,7 +47,7 @@ def is_loopback(host: str) -> bool:
 
 
 async def discover(server: str, token: JoinToken) -> Connection:
-    """The connection to the cluster, with its authority and no credentials. Raises CommandError."""
+    """Returns a verified connection that has the cluster's CA and no credentials. Raises CommandError."""
     stranger = Connection(server=server, insecure=True)
     info = await _cluster_info(stranger)
     content = info.get(SIGNED, "")
@@ -71,7 +71,9 @@ async def discover(server: str, token: JoinToken) -> Connection:
 
 
 async def _cluster_info(connection: Connection) -> Mapping[str, str]:
-    """The public description of the cluster, with its signatures. Raises CommandError."""
+    """Returns the data of the public cluster-info ConfigMap, including its signatures. Raises
+    CommandError.
+    """
     transport = HTTPTransport(connection)
     try:
         async with asyncio.timeout(CONNECT_SECONDS):
@@ -91,9 +93,7 @@ async def _cluster_info(connection: Connection) -> Mapping[str, str]:
 
 
 def _authority(content: str, server: str) -> tuple[bytes, tuple[str, ...]]:
-    """The certificate authority, PEM, in the kubeconfig that describes the cluster, and its hashes. Raises
-    CommandError.
-    """
+    """Returns the CA (as PEM) in the cluster-info kubeconfig, and its hashes. Raises CommandError."""
     try:
         tree = json.decode(next(documents(content)).json)
         authority = pem.certificates(b64decode(tree["clusters"][0]["cluster"]["certificate-authority-data"]))

@@ -1,5 +1,5 @@
-"""The objects by which a cluster accepts new nodes. They are those that ``kubeadm init`` writes, so kubeadm can join
-nodes as well. ``kube token create`` writes them, so clusters without tokens don't have them.
+"""The objects that a cluster needs to accept new nodes. They match what ``kubeadm init`` creates, so
+``kubeadm join`` works too. Only ``kube token create`` creates them.
 """
 
 import json
@@ -37,7 +37,7 @@ _ROLES: Final = {
     "kube-actors:node-network": ("kube-actors:node-network", NODES),
     "kubeadm:get-nodes": ("kubeadm:get-nodes", NEW_NODES),
 }
-"""The cluster role and the group of each binding."""
+"""Maps each ClusterRoleBinding name to its ClusterRole and group."""
 _READ: Final = ("get", "list", "watch")
 _KUBELET: Final = {
     "apiVersion": "kubelet.config.k8s.io/v1beta1",
@@ -53,11 +53,11 @@ _KUBELET: Final = {
     "rotateCertificates": True,
     "serverTLSBootstrap": True,
 }
-"""The configuration of kubelets that kubeadm starts. The API server verifies their serving certificates."""
+"""The configuration for kubelets that kubeadm starts. The API server verifies their serving certificates."""
 
 
 def cluster_objects(server: str, authority: bytes, service_cidr: str) -> Iterator[Any]:
-    """``server`` is the URL at which new nodes reach the API server."""
+    """Yields the objects to create. ``server`` is the URL at which new nodes reach the API server."""
     yield ClusterRole(
         metadata=ObjectMeta(name="kubeadm:get-nodes"),
         rules=(PolicyRule(api_groups=("",), resources=("nodes",), verbs=("get",)),),
@@ -102,7 +102,9 @@ def cluster_objects(server: str, authority: bytes, service_cidr: str) -> Iterato
 def _readable(
     role: str, readers: tuple[Subject, ...], name: str, key: str, content: Any, *, namespace: str = NAMESPACE
 ) -> Iterator[Any]:
-    """A ConfigMap, and the right to read it. The content is JSON, which is YAML too."""
+    """Yields a ConfigMap, and a Role and RoleBinding that let ``readers`` read it. The content is JSON, which
+    is valid YAML.
+    """
     rule = PolicyRule(api_groups=("",), resources=("configmaps",), resource_names=(name,), verbs=("get",))
     yield Role(metadata=ObjectMeta(name=role, namespace=namespace), rules=(rule,))
     yield RoleBinding(
@@ -123,7 +125,7 @@ def _base64(data: bytes) -> str:
 
 
 def token_secret(token: JoinToken, expires: float | None, description: str) -> Secret:
-    """``expires``: in seconds since the epoch, or None for a token that is always valid."""
+    """Builds a bootstrap token Secret. ``expires`` is a Unix time, or None for a token that never expires."""
     data = {
         "token-id": token.id,
         "token-secret": token.secret,

@@ -1,5 +1,5 @@
-"""The token with which a node joins a cluster: a bootstrap token of Kubernetes, and the hash of the cluster's
-authority. The hash is that of kubeadm's ``--discovery-token-ca-cert-hash``.
+"""The join token: a Kubernetes bootstrap token plus the hash of the cluster's CA, in the format of kubeadm's
+``--discovery-token-ca-cert-hash``.
 """
 
 import re
@@ -17,7 +17,7 @@ _ALPHABET: Final = "abcdefghijklmnopqrstuvwxyz0123456789"
 
 
 class JoinToken(NamedTuple):
-    """Written as ``ID.SECRET@sha256:HASH``. The part before the @ is what kubeadm takes."""
+    """A token of the form ``ID.SECRET@sha256:HASH``. The part before the @ is a kubeadm bootstrap token."""
 
     id: str
     secret: str
@@ -28,7 +28,7 @@ class JoinToken(NamedTuple):
 
     @property
     def bearer(self) -> str:
-        """The token that the API server accepts."""
+        """The bearer token for the API server."""
         return f"{self.id}.{self.secret}"
 
     @classmethod
@@ -37,7 +37,9 @@ class JoinToken(NamedTuple):
 
     @classmethod
     def parse(cls, text: str, authority: str = "") -> Self:
-        """``authority`` is the hash if the token has none. Raises ValueError."""
+        """Parses a token. ``authority`` is the CA hash to use if the token does not include one. Raises
+        ValueError.
+        """
         found = _TOKEN.fullmatch(text.strip())
         if found is None:
             raise ValueError(
@@ -56,7 +58,9 @@ class JoinToken(NamedTuple):
 
 
 def _letters(count: int, chance: Chance) -> str:
-    """The number is so large that all letters are equally likely."""
+    """Returns ``count`` random characters. They are drawn from a 256-bit number, so the modulo bias is
+    negligible.
+    """
     number, letters = int.from_bytes(chance.token(32), "big"), []
     for _ in range(count):
         number, index = divmod(number, len(_ALPHABET))
@@ -65,6 +69,6 @@ def _letters(count: int, chance: Chance) -> str:
 
 
 def authority_hashes(certificates: bytes) -> tuple[str, ...]:
-    """The hash of each certificate's public key (RFC 7469), for a PEM file. Raises ValueError."""
+    """Returns the public key hash (RFC 7469) of each certificate in a PEM file. Raises ValueError."""
     keys = [x509.read(each).public_key for each in pem.encoded_certificates(certificates)]
     return tuple(f"sha256:{sha256(key).hexdigest()}" for key in keys)

@@ -1,1 +1,1 @@
-"""``kube up``."""
+"""The ``kube up`` command."""

@@ -1,4 +1,4 @@
-"""What ``kube up`` prints when the cluster is ready."""
+"""The message that ``kube up`` prints when the cluster is ready."""
 
 import json
 from pathlib import Path
@@ -9,7 +9,7 @@ from kube.cli.clusters import Facts
 
 
 def announce(facts: Facts, path: Path, *, as_json: bool, detached: bool = False) -> None:
-    """``path`` is the kubeconfig as the user named it."""
+    """Prints the message. ``path`` is the kubeconfig path as the user wrote it."""
     if as_json:
         click.echo(json.dumps(facts))
     else:
@@ -33,5 +33,5 @@ def announce(facts: Facts, path: Path, *, as_json: bool, detached: bool = False)
 
 
 def _counted(number: int, thing: str) -> str:
-    """``1 node``, ``2 nodes``."""
+    """Formats a count with its noun, such as ``1 node`` or ``2 nodes``."""
     return f"{number} {thing}" if number == 1 else f"{number} {thing}s"

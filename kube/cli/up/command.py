@@ -1,4 +1,4 @@
-"""``kube up``: a cluster in a process that belongs to it."""
+"""``kube up``: runs a cluster in a dedicated process."""
 
 import gc
 import os
@@ -49,7 +49,7 @@ GROUPS: Final = {
     "Tracing": ("--tracing-*",),
     "Output": ("*",),
 }  # fmt: skip
-"""The sections of the help. The first fits a screen of 24 lines."""
+"""The sections of the help output. The first section fits on a 24-line screen."""
 
 
 @click.command(cls=GroupedCommand, groups=GROUPS)
@@ -247,7 +247,7 @@ def up(  # noqa: PLR0917  # click passes them by name
 ) -> None:
     """Run a cluster in the foreground. Ctrl-C stops it."""
     if detach:
-        from kube.cli.up.detached import start  # noqa: PLC0415  # most starts need none of it
+        from kube.cli.up.detached import start  # noqa: PLC0415  # only needed with --detach
 
         start(path, as_json=output == "json")
         return
@@ -316,29 +316,31 @@ def up(  # noqa: PLR0917  # click passes them by name
         if data_dir is not None or store is not None:
             raise click.UsageError("--from starts a copy in memory: leave out --data-dir and --store")
         settings = _as_copy(original, settings)
-    # A merged context needs a name that no other running cluster has.
+    # A merged context needs a name that is unique among running clusters.
     cluster = take(name) if name or merge or is_detached or not path else NamedCluster()
     if is_detached:
-        from kube.cli.up.detached import switch_to_log  # noqa: PLC0415  # most starts need none of it
+        from kube.cli.up.detached import switch_to_log  # noqa: PLC0415  # only needed with --detach
 
         switch_to_log(cluster)
     path = path or cluster.kubeconfig
     _check_writable(path.expanduser())
     end_at_ctrl_c()
-    gc.disable()  # the start makes hardly any garbage; the running cluster enables it again
-    # Nothing here multiplies matrices, and starting threads for that takes half as long as numpy's import.
+    gc.disable()  # startup creates little garbage, and the running cluster re-enables GC
+    # Nothing here multiplies matrices, and starting OpenBLAS threads takes half as long as importing numpy.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    # gRPC would only write lines about the programs of real nodes.
+    # gRPC's fork support would only log noise when real nodes start subprocesses.
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "false")
-    from kube.base import logging  # noqa: PLC0415  # help and refusals come without the cluster
-    from kube.cli.up.process import serve  # noqa: PLC0415  # as above
+    from kube.base import logging  # noqa: PLC0415  # keeps --help and usage errors fast
+    from kube.cli.up.process import serve  # noqa: PLC0415  # keeps --help and usage errors fast
 
     logging.configure(level=log_level.upper())
     run(serve(settings, path, cluster, merge=merge, as_json=output == "json", dashboard=dashboard))
 
 
 def _counts(text: str) -> int | dict[str, int]:
-    """``3``, or the number of nodes for each runtime: ``simulated=2,oci=1``. Raises BadParameter."""
+    """Parses ``--nodes``: a total such as ``3``, or counts per runtime such as ``simulated=2,oci=1``. Raises
+    BadParameter.
+    """
     if "=" not in text:
         return _count(text)
     counts = dict[str, int]()
@@ -361,7 +363,7 @@ def _count(text: str) -> int:
 def _gates(text: str) -> dict[str, bool]:
     if not text:
         return {}
-    from kube.cli.flags.switches import chosen_gates  # noqa: PLC0415  # help comes without the cluster
+    from kube.cli.flags.switches import chosen_gates  # noqa: PLC0415  # keeps --help fast
 
     return chosen_gates(text, "--feature-gates")
 
@@ -370,7 +372,7 @@ def _versions(text: str) -> dict[str, bool]:
     """Raises BadParameter."""
     if not text:
         return {}
-    from kube.api.resources.table import switchable_names  # noqa: PLC0415  # help comes without the cluster
+    from kube.api.resources.table import switchable_names  # noqa: PLC0415  # keeps --help fast
 
     chosen = dict[str, bool]()
     for part in text.split(","):
@@ -384,9 +386,11 @@ def _versions(text: str) -> dict[str, bool]:
 
 
 def _plugins(enable: str = "", disable: str = "") -> tuple[str, ...]:
-    """The names in the one flag that is given. Raises BadParameter."""
+    """Parses and validates the plugin names in ``enable`` or ``disable``, whichever is given. Raises
+    BadParameter.
+    """
     if enable or disable:
-        from kube.apiserver.admission.plugins import names  # noqa: PLC0415  # most clusters have the default ones
+        from kube.apiserver.admission.plugins import names  # noqa: PLC0415  # not needed for the defaults
 
         try:
             names.check(listed(enable), listed(disable))
@@ -396,7 +400,9 @@ def _plugins(enable: str = "", disable: str = "") -> tuple[str, ...]:
 
 
 def _as_copy(file: Path, settings: dict[str, Any]) -> dict[str, Any]:
-    """The settings with the snapshot, whose own replace the defaults of flags. Raises CommandError."""
+    """Adds a snapshot to the settings. The snapshot's own settings override flags that the user did not set.
+    Raises CommandError.
+    """
     from kube.actors.snapshots.snapshot import Snapshot, SnapshotError  # noqa: PLC0415  # only --from needs it
 
     try:
@@ -410,9 +416,9 @@ def _as_copy(file: Path, settings: dict[str, Any]) -> dict[str, Any]:
 
 
 def _encryption(file: Path) -> bytes:
-    """The file's content. Raises CommandError if it is no EncryptionConfiguration."""
-    from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # most clusters need none of it
-    from kube.apiserver.storage import encryption_configuration  # noqa: PLC0415  # as above
+    """Returns the file's content. Raises CommandError if it is not a valid EncryptionConfiguration."""
+    from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # only needed for encryption
+    from kube.apiserver.storage import encryption_configuration  # noqa: PLC0415  # only needed for encryption
 
     content = file.read_bytes()
     try:
@@ -423,9 +429,9 @@ def _encryption(file: Path) -> bytes:
 
 
 def _simulation(file: Path) -> Any:
-    """A ClusterScript. Raises CommandError."""
+    """Loads a ClusterScript from a file. Raises CommandError."""
     from kube.apimachinery.config_files import ConfigFileError  # noqa: PLC0415  # only --simulation needs it
-    from kube.kubelet.simulated.cluster_script import ClusterScript  # noqa: PLC0415  # as above
+    from kube.kubelet.simulated.cluster_script import ClusterScript  # noqa: PLC0415  # only --simulation needs it
 
     try:
         return ClusterScript.read(file)
@@ -434,10 +440,10 @@ def _simulation(file: Path) -> Any:
 
 
 def _etcd(url: str, **files: str) -> Any:
-    """An Etcd3Config. Raises CommandError."""
+    """Parses the ``--store`` URL into an Etcd3Config. Raises CommandError."""
     from kube.etcd.client.config import EtcdURLError, parse_url  # noqa: PLC0415  # only --store needs it
 
-    # gRPC would repeat on standard error what this command's messages say better.
+    # Silence gRPC's own error output, because this command reports the same errors more clearly.
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
     require_etcd(MESSAGES_AND_CLIENT)
     try:
@@ -447,12 +453,14 @@ def _etcd(url: str, **files: str) -> Any:
 
 
 def _check_writable(path: Path) -> None:
-    """Refuse before anything is started. Raises CommandError."""
+    """Raises CommandError if the kubeconfig cannot be written, so that this fails before the cluster
+    starts.
+    """
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         probe = path.with_name(f".{path.name}.probe")
         probe.touch()
-        probe.unlink(missing_ok=True)  # another start may have removed it
+        probe.unlink(missing_ok=True)  # a concurrent kube up may have removed it
     except OSError as error:
         raise CommandError(
             f"cannot write the kubeconfig {path}: {error.strerror}; name another file with --kubeconfig"

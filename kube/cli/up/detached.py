@@ -1,4 +1,4 @@
-"""``kube up --detach``: the same command again, in a process that outlives this one."""
+"""``kube up --detach``: reruns the command in a background process that outlives this one."""
 
 import os
 import subprocess
@@ -36,8 +36,10 @@ def start(path: Path | None, *, as_json: bool) -> None:
 
 
 def launch(command: list[str]) -> tuple[NamedCluster, Facts]:
-    """Start a process that calls ``switch_to_log``, and wait until its cluster is listed. Exits if it fails."""
-    process = subprocess.Popen(  # noqa: S603  # a program of this package
+    """Starts a process that calls ``switch_to_log``, and waits until its cluster appears in ``kube list``.
+    Exits if it fails.
+    """
+    process = subprocess.Popen(  # noqa: S603  # runs this package's own module
         command,
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
@@ -67,9 +69,9 @@ def launch(command: list[str]) -> tuple[NamedCluster, Facts]:
 
 
 def _read_name(process: subprocess.Popen[str]) -> NamedCluster:
-    """Pass on the output of the new process until it has a name. Exits if the process ends before that.
+    """Forwards the child's output until it reports its cluster name. Exits if the child exits first.
 
-    The new process takes the name itself, because another start could take it while it is handed over.
+    The child reserves the name itself, because another ``kube up`` could take the name during a handover.
     """
     assert process.stdout is not None
     with process.stdout:
@@ -81,7 +83,9 @@ def _read_name(process: subprocess.Popen[str]) -> NamedCluster:
 
 
 def switch_to_log(cluster: NamedCluster) -> None:
-    """In the new process: report the name to ``start``, and write all further output to the cluster's log."""
+    """Runs in the child: reports the cluster name to the parent, and redirects all further output to the
+    cluster's log.
+    """
     with cluster.log.expanduser().open("wb") as log:
         click.echo(f"{_NAMED}{cluster.name}")
         for descriptor in (1, 2):

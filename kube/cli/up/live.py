@@ -1,4 +1,4 @@
-"""The live line of ``kube up``: the state of nodes, pods and store."""
+"""The live status line of ``kube up``, which shows the state of the nodes, pods and store."""
 
 import asyncio
 from collections import Counter
@@ -16,7 +16,7 @@ PERIOD: Final = 1.0
 
 
 async def follow(cluster: Cluster) -> None:
-    """Redraw the line once a second until this is cancelled."""
+    """Redraws the status line once a second until cancelled."""
     with Live(Text(""), console=Console(), auto_refresh=False, transient=True) as live:
         while True:
             live.update(await line(cluster), refresh=True)
@@ -24,7 +24,7 @@ async def follow(cluster: Cluster) -> None:
 
 
 async def line(cluster: Cluster) -> Text:
-    """The counts come from the watch caches, which copy nothing."""
+    """Builds the status line. The counts come from the watch caches, so no objects are copied."""
     nodes = (await cluster.reader.list(Node, resource_version="0")).items
     pods = (await cluster.reader.list(Pod, resource_version="0")).items
     status = await cluster.store.status()
@@ -44,7 +44,9 @@ async def line(cluster: Cluster) -> Text:
 
 
 def _member(number: int) -> str:
-    """Members in this process have small numbers. etcd's tools write the 64-bit ids of its members in hexadecimal."""
+    """Formats a member ID. In-process members have small IDs, and etcd's 64-bit IDs are shown in hex, as in
+    its tools.
+    """
     if not number:
         return "none"
     return f"store-{number}" if number < 1000 else f"{number:x}"

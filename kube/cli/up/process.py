@@ -1,4 +1,4 @@
-"""What ``kube up`` runs in its process: a cluster until Ctrl-C."""
+"""Runs the cluster of ``kube up`` until Ctrl-C."""
 
 import asyncio
 import errno
@@ -40,7 +40,7 @@ async def serve(
     as_json: bool,
     dashboard: bool = False,
 ) -> None:
-    """``settings`` are the arguments of ``Cluster``; ``path`` is where the kubeconfig goes. Raises CommandError."""
+    """Runs ``Cluster(**settings)`` and writes its kubeconfig to ``path``. Raises CommandError."""
     stopped = asyncio.Event()
     at_signals(stopped.set)
     running, page = await _start(settings, stopped), None
@@ -53,7 +53,7 @@ async def serve(
         if dashboard:
             page = await _dashboard(running)
             facts["dashboard"] = page.link
-        # The objects of the start are long-lived, so the garbage collector can skip them.
+        # The objects created during startup are long-lived, so the garbage collector can skip them.
         gc.freeze()
         gc.set_threshold(*GC_THRESHOLDS)
         gc.enable()
@@ -103,16 +103,18 @@ async def _start(settings: dict[str, Any], stopped: asyncio.Event) -> Cluster | 
 
 
 def _owns_terminal() -> bool:
-    """A background job must not redraw the line in which the user types."""
+    """Returns whether this is the terminal's foreground process. A background job must not redraw the user's
+    prompt line.
+    """
     try:
         return sys.stdout.isatty() and (sys.platform == "win32" or os.tcgetpgrp(1) == os.getpgrp())
-    except OSError:  # it is not the controlling terminal, so there is no job control
+    except OSError:  # stdout is not the controlling terminal, so there is no job control
         return True
 
 
 async def _dashboard(running: Cluster) -> "Dashboard":
     """Raises CommandError."""
-    from kube.dashboard.server import Dashboard  # noqa: PLC0415  # few clusters have one
+    from kube.dashboard.server import Dashboard  # noqa: PLC0415  # only --dashboard needs it
 
     page = Dashboard(running)
     try:
@@ -159,9 +161,11 @@ def _write_kubeconfigs(
 
 
 def _renew_merged(config: kubeconfig.Kubeconfig) -> bool:
-    """Renew the entry that an earlier run has in ~/.kube/config, because a cluster in memory has a new CA after each start.
+    """Updates an earlier run's entry in ~/.kube/config, because an in-memory cluster gets a new CA on each
+    start.
 
-    Returns False if the entry has another address: it may belong to a cluster on another machine. Raises KubeconfigError.
+    Returns False if the entry has a different address, since it may belong to a cluster on another machine.
+    Raises KubeconfigError.
     """
     name = config.current_context
     try:

@@ -1,1 +1,1 @@
-"""``kube why``."""
+"""The ``kube why`` command."""

@@ -1,4 +1,4 @@
-"""``kube why``: why a pod is on its node, or why it does not run."""
+"""``kube why``: explains why a pod is on its node, or why it is not running."""
 
 import shutil
 from functools import partial
@@ -56,19 +56,20 @@ def why(  # noqa: PLR0917  # click passes them by name
     scheduler_config: Path | None,
     output: str,
 ) -> None:
-    """Say why a pod is pending, not ready, restarted or still there, and why the scheduler has chosen its node.
+    """Explain why a pod is pending, not ready, restarting or not yet deleted, and why the scheduler chose its
+    node.
 
-    POD is the name of a pod, or of an object that has pods: deployment/web.
+    POD is the name of a pod, or of an object that has pods, such as deployment/web.
 
-    The command lets the scheduler's plugins score all nodes again, in the state that the cluster had just before the
-    pod got its node. With --output json, it prints the scores of every node.
+    The command reruns the scheduler's plugins on all nodes, using the cluster's state just before the pod was
+    scheduled. With --output json, it prints the scores of every node.
     """
     if len(words) > 2:
         raise click.UsageError("It explains one pod or one object with pods, such as deployment/web.")
     options: dict[str, Any] = {"namespace": namespace}
     if scheduler_config is not None:
         options["configuration"] = read_scheduler_config(scheduler_config)
-    # This command only reads, so without a cluster of kube up it may take kubectl's.
+    # This command is read-only, so it can fall back to kubectl's kubeconfig if no kube up cluster is running.
     path = find_kubeconfig(kubeconfig) if kubeconfig or running() else None
     answer = run(_ask("/".join(words), path, context, options))
     if output == "json":
@@ -79,7 +80,9 @@ def why(  # noqa: PLR0917  # click passes them by name
 
 
 async def _ask(name: str, path: Path | None, context: str | None, options: dict[str, Any]) -> Answer:
-    """``options`` are those of ``kube.why.answer.why``. Raises CommandError."""
+    """Queries the cluster for the explanation. ``options`` are passed to ``kube.why.answer.why``. Raises
+    CommandError.
+    """
     try:
         connection = files.load(path).checked_connection(context)
         transport = HTTPTransport(connection)
@@ -106,7 +109,8 @@ async def _ask(name: str, path: Path | None, context: str | None, options: dict[
                 transport.get_raw, partial(click.echo, err=True)
             )
         return await ask(client, name, read_log=read_log, **options)
-    except (KubeconfigError, ValueError) as error:  # an exec plugin, or a name that can't be part of a path
+    # An exec plugin failed, or the name is not valid in a URL path.
+    except (KubeconfigError, ValueError) as error:
         raise CommandError(str(error)) from None
     except ApiError as error:
         raise CommandError(error.message) from None

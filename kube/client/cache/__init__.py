@@ -1,1 +1,1 @@
-"""Caches that follow the API server: reflector, store, lister and informer, as in client-go."""
+"""Caches that stay in sync with the API server: reflector, store, lister and informer, as in client-go."""

@@ -1,7 +1,7 @@
-"""Delays the reconciliation of a key until the caches show what was written for it.
+"""Delays the reconciliation of a key until the caches reflect the earlier writes for that key.
 
-Semantics: pkg/controller/util/consistency (KEP-5647). There each controller reports its writes. Here the
-transport records them, so that none is missed.
+The behavior follows pkg/controller/util/consistency (KEP-5647). Upstream, each controller reports its own
+writes. Here the transport records them, so no write is missed.
 """
 
 import asyncio
@@ -25,10 +25,10 @@ CONFLICT: Final = 409
 
 
 class End(Struct, frozen=True):
-    """An object that was deleted. No resource version says when the cache will show that. ``prefix`` is the resource's
-    storage prefix.
+    """A deletion that the cache must observe. A deletion returns no resource version to wait for. ``prefix``
+    is the resource's storage prefix.
 
-    ``is_gone`` is False while the object is only marked for deletion.
+    ``is_gone`` is False if the object may only have been marked for deletion.
     """
 
     prefix: str
@@ -46,9 +46,9 @@ class End(Struct, frozen=True):
 class Writes:
     """The writes of one reconciliation.
 
-    ``versions``: the newest version of each resource, by the resource's storage prefix. ``ends``: objects
-    that a write has deleted or did not find. ``doubtful``: requests that failed but may have taken effect,
-    and conflicts, which show that the cache is behind.
+    ``versions`` maps each storage prefix to the newest resource version written. ``ends`` lists the objects
+    that a write deleted or did not find. ``doubtful`` lists failed requests that may have taken effect, and
+    conflicts, which show that the cache is stale.
     """
 
     __slots__ = ("_caches", "doubtful", "ends", "versions")
@@ -60,10 +60,10 @@ class Writes:
         self.doubtful: list[Request] = []
 
     def aim(self, request: Request) -> End | None:
-        """The object that this request is about to change, as the cache has it now.
+        """Looks up the cached object that this request is about to change.
 
-        It is looked up before the request is sent, because later the cache may hold another object of the
-        same name.
+        Call this before sending the request, because afterwards the cache may hold a different object with
+        the same name.
         """
         prefix = request.resource.storage_prefix
         cache = self._caches.get(prefix) if request.name else None
@@ -85,7 +85,7 @@ class Writes:
 
     def doubt(self, request: Request, error: BaseException, aim: End | None) -> None:
         if request.resource.storage_prefix not in self._caches:
-            return  # some resources, such as reviews of rights, can't even be read
+            return  # some resources, such as access reviews, cannot be read at all
         if request.verb == "deletecollection" or (isinstance(error, ConnectionFailedError) and error.refused):
             return
         if not isinstance(error, ApiError) or error.code == CONFLICT or error.code >= 500:
@@ -100,8 +100,8 @@ class Writes:
 
 
 def _was_last_finalizer(metadata: ObjectMeta) -> bool:
-    """Whether an update removed the last finalizer and so completed a deletion. Its answer has the version
-    from before.
+    """Returns whether an update removed the last finalizer and so completed a deletion. Such a response has
+    the old resource version.
     """
     return bool(metadata.deletion_timestamp) and not (
         metadata.finalizers or metadata.deletion_grace_period_seconds
@@ -113,10 +113,10 @@ _CURRENT: Final[ContextVar[Writes | None]] = ContextVar("writes", default=None)
 
 
 class NotingTransport:
-    """Records the writes of each reconciliation.
+    """A transport that records the writes of each reconciliation.
 
-    Once ``is_stopped`` returns True, writes wait until their task is cancelled: a stopped controller writes
-    nothing.
+    Once ``is_stopped`` returns True, writes block until their task is cancelled, so that a stopped controller
+    writes nothing.
     """
 
     def __init__(self, inner: Transport, is_stopped: Callable[[], bool]) -> None:
@@ -149,11 +149,11 @@ class NotingTransport:
 
 
 class ConsistencyStore:
-    """Records for each key which writes the caches do not show yet.
+    """Tracks, for each key, the writes that the caches do not reflect yet.
 
-    ``caches`` are listers of whole resources, by storage prefix; writes to other resources are ignored.
-    ``wake`` is called with a key that had to wait when its caches have caught up. ``skipped`` is called when a key has to
-    wait, with the storage prefix of one of these caches.
+    ``caches`` maps storage prefixes to listers of whole resources, and writes to other resources are ignored.
+    ``wake`` is called with a deferred key when its caches have caught up. ``skipped`` is called whenever a
+    key is deferred, with the storage prefix of a stale cache.
     """
 
     def __init__(
@@ -168,13 +168,13 @@ class ConsistencyStore:
         self._wake = wake
         self._skipped = skipped
         self._behind: dict[str, list[str]] = {}
-        """The storage prefixes of what each key waits for."""
+        """Maps each key to the storage prefixes of the caches that it is waiting for."""
         self._asked: dict[str, None] = {}
-        """Keys that should have been reconciled while they waited."""
+        """The keys whose reconciliation was deferred."""
         self._doubtful: dict[str, list[Request]] = {}
 
     async def is_ready(self, key: str) -> bool:
-        """Whether the caches show all writes for the key. If not, ``wake`` is called when they do.
+        """Returns whether the caches reflect all writes for the key. If not, ``wake`` is called when they do.
 
         Raises ApiError if the outcome of a failed write cannot be determined.
         """
@@ -191,11 +191,13 @@ class ConsistencyStore:
         return False
 
     def waiting(self) -> list[str]:
-        """The keys that still have to wait."""
+        """Returns the keys that are still waiting for the caches."""
         return [*self._behind, *self._doubtful]
 
     def wrote(self, key: str, writes: Writes, *, failed: bool) -> None:
-        """A reconciliation of the key has ended. If it succeeded, it has handled the failed requests itself."""
+        """Records the writes of a finished reconciliation. If it succeeded, it is assumed to have handled its
+        failed requests.
+        """
         if failed and writes.doubtful:
             self._doubtful[key] = writes.doubtful
         if writes.versions or writes.ends:
@@ -212,7 +214,7 @@ class ConsistencyStore:
             self._await_end(key, end)
 
     def _await_end(self, key: str, end: End) -> None:
-        """Check after each change of the cache."""
+        """Rechecks after each cache change until the cache reflects the deletion."""
         if end.is_shown():
             self._caught_up(key, end.prefix)
         else:
@@ -229,10 +231,12 @@ class ConsistencyStore:
             self._wake(key)
 
     async def _find_out(self, request: Request, writes: Writes) -> None:
-        """Find out whether a request took effect, and note the versions that the cache has to reach."""
+        """Determines whether a failed request took effect, and records the versions that the cache must
+        reach.
+        """
         name = request.name or request.body.metadata.name
         aim = writes.aim(replace(request, name=name))
-        # Controllers may list all objects, but not read each of them.
+        # Use a list request, because controllers may have the list permission but not get.
         selector = fields.equals("metadata.name", name) if name else ""
         query = Request(
             verb="list",
@@ -253,7 +257,7 @@ class ConsistencyStore:
 
 
 class ConsistentReconciler:
-    """Reconciles a key only when the caches show all earlier writes for it."""
+    """Reconciles a key only when the caches reflect all earlier writes for it."""
 
     def __init__(self, store: ConsistencyStore, reconciler: Reconciler) -> None:
         self._store = store

@@ -1,7 +1,7 @@
-"""A cache that follows the server, with handlers for changes.
+"""A cache that stays in sync with the server and calls handlers on changes.
 
-``SharedInformer`` is the common base of the actors' informers (``kube.actors.informer``) and of ``Informer``,
-which is for programs. Names and semantics are client-go's.
+``SharedInformer`` is the base class of the actors' informers (``kube.actors.informer``) and of ``Informer``,
+which is for user programs. The names and behavior follow client-go.
 """
 
 import asyncio
@@ -29,19 +29,22 @@ from kube.client.kinds import Kind, T
 from kube.client.typed import Selector, TypedClient, options_of
 
 INBOX: Final = 256
-"""The number of messages that can wait for the listeners. If there are more, the watch is closed and resumed later."""
+"""The maximum number of messages queued for the listeners. Beyond it, the watch is closed and resumed
+later.
+"""
 
 Listener = Callable[[T | None, T | None], Awaitable[None] | None]
-"""Called for each change with the old and the new object (``kube.client.cache.store.Change``), and with ``(None,
-None)`` after the whole first list. If it returns an awaitable, the informer awaits it before the next call.
+"""A callback that receives the old and new object of each change (``kube.client.cache.store.Change``), and
+``(None, None)`` after the initial list. If it returns an awaitable, the informer awaits it before the next
+call.
 """
 
 
 class SharedInformer(Generic[T]):
-    """Follows all objects of a selection while ``run`` runs. An exception of a listener ends ``run``.
+    """Caches all objects of a selection while ``run`` is running. An exception in a listener ends ``run``.
 
-    ``latest`` is the argument of the same name of ``Reflector``. Without a selection, a subclass calls ``_select``
-    before it runs.
+    ``latest`` is passed to ``Reflector``. If ``selection`` is None, the subclass must call ``_select`` before
+    running.
     """
 
     def __init__(
@@ -54,7 +57,7 @@ class SharedInformer(Generic[T]):
         latest: bool = False,
     ) -> None:
         self.has_synced = False
-        """Whether the first list is in the cache and all listeners have received it."""
+        """Whether the initial list is in the cache and all listeners have received it."""
         self._transport = transport
         self._clock = clock
         self._indexer: Indexer[T] = Indexer()
@@ -67,7 +70,7 @@ class SharedInformer(Generic[T]):
         """New listeners that have not received the content of the cache yet."""
         self._inbox: deque[StreamMessage] = deque()
         self._broken = False
-        """The inbox was full, so the stream has to be resumed."""
+        """True if the inbox overflowed, so that the watch must be resumed."""
         self._notifications = 0
         self._reader: asyncio.Future[None] | None = None
         self._synced: asyncio.Future[None] | None = None
@@ -83,28 +86,30 @@ class SharedInformer(Generic[T]):
 
     @property
     def queued(self) -> int:
-        """The messages of the stream that are not in the cache yet."""
+        """The number of watch messages that have not been applied to the cache yet."""
         return len(self._inbox)
 
     def add_index(self, name: str, function: IndexFunction[T]) -> None:
-        """See ``Indexer.add_index``. Listers use the index by ``by_index(name, value)``."""
+        """Adds an index (see ``Indexer.add_index``), which listers query with ``by_index(name, value)``."""
         self._indexer.add_index(name, function)
 
     async def wait_synced(self) -> None:
-        """Wait until ``has_synced``."""
+        """Waits until the initial list is in the cache."""
         if not self.has_synced:
             if self._synced is None:
                 self._synced = asyncio.get_running_loop().create_future()
             await asyncio.shield(self._synced)
 
     async def wait_reached(self, resource_version: str) -> None:
-        """Wait until the cache has this resource version, for example that of an object that a write has returned."""
+        """Waits until the cache has reached a resource version, such as one that a write returned."""
         reached = asyncio.Event()
         self._indexer.when_reached(resource_version, reached.set)
         await reached.wait()
 
     def listen(self, listener: Listener[T], *, replay: bool = True) -> None:
-        """Call ``listener`` for each change from now on, and first, with ``replay``, for each object in the cache."""
+        """Calls ``listener`` for each future change. With ``replay``, it is first called for each cached
+        object.
+        """
         if replay:
             self._new_listeners.append(listener)
             self._wake()
@@ -112,13 +117,13 @@ class SharedInformer(Generic[T]):
             self._listeners += (listener,)
 
     def ignore(self, listener: Listener[T]) -> None:
-        """Undo ``listen``. An unknown listener is ignored."""
+        """Removes a listener that was added with ``listen``. Does nothing for an unknown listener."""
         if listener in self._new_listeners:
             self._new_listeners.remove(listener)
         self._listeners = tuple(each for each in self._listeners if each is not listener)
 
     async def run(self) -> None:
-        """Follow the server until cancelled."""
+        """Lists and watches until cancelled."""
         async with TaskOwner(f"informer {self.selection.resource.group_resource}") as tasks:
             stream = ListWatch(
                 self._transport,
@@ -136,13 +141,15 @@ class SharedInformer(Generic[T]):
                 stream.stop()
 
     async def empty(self) -> None:
-        """Delete all objects from the cache, and tell the listeners. For an informer that no longer runs."""
+        """Removes all objects from the cache and notifies the listeners. Call this only after the informer
+        has stopped.
+        """
         for change in self._indexer.replace(()):
             await self._notify((change,))
 
     async def _dispatch(self, stream: ListWatch[T], message: StreamMessage | None) -> None:
-        """Pass the changes of a message to all listeners. New listeners receive the cache's content between
-        two changes.
+        """Passes a message's changes to all listeners. New listeners receive the cached objects between two
+        changes.
         """
         await self._catch_up()
         for changes in () if message is None else stream.steps(message):
@@ -172,7 +179,7 @@ class SharedInformer(Generic[T]):
                 if done is not None:
                     await done
         self._notifications += 1
-        if self._notifications % 16 == 0:  # most events are too cheap for a checkpoint each
+        if self._notifications % 16 == 0:  # a checkpoint per event would cost more than most events do
             await checkpoint(128, "informers")
 
     @staticmethod
@@ -182,7 +189,7 @@ class SharedInformer(Generic[T]):
             await done
 
     async def _next(self, stream: ListWatch[T]) -> StreamMessage | None:
-        """The next message, or None if there is a new listener."""
+        """Waits for the next message. Returns None if a listener was added instead."""
         while not self._inbox and not self._new_listeners:
             if self._broken:
                 self._broken = False
@@ -213,10 +220,11 @@ class SharedInformer(Generic[T]):
 
 
 class Informer(SharedInformer[T]):
-    """The informer for programs: it follows all objects of a kind, or those that the selectors match.
+    """An informer for user programs. It caches all objects of a kind, or those that match the selectors.
 
-    ``async with Informer(client, Pod) as pods: await pods.wait_synced(); pods.lister.get("default", "web")``.
-    An exception in a callback ends the informer: ``wait_synced`` and the end of the block raise it.
+    Example: ``async with Informer(client, Pod) as pods: await pods.wait_synced(); pods.lister.get("default",
+    "web")``. An exception in a callback stops the informer, and is raised by ``wait_synced`` and when the
+    block exits.
     """
 
     def __init__(
@@ -236,7 +244,9 @@ class Informer(SharedInformer[T]):
         options = options_of(label_selector=label_selector, field_selector=field_selector)
         self._scope = (namespace, options.label_selector, options.field_selector)
         self._discover: Callable[[], Awaitable[Resource]] | None = None
-        """For a name that the client does not know yet."""
+        """Resolves the kind through discovery. It is set only if the client does not know the kind's name
+        yet.
+        """
         try:
             selection = Selection(client.resource(kind), *self._scope)
         except LookupError:
@@ -256,7 +266,7 @@ class Informer(SharedInformer[T]):
         self._limit: ByteLimit[StreamMessage] = ByteLimit(lambda message: size_of(message.argument))
 
     def _has_room(self, waiting: int, message: StreamMessage) -> bool:
-        """A program's listener may wait for any time, so the bytes count too."""
+        """Also limits the queued bytes, because a user's listener may block indefinitely."""
         return waiting < INBOX and not self._limit.is_exceeded(waiting, (message,))
 
     def add_handler(
@@ -265,11 +275,12 @@ class Informer(SharedInformer[T]):
         update: Callable[[T, T], object] | None = None,
         delete: Callable[[T], object] | None = None,
     ) -> Callable[[], None]:
-        """Call the functions for each change, and ``add`` now for each object in the cache. Returns a
-        function that removes them.
+        """Registers change handlers, and immediately calls ``add`` for each cached object. Returns a function
+        that removes the handlers.
 
-        A function may be ``async``: it is awaited before the next change is handled. An object that was deleted and
-        created again under the same name is a deletion and an addition, never an update.
+        A handler may be ``async``, in which case it is awaited before the next change is handled. An object
+        that is deleted and recreated with the same name is reported as a delete and an add, never as an
+        update.
         """
 
         def call_back(old: T | None, new: T | None) -> Coroutine[Any, Any, Any] | None:
@@ -282,7 +293,7 @@ class Informer(SharedInformer[T]):
                 result = None if delete is None else delete(old)
             return (
                 result if inspect.iscoroutine(result) else None
-            )  # a task that it has started runs by itself
+            )  # don't await a task that the handler returns
 
         async def catch_up(first: Awaitable[Any], rest: Iterable[T]) -> None:
             await first
@@ -306,13 +317,17 @@ class Informer(SharedInformer[T]):
         return lambda: self.ignore(listener)
 
     async def wait_synced(self) -> None:
-        """Raises RuntimeError if the informer is not started or was closed before."""
+        """Waits until the initial list is in the cache. Raises RuntimeError if the informer has not been
+        started, or is closed before it syncs.
+        """
         if self._synced is None:
             raise RuntimeError("the informer has not been started")
         await asyncio.shield(self._synced)
 
     def start(self) -> None:
-        """List and watch, on the running loop. Raises RuntimeError if the informer was started before."""
+        """Starts listing and watching on the running loop. Raises RuntimeError if the informer was already
+        started.
+        """
         if self._synced is not None:
             raise RuntimeError("the informer has already been started")
         self._synced = asyncio.get_running_loop().create_future()
@@ -330,7 +345,7 @@ class Informer(SharedInformer[T]):
             self._discover = None
 
     async def aclose(self) -> None:
-        """Stop following the server; the cache keeps its content."""
+        """Stops watching. The cache keeps its content."""
         await self._tasks.aclose()
         self._give_up(RuntimeError("the informer was closed before it was synced"))
 
