@@ -31,7 +31,7 @@ def add_server_metrics(
     )
     metrics.reading(
         "apiserver_storage_objects",
-        "Stored objects; apiserver_resource_objects has their groups apart.",
+        "Stored objects. apiserver_resource_objects has the group as a separate label.",
         objects,
         labels=("resource",),
     )

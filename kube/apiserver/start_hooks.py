@@ -172,4 +172,4 @@ class StartHooks:
         self.obstacle = f"{name}: {error}"
         if self.obstacle not in self._reported:
             self._reported[self.obstacle] = None
-            self._log.warning("post-start hook failed, and is tried again", hook=name, error=error)
+            self._log.warning("post-start hook failed and will be retried", hook=name, error=error)

@@ -31,7 +31,7 @@ SILENCE: Final = 10.0
 _UNTRUSTED: Final = ("CERTIFICATE_VERIFY_FAILED", "PEER_DID_NOT_RETURN_A_CERTIFICATE")
 """OpenSSL's error reasons for an invalid or missing client certificate."""
 _REMEDY: Final = (
-    "give the client a valid certificate of this server's authority, such as that in the cluster's current kubeconfig;"
+    "give the client a valid certificate from this server's CA, such as the one in the cluster's current kubeconfig;"
     " a client with a token must send no certificate"
 )
 """Python's ssl module aborts the handshake for a certificate from an unknown CA, so the client never gets a
@@ -145,7 +145,7 @@ class Acceptor:
             if descriptors.are_scarce():
                 listener.accepted.pop(connected, None)
                 connected.close()
-                self._warn("too many open files: connections are refused until some have ended")
+                self._warn("too many open files: rejecting connections until some are closed")
             else:
                 self._connecting.start(self._connect(listener, connected, client), name="connect")
 

@@ -214,7 +214,7 @@ class StallGuard:
 
     def __init__(self, clock: Clock, *, limit: float = 1.0) -> None:
         if limit <= 0:
-            raise ValueError(f"the limit for a turn of the event loop is more than 0 s, not {limit} s")
+            raise ValueError(f"the limit for an event loop iteration must be more than 0 s, not {limit} s")
         self._clock = clock
         self._read = clock.monotonic
         self.now = clock.now

@@ -164,7 +164,7 @@ class Family(Generic[C]):
         elif not self._has_warned:
             self._has_warned = True
             get_logger(__name__).warning(
-                "a metric has too many series, and leaves new ones out", metric=self.name
+                "a metric has too many series, so new series are dropped", metric=self.name
             )
 
     def read_from(self: "Family[Gauge]", read: Callable[[], float], *values: str) -> None:

@@ -33,7 +33,7 @@ _NAMES: Final = {
     "process_virtual_memory_bytes": "Virtual memory.",
     "process_start_time_seconds": "When the process started, in Unix time.",
     "process_open_fds": "Open files.",
-    "process_max_fds": "The most files that can be open.",
+    "process_max_fds": "Maximum number of open files.",
 }
 
 

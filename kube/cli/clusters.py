@@ -79,7 +79,7 @@ class NamedCluster:
                 except DirectoryLockedError as error:
                     if not attempts_left:
                         raise CommandError(
-                            f'process {error.pid} blocks the name "{self.name}": let it continue, or end it'
+                            f'process {error.pid} blocks the name "{self.name}": resume or kill that process'
                         ) from None
                     time.sleep(0.01)
             yield

@@ -39,13 +39,13 @@ def fault() -> None:
 @click.argument("action")
 @_user_option
 @_agent_option
-@click.option("--verb", help="Only requests with this verb. write stands for all that write.")
+@click.option("--verb", help="Only requests with this verb. write matches all mutating verbs.")
 @click.option("--resource", help="Only requests for this resource, such as deployments or pods/status.")
 @click.option("--namespace", "-n", help="Only requests in this namespace.")
 @click.option("--name", help="Only requests for objects with this name, which may contain *.")
 @click.option("--nth", type=int, help="Act on the n-th of the selected requests.")
-@click.option("--times", type=int, help="Act so many times.")
-@click.option("--share", type=float, help="Act on this share of the selected requests, such as 0.1.")
+@click.option("--times", type=int, help="Act at most this many times.")
+@click.option("--share", type=float, help="Act on this fraction of the selected requests, such as 0.1.")
 @click.option("--seed", type=int, help="The seed for --share.  [default: 0]")
 @click.option("--status", type=int, help="For fail: from 400 to 599.  [default: 500]")
 @click.option("--retry-after", "retryAfter", type=int, help="For 429: seconds until a retry.  [default: 1]")

@@ -225,7 +225,7 @@ async def test_no_lasting_failure_is_silent(cluster, client, caplog):
         _write_status: "add `subresources: {status: {}}` to the CRD sites.example.com",
         _read_namesake: 'secrets \\"blog\\" not found',
         _take_field: "pass force=True",
-        _return_object: "the result of _return_object, if not None, is a positive number",
+        _return_object: "the result of _return_object, if not None, must be a positive number",
     }.items():
         async with Controller("sites", reconcile).running(client):
             await asyncio.sleep(1)

@@ -415,7 +415,7 @@ def test_a_broken_set_up_is_named(
         ({"only": "kil"}, "did you mean kill"),
         ({"runs": 1}, "runs is 2 or more"),
         ({"jobs": 0}, "jobs is 1 or more"),
-        ({"quiet": "soon"}, "quiet is a positive number"),
+        ({"quiet": "soon"}, "quiet must be a positive number"),
         ({"timeout": 1}, "four times quiet"),
         ({"listen": ("127.0.0.1", 0)}, "leave out listen"),
         ({"test": "true"}, "a command can't run in virtual time"),

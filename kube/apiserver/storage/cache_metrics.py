@@ -63,7 +63,7 @@ _READINGS: Final[Mapping[str, tuple[str, str, Callable[[CacheCounts], float]]]] 
         "counter", "Changes that the store sent to this server.", lambda counts: counts.changes
     ),
     "apiserver_watch_cache_initializations_total": (
-        "counter", "Starts of watch caches from a new list.", lambda counts: counts.starts
+        "counter", "Initializations of watch caches.", lambda counts: counts.starts
     ),
     "apiserver_watch_cache_events_received_total": (
         "counter", "Changes that watch caches got from the store.", lambda counts: counts.changes
@@ -74,11 +74,11 @@ _READINGS: Final[Mapping[str, tuple[str, str, Callable[[CacheCounts], float]]]] 
     "apiserver_watch_cache_resource_version": (
         "gauge", "The version that a watch cache has reached.", lambda counts: counts.revision
     ),
-    "watch_cache_capacity": ("gauge", "The most changes in the history of a watch cache.", lambda _: MAX_HISTORY),
+    "watch_cache_capacity": ("gauge", "Maximum number of events in a watch cache's history.", lambda _: MAX_HISTORY),
 }  # fmt: skip
 _BY_INDEX: Final = {
     "apiserver_cache_list_total": ("Lists from the cache.", 0),
-    "apiserver_cache_list_fetched_objects_total": ("Objects that the cache looked at for lists.", 1),
+    "apiserver_cache_list_fetched_objects_total": ("Objects that the cache examined for lists.", 1),
 }
 
 

@@ -26,9 +26,7 @@ class StoreMetrics:
         self._seconds = metrics.histogram(
             "etcd_request_duration_seconds", "Time that the store took for a request.", _LABELS, _BUCKETS
         )
-        self._errors = metrics.counter(
-            "etcd_request_errors_total", "Requests that the store did not answer.", _LABELS
-        )
+        self._errors = metrics.counter("etcd_request_errors_total", "Store requests that failed.", _LABELS)
         metrics.reading(
             "etcd_requests_total", "Requests to the store.", self._counts, labels=_LABELS, kind="counter"
         )

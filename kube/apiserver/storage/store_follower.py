@@ -148,7 +148,7 @@ class StoreFollower:
             if isinstance(error, CompactedError):
                 self._stale = True
                 continue
-            log.warning("watch cache waits for the store", prefix=self._prefix, error=str(error))
+            log.warning("watch cache is waiting for the store", prefix=self._prefix, error=str(error))
             await self._clock.sleep(self._retry.next())
         self._retry.reset()
 

@@ -22,7 +22,7 @@ ACTIONS: Final = ("fail", "delay", "drop", "lose-answer", *WATCH_ACTIONS)
 _VERBS: Final = ("get", "list", "watch", *WRITES, "write")
 _MEANT: Final = {"put": "update", "replace": "update", "post": "create", "apply": "patch"}
 """Maps HTTP and kubectl terms to Kubernetes verbs, for "did you mean" hints."""
-_WHY: Final = "a rule of the test bench has refused the request"
+_WHY: Final = "a test bench rule rejected the request"
 
 
 class Selection(TypedDict, total=False):
@@ -128,13 +128,13 @@ def checked(fields: dict[str, Any], table: ResourceTable) -> RuleSpec:
         rule = replace(rule, verb="write")
     counts = (rule.nth, rule.times, rule.retry_after)
     mistakes = {
-        "nth, times and the time until a retry are 1 or more": any(n is not None and n < 1 for n in counts),
-        "share is more than 0 and at most 1": not 0 < rule.share <= 1,
-        "only the action fail has a status": action != "fail" and rule.status is not None,
-        "status is that of an error, from 400 to 599": rule.status is not None
+        "nth, times and the retry delay must be 1 or more": any(n is not None and n < 1 for n in counts),
+        "share must be more than 0 and at most 1": not 0 < rule.share <= 1,
+        "a status is valid only with the action fail": action != "fail" and rule.status is not None,
+        "status must be an error code, from 400 to 599": rule.status is not None
         and not 400 <= rule.status < 600,
-        "only the status 429 has a time until a retry": rule.status != 429 and rule.retry_after is not None,
-        "only delays have seconds": not action.startswith("delay") and rule.seconds is not None,
+        "a retry delay is valid only with status 429": rule.status != 429 and rule.retry_after is not None,
+        "seconds is valid only for delays": not action.startswith("delay") and rule.seconds is not None,
         "a delay needs seconds": action == "delay" and rule.seconds is None,
         "only writes lose their answer: use drop": action == "lose-answer" and rule.verb in _VERBS[:3],
         "a rule for watches needs no verb": action in WATCH_ACTIONS and rule.verb not in ("", "watch"),

@@ -35,7 +35,7 @@ async def settled(interceptor: Interceptor, quiet: Span, limit: Span) -> None:
             if now() >= begin + limit:
                 lines = "".join(f"\n  {count} x {write}" for write, count in writes.most_common(_SHOWN))
                 raise TimeoutError(
-                    f"the cluster has not settled within {limit:g} s. It keeps getting:{lines}"
+                    f"the cluster has not settled within {limit:g} s. These writes keep arriving:{lines}"
                 )
             await asyncio.sleep(min(left, max(begin + limit - now(), 1e-3)))
     finally:

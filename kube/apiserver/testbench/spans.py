@@ -21,7 +21,7 @@ def seconds_of(given: object, what: str, *, is_jump: bool = False) -> float:
         raise ValueError(f"time does not go back: give a positive duration, not {given!r}")
     if seconds is None or not 0 <= seconds < _LONGEST or not (seconds or is_jump):
         raise ValueError(
-            f"{what} is a positive number of seconds or a text such as 500ms, 1h30m or 7d, "
+            f"{what} must be a positive number of seconds or a string such as 500ms, 1h30m or 7d, "
             f"up to 30 years, not {given!r}"
         )
     return seconds

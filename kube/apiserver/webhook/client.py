@@ -90,7 +90,7 @@ class WebhookClient:
                 async for part in response.content.iter_any():
                     limit -= len(part)
                     if limit < 0:
-                        raise OutgoingError("the answer is too large")
+                        raise OutgoingError("the response is too large")
                     parts.append(part)
                 return Answer(response.status, response.headers, b"".join(parts))
 

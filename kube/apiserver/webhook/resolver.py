@@ -30,7 +30,7 @@ def checked(host: str, found: Iterable[tuple[int, str, int]]) -> list[ResolveRes
     for family, address, port in found:
         if not means_loopback(host) and is_local(address):
             raise RefusedAddressError(
-                0, f"{host} stands for {address}, which only a URL with the address itself may use"
+                0, f"{host} resolves to {address}, which is allowed only as a literal IP in the URL"
             )
         results.append(
             {

@@ -147,7 +147,7 @@ def failure_text(error: Exception) -> str:
     if isinstance(error, aiohttp.ClientPayloadError):
         return "unexpected EOF"
     if isinstance(error, aiohttp.ClientHttpProxyError):
-        return f"the proxy answered {error.status} {error.message}"
+        return f"the proxy responded with {error.status} {error.message}"
     if isinstance(error, aiohttp.ClientResponseError):
         return "net/http: HTTP/1.x transport connection broken: malformed HTTP response"
     if isinstance(error, TimeoutError):

@@ -63,7 +63,7 @@ def _blocks(data: bytes, kind: str) -> bytes:
         if "ENCRYPTED" in block[0]:
             raise PEMError("the private key is encrypted: decrypt it with openssl pkey -in FILE -out NEW")
         if wrong := _NOT_BASE64.search(content, *block.span(2)):
-            raise PEMError(f"line {_line(content, wrong.start())}: {wrong[0]!r} is no character of base64")
+            raise PEMError(f"line {_line(content, wrong.start())}: {wrong[0]!r} is not a base64 character")
     return "".join(_block(block[1], "".join(block[2].split())) for block in found).encode()
 
 

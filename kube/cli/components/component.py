@@ -94,7 +94,7 @@ async def _reach(transport: HTTPTransport, connection: Connection) -> None:
         async with asyncio.timeout(CONNECT_SECONDS):
             await transport.get_raw("/version")
     except (ApiError, TimeoutError, OSError) as error:
-        why = str(error) or "no answer"
+        why = str(error) or "no response"
         raise CommandError(f"cannot reach the API server at {connection.server}: {why}") from None
 
 

@@ -119,7 +119,7 @@ async def _permitted(client: TypedClient, names: Sequence[str]) -> tuple[str, ..
             return None
         unbound = await without_role(client, names)
     except ApiError as error:
-        raise CommandError(f"cannot find out what the controllers may do: {error.message}") from None
+        raise CommandError(f"cannot determine the controllers' permissions: {error.message}") from None
     if unbound:
         listed = ", ".join(f"{name} ({account})" for name, account in unbound.items())
         warn(
@@ -156,7 +156,9 @@ def _certificate_signer(certificate: Path | None, key: Path | None) -> Any:
     if certificate is None and key is None:
         return None
     if certificate is None or key is None:
-        raise click.UsageError("--cluster-signing-cert-file and --cluster-signing-key-file need each other")
+        raise click.UsageError(
+            "--cluster-signing-cert-file and --cluster-signing-key-file must be given together"
+        )
     try:
         private = pem.private_key(key.read_bytes())
     except (OSError, ValueError) as error:

@@ -32,12 +32,12 @@ from kube.dns.server import listen_at
     "servers",
     type=HOST,
     multiple=True,
-    help="A DNS server that knows all other names. Can be repeated.  [default: those of /etc/resolv.conf]",
+    help="A DNS server to forward all other names to. Can be repeated.  [default: those of /etc/resolv.conf]",
 )
 @click.option(
     "--verify-pods",
     is_flag=True,
-    help="Give names only to the addresses of pods that exist. This watches all pods.",
+    help="Resolve pod names only for pods that exist. This watches all pods.",
 )
 def dns(  # noqa: PLR0917  # click passes them by name
     kubeconfig: Path | None,

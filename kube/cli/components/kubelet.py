@@ -26,7 +26,7 @@ from kube.kubelet.config import KubeletConfig
 @click.option(
     "--pod-manifest-path",
     default="",
-    help="A file, or a folder of files, with pods that the node runs by itself (static pods).",
+    help="A file, or a directory of files, with static pods.",
 )
 def kubelet(  # noqa: PLR0917  # click passes them by name
     kubeconfig: Path | None,

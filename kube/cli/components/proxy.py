@@ -51,7 +51,7 @@ def _address(_: object, __: object, text: str) -> str:
     type=click.Choice(["auto", "nftables", "userspace"]),
     default="auto",
     show_default=True,
-    help="auto takes nftables if this system has them.",
+    help="auto uses nftables if it is available.",
 )
 @click.option(
     "--nodeport-addresses",

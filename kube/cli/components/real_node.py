@@ -140,14 +140,14 @@ async def _pod_cidrs(client: TypedClient, name: str) -> tuple[str, ...]:
         await client.create(Node(metadata=ObjectMeta(name=name)))
     except ApiError as error:
         if not is_already_exists(error):
-            raise CommandError(f"the cluster refuses the new node: {error.message}") from None
+            raise CommandError(f"the cluster rejected the new node: {error.message}") from None
     try:
         async with asyncio.timeout(RANGE_SECONDS):
             await until_seen(client, Node, [("", name)], lambda node: bool(node.spec.pod_cidr))
         node = await client.get(Node, name)
     except TimeoutError:
         raise CommandError(
-            "the cluster has given the node no range of addresses for its pods: either all are in use, or the "
+            "the cluster has given the node no pod CIDR: either all are in use, or the "
             "controller nodeipam does not run; delete nodes that are gone, and try again"
         ) from None
     return node.spec.pod_cidrs or (node.spec.pod_cidr,)

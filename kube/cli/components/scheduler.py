@@ -22,7 +22,7 @@ _TIMES: Final = ("lease_duration", "renew_deadline", "retry_period")
 @click.option(
     "--config",
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
-    help="A KubeSchedulerConfiguration: profiles, plugins, extenders, leader election. Flags come first.",
+    help="A KubeSchedulerConfiguration: profiles, plugins, extenders, leader election. Flags take precedence.",
 )
 @component_options
 @election_options

@@ -17,7 +17,7 @@ from kube.cli.errors import warn
 _HARMLESS: Final = {
     "the address of --bind-address is advertised": "advertise-address= external-hostname=",
     "the Service kubernetes always leads to this server": "endpoint-reconciler-type=lease apiserver-count=1",
-    "each audit event is written at once": """audit-log-mode=blocking audit-log-batch-buffer-size=10000
+    "each audit event is written immediately": """audit-log-mode=blocking audit-log-batch-buffer-size=10000
         audit-log-batch-max-size=400 audit-log-batch-max-wait=0s audit-log-batch-throttle-burst=0
         audit-log-batch-throttle-enable=false audit-log-batch-throttle-qps=0.0""",
     "old audit logs stay as they are": "audit-log-compress=false",
@@ -38,7 +38,7 @@ _HARMLESS: Final = {
     "the redirects of extension servers are passed on": "aggregator-reject-forwarding-redirect=false",
     "the server speaks only HTTP/1.1": "disable-http2-serving=true http2-max-streams-per-connection=0 goaway-chance=0.0",
     "the port is always opened with SO_REUSEADDR alone": "permit-address-sharing=true permit-port-sharing=false",
-    "the server stops at once": """shutdown-delay-duration=0s shutdown-send-retry-after=false
+    "the server stops immediately": """shutdown-delay-duration=0s shutdown-send-retry-after=false
         shutdown-watch-termination-grace-period=0s""",
     "/livez has no grace period": "livez-grace-period=0s",
     "there is no Go profiler": "profiling=false contention-profiling=false debug-socket-path=",

@@ -127,7 +127,7 @@ def take_over(servers: str, prefix: str) -> SharedStore | None:
     if servers:
         warn(
             [
-                f"--etcd-servers has no effect: {servers} is not the etcd of kube envtest, so the data ends with this process"
+                f"--etcd-servers has no effect: {servers} is not the etcd of kube envtest, so the data is lost when this process exits"
             ]
         )
     elif prefix != PREFIX:

@@ -49,7 +49,7 @@ runtime_option: Final = click.option(
     show_default=True,
     type=click.Choice(RUNTIMES),
     metavar="NAME",
-    help="What runs the containers: simulated, or on Linux process, oci or containerd. auto takes the best that works here.",
+    help="What runs the containers: simulated, or on Linux process, oci or containerd. auto picks the best one that works here.",
 )
 
 
@@ -91,7 +91,7 @@ def registry_options(function: F) -> F:
         metavar="[REGISTRY=]URL",
         multiple=True,
         callback=lambda _, __, texts: _mirrors(texts),
-        help="A mirror to ask before a registry, which is docker.io unless it is named. Can be repeated.",
+        help="A mirror to try before a registry (docker.io by default). Can be repeated.",
     )(function)
     return click.option(
         "--plain-http",

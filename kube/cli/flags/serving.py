@@ -35,7 +35,7 @@ def serving_options(usual_port: int) -> Callable[[Callable[..., None]], Callable
         click.option(
             "--secure-port",
             type=click.IntRange(0, 65535),
-            help=f"The port of both pages; 0 turns them off.  [default: {usual_port}, or none if that is in use]",
+            help=f"The port of both endpoints; 0 disables them.  [default: {usual_port}, or none if that is in use]",
         ),
         click.option(
             "--tls-cert-file", type=file, help="The server's certificate, PEM; by default a new one."
@@ -72,7 +72,7 @@ def _pair(certificate: Path | None, key: Path | None) -> KeyPair | None:
     if certificate is None and key is None:
         return None
     if certificate is None or key is None:
-        raise click.UsageError("--tls-cert-file and --tls-private-key-file need each other")
+        raise click.UsageError("--tls-cert-file and --tls-private-key-file must be given together")
     try:
         pair = KeyPair(certificate.read_bytes(), key.read_bytes())
         server_context(pair, b"")

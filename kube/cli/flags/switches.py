@@ -15,7 +15,7 @@ def chosen_gates(text: str, flag: str) -> dict[str, bool]:
     """
     gates = dict(switches(flag, text))
     warn(
-        f"{flag}: {name} has no effect: it changes no answer of an API server"
+        f"{flag}: {name} has no effect: it does not change any API response"
         for name, is_on in gates.items()
         if name in CHANGES and CHANGES[name].effect == "none" and is_on != (name in LATEST)
     )

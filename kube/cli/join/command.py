@@ -52,8 +52,8 @@ API_PORT: Final = 6443
 @click.option(
     "--keep-containers",
     is_flag=True,
-    help="Let real containers run on when the command ends. The next start takes them over, and without this option "
-    "its end removes them.",
+    help="Keep real containers running when the command exits. The next start adopts them, and without this option "
+    "removes them when it exits.",
 )
 @tracing_options
 @log_level_option

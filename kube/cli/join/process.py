@@ -166,7 +166,7 @@ async def _identity(wanted: Joining, now: float) -> NodeIdentity:
                 return known
         if token is None:
             raise CommandError(
-                "a new node needs a --token; make one on the cluster's machine: kube token create"
+                "a new node needs a --token; create one on the cluster's machine: kube token create"
             )
 
         connection = await discover(wanted.server, token)
@@ -199,7 +199,7 @@ async def _bootstrap(name: str, connection: Connection, token: JoinToken) -> Cre
     except (RequestRefusedError, OSError) as error:
         raise CommandError(str(error)) from None
     except ApiError as error:
-        raise CommandError(f"the cluster refuses the new node: {error.message}") from None
+        raise CommandError(f"the cluster rejected the new node: {error.message}") from None
     finally:
         await transport.aclose()
 

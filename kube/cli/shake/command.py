@@ -44,7 +44,7 @@ def _shard(_context: click.Context, _parameter: click.Parameter, text: str) -> t
 @click.option(
     "--test",
     metavar="COMMAND",
-    help="A line for the shell that changes objects and waits for the operator's work.",
+    help="A shell command that changes objects and waits for the operator's work.",
 )
 @click.option(
     "--setup",
@@ -78,7 +78,9 @@ def _shard(_context: click.Context, _parameter: click.Parameter, text: str) -> t
     "change, rbac, or names with *. Can be repeated.",
 )
 @click.option("--replay", metavar="TRIAL", help="Run this trial, and leave its cluster running until Ctrl-C.")
-@click.option("--list", is_flag=True, help="Learn, and print the trials instead of running them.")
+@click.option(
+    "--list", is_flag=True, help="Do the baseline runs, and print the trials instead of running them."
+)
 @click.option(
     "--shard", metavar="I/N", default="1/1", callback=_shard, help="Run one part of the trials, such as 2/4."
 )
@@ -91,9 +93,14 @@ def _shard(_context: click.Context, _parameter: click.Parameter, text: str) -> t
     help="A file of accepted findings, which are reported but do not fail.",
 )
 @click.option("--accept", is_flag=True, help="Record the findings of this run in the file of --known.")
-@click.option("--jobs", "-j", type=int, help="Trials at a time.  [default: three for each core, at most 8]")
-@click.option("--budget", metavar="DURATION", help="Begin no trial after this time, such as 5m.")
-@click.option("--runs", default=3, show_default=True, help="Runs without faults to learn from.")
+@click.option(
+    "--jobs",
+    "-j",
+    type=int,
+    help="The number of concurrent trials.  [default: three for each core, at most 8]",
+)
+@click.option("--budget", metavar="DURATION", help="Start no more trials after this time, such as 5m.")
+@click.option("--runs", default=3, show_default=True, help="The number of baseline runs without faults.")
 @click.option(
     "--quiet",
     metavar="DURATION",

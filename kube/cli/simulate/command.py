@@ -27,13 +27,13 @@ from kube.cli.flags.options import log_level
     type=click.Path(path_type=Path, dir_okay=False),
     help="Run each scenario also with this KubeSchedulerConfiguration, and compare. Can be repeated.",
 )
-@click.option("--seed", type=int, help="Another seed than that of the file.")
+@click.option("--seed", type=int, help="Override the scenario's seed.")
 @click.option(
     "--report",
     type=click.Path(path_type=Path, dir_okay=False),
     help="The HTML file to write.  [default: SCENARIO.html in the current directory; with -o json or csv none]",
 )
-@click.option("--real-time", is_flag=True, help="Let a minute take a minute.")
+@click.option("--real-time", is_flag=True, help="Run in real time instead of virtual time.")
 @click.option(
     "--scheduler-kubeconfig",
     "kubeconfig",
@@ -131,9 +131,7 @@ def simulate(  # noqa: PLR0917  # click passes them by name
         _keep(report)
     # Fail before the run rather than after it.
     if report is not None and not os.access(report.parent, os.W_OK):
-        raise CommandError(
-            f"cannot write the report {report}: {report.parent} is no folder that you can write to"
-        )
+        raise CommandError(f"cannot write the report {report}: {report.parent} is not a writable directory")
     runs = ScenarioRuns(seed, kubeconfig, output, real_time=real_time or kubeconfig is not None)
     runs.run(scenarios, schedulers, report)
 
@@ -171,4 +169,4 @@ def _keep(report: Path) -> None:
     from kube.simulation.scenario.reporting.report import MARK  # noqa: PLC0415  # keeps --help fast
 
     if report.is_dir() or (report.exists() and MARK.encode() not in report.read_bytes()[:1000]):
-        raise CommandError(f"{report} exists and is no report: name another file with --report")
+        raise CommandError(f"{report} exists and is not a report: name another file with --report")

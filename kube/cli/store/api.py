@@ -28,7 +28,7 @@ _API_OPTIONS: Final = (
     click.option(
         "--trusted-ca-file",
         type=PEM_FILE,
-        help="The authority that signs the clients' certificates, PEM. Clients without one are refused.",
+        help="The CA that signs client certificates, PEM. Clients without a certificate are rejected.",
     ),
     click.option(
         "--client-cert-auth",

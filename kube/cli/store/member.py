@@ -54,12 +54,12 @@ DEFAULT_PEER_URL: Final = "http://127.0.0.1:2380"
 @click.option("--peer-cert-file", type=PEM_FILE, help="This member's certificate for its peers, PEM.")
 @click.option("--peer-key-file", type=PEM_FILE, help="Its private key, PEM.")
 @click.option(
-    "--peer-trusted-ca-file", type=PEM_FILE, help="The authority that signs the members' certificates, PEM."
+    "--peer-trusted-ca-file", type=PEM_FILE, help="The CA that signs the members' certificates, PEM."
 )
 @click.option(
     "--peer-client-cert-auth",
     is_flag=True,
-    help="Refuse connections without a certificate of that authority.",
+    help="Reject peer connections without a certificate from that CA.",
 )
 @click.option(
     "--snapshot-count",
@@ -86,7 +86,7 @@ DEFAULT_PEER_URL: Final = "http://127.0.0.1:2380"
     "--strict-reconfig-check/--no-strict-reconfig-check",
     default=True,
     show_default=True,
-    help="Refuse changes of the membership after which the running members would be no majority.",
+    help="Reject membership changes that would leave the running members without a quorum.",
 )
 @api_options
 def member(log_level: str, **flags: Any) -> None:

@@ -74,7 +74,7 @@ def _announce(flags: dict[str, Any], served: Served) -> None:
         click.echo(json.dumps(facts))
     else:
         members = "1 replica" if flags["replicas"] == "1" else f"{flags['replicas']} replicas"
-        where = "in memory: what is written is gone when this ends" if data_dir is None else f"in {data_dir}"
+        where = "in memory: data is lost when this process exits" if data_dir is None else f"in {data_dir}"
         click.echo(f"The store serves etcd's API at {', '.join(served.clients)} ({members}, {where})")
         click.echo(f"Try:  etcdctl --endpoints {served.clients[0]} put greeting hello")
     sys.stdout.flush()

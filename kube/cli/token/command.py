@@ -55,7 +55,7 @@ def _cluster_options(function: C) -> C:
 def create(name: str | None, kubeconfig: Path | None, ttl: float, description: str) -> None:
     """Create a token, and print the command that joins a machine with it."""
     if ttl < 0:
-        raise click.BadParameter("a token can't have expired before it is made", param_hint="--ttl")
+        raise click.BadParameter("the TTL must not be negative", param_hint="--ttl")
     made = _call(
         name,
         kubeconfig,
@@ -78,7 +78,7 @@ def list_(name: str | None, kubeconfig: Path | None, output: str) -> None:
     elif rows:
         click.echo(table(calls.COLUMNS, (tuple(row.values()) for row in rows)))
     else:
-        click.echo("No tokens found. Make one with: kube token create", err=True)
+        click.echo("No tokens found. Create one with: kube token create", err=True)
 
 
 @token.command()

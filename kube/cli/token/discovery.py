@@ -33,7 +33,7 @@ SERVER_NAME: Final = "kubernetes"
 CONNECT_SECONDS: Final = 10.0
 _ELSEWHERE: Final = (
     ". This address is the machine's own: if the cluster runs on another one, start it there with kube up --host 0.0.0.0, "
-    "and make a new token"
+    "and create a new token"
 )
 
 
@@ -60,7 +60,7 @@ async def discover(server: str, token: JoinToken) -> Connection:
     shown = info.get(f"{SIGNATURE_PREFIX}{token.id}", "")
     if not shown:
         raise CommandError(
-            f"the token {token.id} has expired or was deleted; make a new one: kube token create"
+            f"the token {token.id} has expired or was deleted; create a new one: kube token create"
         )
     if not hmac.compare_digest(shown, signature(content, token.id, token.secret)):
         raise CommandError("the second part of the token is wrong; copy the whole command again")
@@ -82,12 +82,14 @@ async def _cluster_info(connection: Connection) -> Mapping[str, str]:
         hint = _ELSEWHERE if is_loopback(urlsplit(connection.server).netloc) else ""
         raise CommandError(f"cannot reach the API server at {error.message}{hint}") from None
     except TimeoutError:
-        raise CommandError(f"cannot reach the API server at {connection.server}: no answer") from None
+        raise CommandError(f"cannot reach the API server at {connection.server}: no response") from None
     except ApiError as error:
         if error.code in (401, 403, 404):
-            why = "it accepts no new nodes; make a token on the cluster's machine: kube token create"
+            why = "it accepts no new nodes; create a token on the cluster's machine: kube token create"
             raise CommandError(f"{connection.server}: {why}") from None
-        raise CommandError(f"{connection.server} does not answer as an API server: {error.message}") from None
+        raise CommandError(
+            f"{connection.server} does not respond like an API server: {error.message}"
+        ) from None
     finally:
         await transport.aclose()
 

@@ -124,7 +124,7 @@ GROUPS: Final = {
 )
 @click.option("--merge", is_flag=True, help="Also make it the current context of ~/.kube/config.")
 @click.option(
-    "--test-bench", is_flag=True, help="Let administrators set faults and read the requests of clients."
+    "--test-bench", is_flag=True, help="Let administrators inject faults and read the requests of clients."
 )
 @runtime_option
 @registry_options
@@ -134,7 +134,7 @@ GROUPS: Final = {
     "dns_upstreams",
     type=HOST,
     multiple=True,
-    help="A DNS server that tells pods with real containers about names outside of the cluster. Can be repeated.  "
+    help="A DNS server that resolves external names for pods with real containers. Can be repeated.  "
     "[default: those of /etc/resolv.conf]",
 )
 @click.option(

@@ -164,7 +164,7 @@ async def test_mistakes_are_refused_with_the_nearest_name(cluster: Cluster) -> N
         "did you mean status": {"resource": "pods/stats"},
         "did you mean times": {"time": 2},
         "from 400 to 599": {"status": 200},
-        "share is more": {"share": 10},
+        "share must be more": {"share": 10},
     }
     for message, fields in mistakes.items():
         with pytest.raises(ValueError, match=message):

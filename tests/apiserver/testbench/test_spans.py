@@ -19,7 +19,7 @@ def test_a_duration_can_be_written_in_many_ways(given: object) -> None:
     ids=lambda given: repr(given)[:9],
 )
 def test_anything_else_is_refused_with_examples(given: object) -> None:
-    with pytest.raises(ValueError, match="it is a positive number of seconds or a text such as 500ms"):
+    with pytest.raises(ValueError, match="it must be a positive number of seconds or a string such as 500ms"):
         seconds_of(given, "it")
 
 

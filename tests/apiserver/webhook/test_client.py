@@ -150,7 +150,7 @@ async def test_a_name_that_stands_for_this_host_is_refused(client: WebhookClient
     async with serve(echo) as server:
         monkeypatch.setattr(asyncio.get_running_loop(), "getaddrinfo", getaddrinfo, raising=False)
         target = Target(url=f"https://hook.example:{server.port}", trust=Trust(insecure=True))
-        with pytest.raises(OutgoingError, match=r"hook\.example stands for 127\.0\.0\.1"):
+        with pytest.raises(OutgoingError, match=r"hook\.example resolves to 127\.0\.0\.1"):
             await client.request(target, "GET", seconds=5)
         assert server.connections == 0
         local = Target(url=f"https://localhost:{server.port}", trust=Trust(insecure=True))
@@ -180,7 +180,7 @@ async def _flood(_: Received) -> bytes:
         (_hang, "context deadline exceeded"),
         (_close, "EOF"),
         (_babble, "malformed HTTP response"),
-        (_flood, "the answer is too large"),
+        (_flood, "the response is too large"),
     ],
     ids=["hangs", "closes", "babbles", "floods"],
 )
@@ -283,7 +283,7 @@ async def test_the_administrators_name_may_stand_for_this_host_and_a_users_still
     async with serve(echo, ("dex.test",)) as server:
         guarded = Target(url=f"https://dex.test:{server.port}", trust=Trust(ca=server.ca))
         assert (await client.request(replace(guarded, is_guarded=False), "GET", seconds=5)).status == 200
-        with pytest.raises(OutgoingError, match=r"stands for 127\.0\.0\.1"):
+        with pytest.raises(OutgoingError, match=r"resolves to 127\.0\.0\.1"):
             await client.request(guarded, "GET", seconds=5)
 
 

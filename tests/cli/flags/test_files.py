@@ -38,7 +38,7 @@ KINDS: dict[str, tuple[Callable[[Path], Any], str, tuple[str, str], str]] = {
     "context": (access.target_of, KUBECONFIG, ("current-context: a", "current-context: b"), ":5: current-context: context was not found"),
     "command": (lambda path: image_rules((), path), "- image: a\n  command: b c\n", ("b c", "b\xa0c"), ":2: [0].command: it has a no-break space"),
     "registries": (lambda path: image._credentials(path, "a.org/b"), '{"auths": {\n"a.org": {"auth": "dTpw"}}}\n', ("dTpw", "ü:p"), ":2: auths.a.org.auth: base64 of USER:PASSWORD"),
-    "signing key": (lambda path: access._signing_key(path).public.key_id, KEY, ("KEY-----\n", "KEY-----\n>"), ": line 2: '>' is no character of base64"),
+    "signing key": (lambda path: access._signing_key(path).public.key_id, KEY, ("KEY-----\n", "KEY-----\n>"), ": line 2: '>' is not a base64 character"),
     "other keys": (lambda path: access._public_keys(path)[0].key_id, KEY, ("BEGIN ", "BEGIN ENCRYPTED "), "does not contain any valid"),
     "authority": (lambda path: access._authority("--oidc-ca-file", path), AUTHORITY.certificate.decode(), ("-----END", ""), "the block in line 1 has no line -----END"),
     "signer": (lambda path: controller_manager._certificate_signer(path, path).__self__.pair, (AUTHORITY.certificate + AUTHORITY.key).decode(), ("PRIVATE", "ENCRYPTED PRIVATE"), "the private key is encrypted"),

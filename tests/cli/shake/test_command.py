@@ -163,7 +163,7 @@ def test_a_program_that_does_not_exist() -> None:
         ("--test true", "give the operator's command once"),
         ("--test true --program a=b operator", "give the operator's command once"),
         ("--test true --program operator", "--program takes IMAGE=COMMAND"),
-        ("--test true --budget soon operator", "budget is a positive number"),
+        ("--test true --budget soon operator", "budget must be a positive number"),
         ("--test true --ignore Site: operator", "give a kind, a field or both"),
         ("--test true --setup missing operator", "does not exist"),
         ("--test true --only kill --replay x operator", "leave out --only"),

@@ -141,11 +141,11 @@ def test_a_scheduler_of_another_process_is_not_configured(
 def test_another_file_is_not_replaced(folder: Path) -> None:
     (folder / "burst.html").write_text("my homepage")
     done = kube("simulate", "burst.yaml", home=folder)
-    assert "burst.html exists and is no report: name another file with --report" in refusal(done)
+    assert "burst.html exists and is not a report: name another file with --report" in refusal(done)
     assert (folder / "burst.html").read_text() == "my homepage"
     (folder / "burst.html").unlink()
     (folder / "burst.html").mkdir()
-    assert "burst.html exists and is no report" in refusal(kube("simulate", "burst.yaml", home=folder))
+    assert "burst.html exists and is not a report" in refusal(kube("simulate", "burst.yaml", home=folder))
 
 
 def test_another_process_can_schedule(folder: Path) -> None:
