@@ -1,6 +1,6 @@
-"""Certificates that a node asks its cluster for, and renews before they end.
+"""Requests a node's certificates from the cluster, and renews them before they expire.
 
-Source of the semantics: client-go's util/certificate, and pkg/kubelet/certificate.
+Modelled on client-go's util/certificate and pkg/kubelet/certificate.
 """
 
 import asyncio
@@ -25,11 +25,13 @@ from kube.client.wait import until_seen
 
 RETRY: Final = Backoff(2.0, 120.0, factor=2.0, jitter=0.1)
 DECISION_SECONDS: Final = 900.0
-"""A request that is neither signed nor refused by then is followed by a new one: the cluster deletes old requests."""
+"""If a CSR is neither signed nor denied within this time, a new CSR is created, because the cluster deletes
+old ones.
+"""
 _CHECK_SECONDS: Final = 60.0
-"""One long sleep would miss that the clock was set or the host suspended."""
+"""The longest single sleep. Waking up regularly detects clock changes and host suspension."""
 _RENEWED: Final = (0.7, 0.9)
-"""The parts of a certificate's life between which it is renewed. Each node chooses its own moment."""
+"""A certificate is renewed at a random point between these fractions of its lifetime."""
 
 
 class Purpose(NamedTuple):
@@ -42,14 +44,14 @@ SERVING: Final = Purpose("kubernetes.io/kubelet-serving", "server auth")
 
 
 class RequestRefusedError(Exception):
-    """The certificate signing request was denied, or can't be fulfilled."""
+    """The certificate signing request was denied or failed."""
 
 
 async def request_certificate(
     client: TypedClient, purpose: Purpose, node: str, addresses: Iterable[str] = ()
 ) -> Credential:
-    """Make a key, and wait until its certificate is signed. ``addresses`` are the names and IP addresses of a server.
-    Raises ApiError, RequestRefusedError.
+    """Generates a key and waits until its certificate is signed. ``addresses`` are the DNS names and IP
+    addresses for a serving certificate. Raises ApiError or RequestRefusedError.
     """
     try:
         request, key = signing_request(node, tuple(addresses))
@@ -78,21 +80,23 @@ def _is_decided(request: CertificateSigningRequest) -> bool:
 
 
 def validity(certificate: str) -> tuple[float, float]:
-    """When the first certificate of a PEM begins and ends, in seconds since the epoch. Raises ValueError."""
+    """Returns notBefore and notAfter of the first certificate in a PEM, in seconds since the epoch. Raises
+    ValueError.
+    """
     leaf = x509.read(pem.encoded_certificates(certificate.encode())[0])
     return leaf.not_before, leaf.not_after
 
 
 def renewal_time(certificate: str, chance: Chance) -> float:
-    """When to ask for the next certificate, in seconds since the epoch."""
+    """Returns the time at which to renew the certificate, in seconds since the epoch."""
     begin, end = validity(certificate)
     return begin + (end - begin) * chance.uniform(*_RENEWED)
 
 
 async def _until_due(certificate: str, clock: Clock, chance: Chance) -> None:
-    """Wait for the renewal time, or until the clock is set back to before the certificate's beginning."""
+    """Waits until the renewal time, or until the clock is set back to before the certificate became valid."""
     due = renewal_time(certificate, chance)
-    # A new certificate would not help a node whose clock is always behind that of the signer.
+    # Renewing would not help a node whose clock always lags behind the signer's clock.
     begin = min(validity(certificate)[0], clock.now() - _CHECK_SECONDS)
     while begin <= (now := clock.now()) < due:
         await clock.sleep(min(due - now, _CHECK_SECONDS))
@@ -106,7 +110,7 @@ async def keep_valid(
     clock: Clock,
     chance: Chance,
 ) -> NoReturn:
-    """Request a new certificate each time before the last one expires, and pass it to ``use``.
+    """Renews the certificate before each expiry, and passes every new certificate to ``use``.
 
     If ``current`` is None, the first certificate is requested immediately.
     """

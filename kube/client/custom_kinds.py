@@ -1,4 +1,4 @@
-"""Follows the definitions of custom resources, so that a program's resource table has their rows."""
+"""Keeps a resource table in sync with the cluster's CRDs."""
 
 from typing import TYPE_CHECKING
 
@@ -14,22 +14,23 @@ else:
 
 
 class CustomKinds:
-    """The added rows of one table. Feed it with the changes of an informer."""
+    """Tracks the custom resources in one resource table, based on the changes from a CRD informer."""
 
     def __init__(self, table: ResourceTable) -> None:
         self._table = table
         self._rows: dict[str, tuple[CustomResource, ...]] = {}
 
     def rows(self) -> "tuple[CustomResource, ...]":
-        """One row for each kind that is served."""
+        """Returns one resource for each served kind."""
         return tuple(rows[0] for rows in self._rows.values())
 
     def change(
         self, old: CustomResourceDefinition | None, new: CustomResourceDefinition | None
     ) -> "tuple[CustomResource | None, CustomResource | None]":
-        """Apply a change of a definition. Returns the rows of kinds that are no longer served, and newly served.
+        """Applies a CRD change. Returns the resource that stopped being served and the one that started,
+        either of which may be None.
 
-        One row stands for a kind, whatever versions it has.
+        A single resource represents all versions of a kind.
         """
         definition = new or old
         assert definition is not None

@@ -1,7 +1,7 @@
-"""Splits YAML and JSON texts into documents and converts each to JSON. Pure.
+"""Splits YAML and JSON input into documents and converts each to JSON, without any I/O.
 
-Source: ``util/yaml`` of k8s.io/apimachinery. kubectl silently drops some documents (a second JSON value after
-``---``, YAML after ``...``); here they are read, or the text is refused.
+Modelled on ``util/yaml`` in k8s.io/apimachinery. kubectl silently drops some documents (a second JSON value
+after ``---``, YAML after ``...``). This module either reads them or rejects the input.
 """
 
 import json
@@ -21,21 +21,25 @@ _SEPARATOR: Final = re.compile(r"^---(.*)\n?", re.MULTILINE)
 _JSON_OBJECT: Final = re.compile(r'\{\s*["}]')
 _SPACE: Final = re.compile(r"[ \t\n]*")
 _JSON: Final = json.JSONDecoder(parse_int=str, parse_float=str)
-"""Finds the end of a value; another decoder reads its numbers."""
+"""This decoder only finds where a value ends, so it leaves numbers unparsed."""
 _MAX_COMPLAINTS: Final = 20
-"""Each complaint takes a pass over the whole text."""
+"""Limits the reported errors, because each one takes a pass over the whole input."""
 _MAX_GROWTH: Final = 8
-"""Only aliases make JSON this many times longer than its YAML. The limit of one document does not bound many."""
+"""The maximum ratio of JSON size to YAML size, which only aliases can exceed. The per-document limit does not
+bound an input with many documents.
+"""
 
 
 class DocumentError(ValueError):
-    """A text that cannot be read. The message names the line in the whole text, and a remedy if one is known."""
+    """The input cannot be parsed. The message gives the line number in the whole input, and a suggested fix
+    if one is known.
+    """
 
 
 class Document(NamedTuple):
     json: bytes
     text: str
-    """The whole text, in which the document begins at ``start``."""
+    """The whole input, in which this document begins at ``start``."""
     start: int
 
     @property
@@ -43,7 +47,9 @@ class Document(NamedTuple):
         return _line(self.text, self.start)
 
     def line_of(self, steps: tuple[str | int, ...]) -> int:
-        """The line of the value to which these keys and indexes lead, or of the innermost one around it."""
+        """Returns the line of the value at this path of keys and indexes, or of its closest existing
+        ancestor.
+        """
         if not steps:
             return self.line
         indent = " " * (self.start - self.text.rfind("\n", 0, self.start) - 1)
@@ -51,8 +57,8 @@ class Document(NamedTuple):
 
 
 def documents(data: str | bytes, repeated: list[str] | None = None) -> Iterator[Document]:
-    """All documents that are not empty. Raises DocumentError, also for repeated keys, unless these complaints
-    are collected in ``repeated``.
+    """Yields all non-empty documents, or raises DocumentError. Duplicate keys are appended to ``repeated`` if
+    it is given, and are an error otherwise.
     """
     try:
         text = texts.decode(data)
@@ -103,11 +109,11 @@ def _between_separators(text: str) -> Iterator[tuple[int, int]]:
 def _json_values(
     text: str, start: int, end: int
 ) -> tuple[list[tuple[int, int]], json.JSONDecodeError | None]:
-    """The positions of consecutive JSON values if the first is an object, and the error that ended them
-    before ``end``, whose position counts from ``start``.
+    """Returns the spans of consecutive JSON values, if the first is an object, and any parse error before
+    ``end``. The error's position is relative to ``start``.
     """
     values: list[tuple[int, int]] = []
-    part = text[start:end]  # an error counts the lines before it, which must not be those of all documents
+    part = text[start:end]  # slice, or each JSONDecodeError would count the lines of all earlier documents
     position = _after_space(part, 0)
     while position < len(part) and (values or part[position] == "{"):
         try:
@@ -141,7 +147,7 @@ def _yaml_to_json(text: str, start: int, end: int, repeated: list[str] | None) -
             return found
     except YamlError:
         pass
-    # With the empty lines, the complaint names the line in the whole text.
+    # Parse again with leading blank lines, so that the error has the line number in the whole input.
     complaints.clear()
     try:
         found = yaml_to_json(b"\n" * text.count("\n", 0, start) + document, complaints)

@@ -1,4 +1,4 @@
-"""Errors on the client's side of the API.
+"""Client-side API errors.
 
 The server's errors are ``kube.apimachinery.errors.ApiError``. ``ConnectionFailedError`` is a subclass of it,
 so one handler covers both.
@@ -11,10 +11,10 @@ from kube.base.errors import PicklableError
 
 
 class ConnectionFailedError(ApiError):
-    """The server could not be reached, or the connection broke before the answer.
+    """The server could not be reached, or the connection broke before the response arrived.
 
-    ``refused``: the connection was refused, so the request had no effect and a watch can continue where it
-    was. ``broken``: it was established, and then closed or reset.
+    ``refused`` means that the connection was refused, so the request had no effect and a watch can resume.
+    ``broken`` means that an established connection was closed or reset.
     """
 
     def __init__(self, message: str, *, refused: bool = False, broken: bool = False) -> None:
@@ -42,7 +42,7 @@ class WatchFellBehindError(PicklableError):
 
 
 class KubeconfigError(Exception):
-    """A kubeconfig that cannot be read, written or used. ``path`` is the file at fault, if there is one."""
+    """A kubeconfig cannot be read, written or used. ``path`` is the offending file, if any."""
 
     def __init__(self, message: str, path: Path | None = None) -> None:
         super().__init__(message)
@@ -50,7 +50,7 @@ class KubeconfigError(Exception):
 
 
 class EntryError(KubeconfigError):
-    """A mistake in a field of a kubeconfig. ``at`` is the section, the entry's name and the field, or the first of these."""
+    """A kubeconfig field is invalid. ``at`` is the tuple (section, entry name, field), or a prefix of it."""
 
     def __init__(self, message: str, path: Path | None = None, *, at: tuple[str, ...] = ()) -> None:
         super().__init__(message, path)
@@ -62,4 +62,4 @@ class ConfigNotFoundError(KubeconfigError):
 
 
 class ContextNotFoundError(EntryError):
-    """The requested context, or the current one, is not in the file."""
+    """The requested or current context is not in the kubeconfig."""

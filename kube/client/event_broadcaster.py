@@ -1,8 +1,8 @@
-"""Writes events in the background: a bounded queue, and tasks that run while it is not empty.
+"""Writes events in the background, using a bounded queue and tasks that run while it is not empty.
 
-Semantics: client-go's ``record.EventBroadcaster``. An event that the server refuses is dropped; if the server
-cannot be reached, the event is tried again after 10 s, 12 times in all. Unlike client-go, events that wait
-and concern the same object are written once, with their latest count, and several writes run at a time.
+Modelled on client-go's ``record.EventBroadcaster``. An event that the server rejects is dropped. If the
+server is unreachable, the event is retried every 10 s, for 12 attempts in total. Unlike in client-go, queued
+repeats of an event are written once with their latest count, and several writes run concurrently.
 """
 
 import asyncio
@@ -37,25 +37,30 @@ from kube.client.keys import HasMetadata
 from kube.client.typed import TypedClient
 
 MAX_QUEUED: Final = 30_000
-"""Enough for the events of 10,000 pods that start together on nodes that share a broadcaster."""
+"""This is enough for the events of 10,000 pods that start simultaneously on nodes that share a
+broadcaster.
+"""
 CONCURRENT_WRITES: Final = 16
-"""The maximum number of concurrent writers."""
 CALM: Final = 64
-"""Until so many writes have begun without a new event, there is only one writer, as in client-go. Thousands of pods may be
-starting, and the events that report this must not delay it.
+"""A single writer is used, as in client-go, until this many writes have started without a new event arriving.
+This keeps event writes from slowing down the startup of thousands of pods.
 """
 TIMEOUT: Final = 1.0
-"""After so many seconds without an answer more writers start, because the busy ones may serve unreachable nodes."""
+"""More writers are started after this many seconds without a response, because the busy writers may be stuck
+on unreachable nodes.
+"""
 MAX_TRIES: Final = 12
 RETRY_SECONDS: Final = 10.0
 
 
 class UnwantedError(Exception):
-    """Raised by a transport to a cluster in which nothing can read events. No more are recorded then."""
+    """Raised by a transport if nothing in the cluster can read events. The broadcaster then stops
+    recording.
+    """
 
 
 class _Record(Struct, eq=False, gc=False):
-    """A recorded message. It becomes an Event shortly before it is written."""
+    """A recorded event, which is converted to an Event object shortly before it is written."""
 
     source: EventSource
     type: str
@@ -67,19 +72,21 @@ class _Record(Struct, eq=False, gc=False):
 
 
 class _Write(Struct, eq=False, gc=False):
-    """An event to write. Later events with the same name replace it, also while it is being written."""
+    """A pending write. A later event with the same name replaces ``event``, even while the write is in
+    flight.
+    """
 
     event: Event
     is_new: bool
     tries: int = 0
-    """How often it could not be sent since its host lost the connection."""
+    """The number of failed attempts since the event's host lost its connection."""
 
 
 class EventBroadcaster:
-    """One per process and identity; ``recorder`` returns the recorder of a component.
+    """Writes the events of one process and identity. Each component gets its recorder from ``recorder``.
 
-    Recording only builds one object. ``dropped`` counts events that found no room, were refused, or could not
-    be written in 12 attempts.
+    Recording an event allocates only one object. ``dropped`` counts the events that overflowed the queue,
+    were rejected, or could not be written in 12 attempts.
     """
 
     def __init__(
@@ -100,22 +107,28 @@ class EventBroadcaster:
         self._max_queued = max_queued
         self._correlator = EventCorrelator()
         self._queue: deque[_Record] = deque()
-        """Events that are not correlated yet."""
+        """Events that have not been correlated yet."""
         self._writes: dict[str, _Write] = {}
-        """The events to write and those that are being written, by their names, which are unique here."""
+        """The pending and in-flight writes, by event name."""
         self._due: deque[_Write] = deque()
-        """The events that wait for a writer."""
+        """The writes that are waiting for a writer task."""
         self._tasks = TaskOwner("events")
         self._writers = 0
         self._silent_writers = 0
-        """The writers that have waited too long for an answer, and no longer count for the limit."""
+        """The number of writers that have waited too long for a response. They do not count towards the
+        concurrency limit.
+        """
         self._paused_writers = 0
-        """The writers that wait at the checkpoint. That can take long too, but more writers would not help."""
+        """The number of writers waiting at the checkpoint. Starting more writers would not shorten that
+        wait.
+        """
         self._is_watched = False
         self._calm = 0
         """The number of writes that have begun since the last event was recorded."""
         self._unconnected: dict[str, deque[_Write]] = {}
-        """The events of hosts without a connection. Hosts without a client of their own count as one."""
+        """The writes held back for each disconnected host. Hosts without their own client share the key
+        "".
+        """
         self._is_called = False
         """Whether a writer has been started that has not looked at the queue yet."""
         self._idle = asyncio.Event()
@@ -139,23 +152,24 @@ class EventBroadcaster:
         client: TypedClient | None = None,
         actions: Mapping[str, str] | None = None,
     ) -> "Recorder":
-        """The recorder of a component; ``host`` is for components that run on each node. ``client`` writes the
-        events of this host instead of the broadcaster's.
+        """Returns a recorder for a component. Per-node components set ``host``. If ``client`` is given, it is
+        used to write that host's events.
 
-        With ``actions``, what the component does when it gives each reason, events have the form of events.k8s.io/v1.
+        ``actions`` maps each event reason to an action. If it is given, events use the events.k8s.io/v1
+        format.
         """
         if client is not None:
             self._clients[host] = client
         return Recorder(self, EventSource(component=component, host=host), actions)
 
     def record(self, record: _Record) -> None:
-        """Queue an event. Never blocks or raises."""
+        """Queues an event. Never blocks or raises."""
         waiting = len(self._queue) + len(self._writes)
         if waiting >= self._max_queued or self._tasks.closed:
             self.dropped += 1
             return
         self._queue.append(record)
-        if waiting < self._max_queued // 2:  # else some would soon find no room
+        if waiting < self._max_queued // 2:  # a fuller queue needs more writers, or it would overflow
             self._calm = 0
         self._call_writer()
 
@@ -172,7 +186,9 @@ class EventBroadcaster:
                 self._tasks.start(self._watch_writers(), name="watch writers")
 
     async def _watch_writers(self) -> None:
-        """Allow more writers if none of them gets an answer, until all have ended."""
+        """Allows more writers whenever all running writers are stalled. Returns when all writers have
+        exited.
+        """
         while self._writers:
             written = self.written
             await self.clock.sleep(TIMEOUT)
@@ -183,11 +199,11 @@ class EventBroadcaster:
         self._is_watched = False
 
     async def flush(self) -> None:
-        """Wait until all recorded events are written or dropped."""
+        """Waits until all recorded events have been written or dropped."""
         await self._idle.wait()
 
     async def aclose(self) -> None:
-        """Stop writing; events that still wait are dropped."""
+        """Stops writing and drops all pending events."""
         self.dropped += len(self._queue) + len(self._writes)
         self._queue.clear()
         self._due.clear()
@@ -196,12 +212,12 @@ class EventBroadcaster:
         self._idle.set()
 
     async def _work(self) -> None:
-        """Write events until the queue is empty. Starts another writer while there is a backlog."""
+        """Writes events until the queue is empty. Starts another writer while there is a backlog."""
         try:
             while True:
                 if self._due or self._queue:
                     self._paused_writers += 1
-                    await checkpoint(queue="pods")  # behind the pods that the events are about
+                    await checkpoint(queue="pods")  # pod work takes priority over its events
                     self._paused_writers -= 1
                 self._is_called = False
                 if not self._due:
@@ -226,7 +242,9 @@ class EventBroadcaster:
                 self._idle.set()
 
     def _correlate(self) -> None:
-        """Move recorded events to the writes. An event joins the waiting write of the same name."""
+        """Turns queued records into pending writes. An event is merged into a pending write with the same
+        name.
+        """
         now = self.clock.monotonic()
         for _ in range(min(len(self._queue), per_slice(16))):
             event = self._correlator.correlate(self._event(self._queue.popleft()), now)
@@ -251,7 +269,7 @@ class EventBroadcaster:
         return host if host in self._clients else ""
 
     def _keep(self, write: _Write, tries: int) -> None:
-        """Keep an event until its host has a connection again. Those of other hosts are written meanwhile."""
+        """Holds back an event until its host reconnects. Events of other hosts are still written."""
         host = self._host(write)
         if host not in self._unconnected:
             self._unconnected[host] = deque()
@@ -260,9 +278,11 @@ class EventBroadcaster:
         self._unconnected[host].append(write)
 
     async def _reconnect(self, host: str) -> None:
-        """Retry a host's first event until the server answers. Then the writers take the others."""
+        """Retries a host's first event until the server responds, then hands the remaining events back to the
+        writers.
+        """
         waiting = self._unconnected[host]
-        # The first wait is random, so that clients that lost the same server do not all return together.
+        # The first delay is random, so that the clients of a failed server do not all retry at the same time.
         seconds = RETRY_SECONDS * self.chance.random()
         while waiting:
             await self.clock.sleep(seconds)
@@ -283,14 +303,16 @@ class EventBroadcaster:
         self._call_writer()
 
     async def _write(self, write: _Write) -> None:
-        """Write an event, and again as long as it changes meanwhile. Raises ConnectionFailedError."""
+        """Writes an event, repeating the write if the event changed in the meantime. Raises
+        ConnectionFailedError.
+        """
         written = None
         while written is not write.event:
             written = write.event
             try:
                 await self._send(write)
             except ConnectionFailedError as error:
-                write.is_new = write.is_new and error.refused  # or else the server may have created it
+                write.is_new = write.is_new and error.refused  # else it may already exist
                 raise
             except ApiError as error:
                 self._give_up(written, error)
@@ -308,7 +330,7 @@ class EventBroadcaster:
 
     @staticmethod
     async def _update(client: TypedClient, event: Event) -> Event:
-        """Count an event that exists. If it has expired, create it again."""
+        """Patches the count of an existing event, or recreates the event if it has expired."""
         metadata = event.metadata
         try:
             return await client.patch(
@@ -328,7 +350,7 @@ class EventBroadcaster:
 
 
 class Recorder:
-    """The ``EventRecorder`` of one source."""
+    """The ``EventRecorder`` for a single event source."""
 
     __slots__ = ("_actions", "_broadcaster", "source")
 
@@ -340,7 +362,7 @@ class Recorder:
         self.source = source
 
     def event(self, obj: HasMetadata | ObjectReference, type_: str, reason: str, message: str) -> None:
-        """See ``EventRecorder``. Raises ValueError for an unknown type, which is a mistake of the caller."""
+        """Implements ``EventRecorder.event``. Raises ValueError for an unknown event type."""
         if type_ not in EVENT_TYPES:
             raise ValueError(f"unsupported event type: {type_!r}")
         about = obj if isinstance(obj, ObjectReference) else reference_to(obj)

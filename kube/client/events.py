@@ -1,12 +1,12 @@
-"""Builds events about objects, and combines or drops repeated ones. Pure.
+"""Builds events, and aggregates or drops repeated events, without any I/O.
 
-Semantics: client-go's ``tools/record`` (``event.go``, ``events_cache.go``). Equal events are counted in one
-object. Events with the same reason and different messages are combined from the tenth on. A source can write
-25 events about one object, and then one more every five minutes. ``kube.client.event_broadcaster`` writes the
-result.
+Modelled on client-go's ``tools/record`` (``event.go``, ``events_cache.go``). Identical events are counted in
+one object. Events with the same reason but different messages are aggregated starting with the tenth. A
+source may write a burst of 25 events about one object, and then one every five minutes.
+``kube.client.event_broadcaster`` writes the result.
 
-Events with an action have the form of events.k8s.io/v1 (``tools/events``), as those of kube-scheduler do. They have an
-eventTime and no first and last timestamp, a series counts equal ones, and they are not combined.
+Events with an action use the events.k8s.io/v1 format (``tools/events``), like kube-scheduler's events. They
+have an eventTime instead of first and last timestamps, count repeats in a series, and are never aggregated.
 """
 
 from hashlib import sha256
@@ -30,27 +30,33 @@ EVENT_TYPES: Final = (NORMAL, WARNING)
 
 CACHE_ENTRIES: Final = 4096
 _CACHE_SIZE: Final = 64
-"""The number of reasons, and of different events, that are cached for each object."""
+"""The maximum number of reasons, and of distinct events, that are cached per object."""
 _LONGEST: Final = 1024
-"""Longer messages are cached by their digest. They may quote a whole object."""
+"""Messages longer than this are cached by their digest, because a message may quote a whole object."""
 AGGREGATE_FROM: Final = 10
 AGGREGATE_INTERVAL: Final = 600.0
 SPAM_BURST: Final = 25
 SPAM_RATE: Final = 1 / 300
-"""Tokens a second: a source that has used its burst can write one event about an object every 5 minutes."""
+"""The refill rate in tokens per second. After its burst, a source can write one event per object every 5
+minutes.
+"""
 
 COMBINED: Final = "(combined from similar events): "
 
 
 class EventRecorder(Protocol):
-    """Records events. It never blocks or fails: events that find no room are dropped and counted."""
+    """Records events without ever blocking or failing. Events that overflow the queue are dropped and
+    counted.
+    """
 
     def event(self, obj: HasMetadata | ObjectReference, type_: str, reason: str, message: str) -> None:
-        """``type_`` is Normal or Warning, ``reason`` a short UpperCamelCase word, and ``message`` a text for people."""
+        """Records an event. ``type_`` is Normal or Warning, ``reason`` is a short UpperCamelCase word, and
+        ``message`` is human-readable.
+        """
 
 
 def reference_to(obj: Any, field_path: str = "") -> ObjectReference:
-    """The reference to an object that an event contains. ``field_path`` names a part of it:
+    """Returns an ObjectReference for use in an event. ``field_path`` selects a part of the object, such as
     ``spec.containers{web}``.
     """
     metadata = obj.metadata
@@ -66,20 +72,24 @@ def reference_to(obj: Any, field_path: str = "") -> ObjectReference:
 
 
 _SUFFIX: Final = 17
-"""The most characters that an event's name has beside that of its object."""
+"""The maximum length of the suffix that an event's name adds to its object's name."""
 
 
 class EventNames:
-    """Names events ``OBJECT.NANOSECONDS``, so that an object's events are listed in their order."""
+    """Generates event names of the form ``OBJECT.NANOSECONDS``, so that an object's events are listed
+    chronologically.
+    """
 
     def __init__(self, chance: Chance) -> None:
         self._chance = chance
-        # Components of one simulation read the same clock, so each shifts it a little.
+        # All components in a simulation share one clock, so a random offset keeps their event names distinct.
         self._offset = chance.randrange(1_000_000)
         self._last = 0
 
     def next(self, name: str, now: float) -> str:
-        """A new name, later than all before even if the clock was set back; a uid if it would be invalid."""
+        """Returns a name that sorts after all earlier names, even if the clock was set back. Falls back to a
+        UID if the name would be invalid.
+        """
         self._last = max(int(now * 1e6) * 1000 + self._offset, self._last + 1)
         is_prefix = len(name) <= DNS1123_SUBDOMAIN_MAX - _SUFFIX and SUBDOMAIN_RE.fullmatch(name)
         return f"{name}.{self._last:x}" if is_prefix else self._chance.uid()
@@ -87,7 +97,7 @@ class EventNames:
 
 @memoize(CACHE_ENTRIES)
 def event_template(source: EventSource, type_: str, reason: str, action: str) -> Event:
-    """What the events of one source with the same type and reason have in common."""
+    """Returns an Event with the fields shared by all events with this source, type and reason."""
     if action:
         return Event(
             reason=reason,
@@ -107,7 +117,7 @@ def event_template(source: EventSource, type_: str, reason: str, action: str) ->
 
 
 def make_event(template: Event, reference: ObjectReference, message: str, *, name: str, now: float) -> Event:
-    """A new event in the namespace of its object, or in ``default`` for a cluster-scoped object."""
+    """Builds an event in the namespace of its object, or in ``default`` for a cluster-scoped object."""
     metadata = ObjectMeta(name=name, namespace=reference.namespace or "default")
     if template.action:
         moment = time.micro_from_seconds(now)
@@ -126,32 +136,32 @@ def make_event(template: Event, reference: ObjectReference, message: str, *, nam
 
 
 def is_repeated(event: Event) -> bool:
-    """Whether an equal event was written before, under the same name."""
+    """Returns whether an identical event was already written under the same name."""
     return event.count > 1 or event.series is not None
 
 
 def repetition(event: Event) -> dict[str, Any]:
-    """The fields of a repeated event that differ from the first one, in JSON."""
+    """Returns the patch that updates the stored event for a repeat."""
     if (series := event.series) is not None:
         return {"series": {"count": series.count, "lastObservedTime": series.last_observed_time}}
     return {"count": event.count, "lastTimestamp": event.last_timestamp, "message": event.message}
 
 
 class EventCorrelator:
-    """Decides whether an event is created, counted, combined with others or dropped. ``now`` is seconds of a
-    monotonic clock.
+    """Decides whether an event is created, counted, aggregated or dropped. ``now`` is monotonic time in
+    seconds.
 
-    It has an LRU cache of objects, of the size ``capacity``.
+    The histories of up to ``capacity`` objects are kept in an LRU cache.
     """
 
     def __init__(self, *, capacity: int = CACHE_ENTRIES) -> None:
         self._histories: LruCache[tuple[str, ...], tuple[_Earlier, ...] | _History] = LruCache(
             capacity, capacity * 512, lambda about, _: len("".join(about))
         )
-        """The events about each object, by their source and the object."""
+        """The event history for each pair of source and object."""
 
     def correlate(self, event: Event, now: float) -> Event | None:
-        """The event to write, or None if the source has written too many about the object.
+        """Returns the event to write, or None if the source has exceeded its rate limit for the object.
 
         See ``is_repeated`` and ``repetition``.
         """
@@ -165,7 +175,7 @@ class EventCorrelator:
             this = _Earlier(event, now)
             if len(history) < AGGREGATE_FROM - 1 and _content_of(this) not in map(_content_of, history):
                 self._histories[about] = (*history, this)
-                return event  # so few different events are neither combined nor dropped
+                return event  # too few distinct events to aggregate or drop
             earlier, history = history, _History(history[0].at)
             for each in earlier:
                 history.add(each.event, each.at)
@@ -179,7 +189,9 @@ class EventCorrelator:
 
 
 class _Earlier(Struct, frozen=True, gc=False):
-    """One of the first events about an object. Most objects have only a few, which all differ."""
+    """One of the first events about an object. Most objects have only a few distinct events and need no full
+    history.
+    """
 
     event: Event
     at: float
@@ -218,7 +230,9 @@ class _History(Struct, eq=False, gc=False):
         return event if self._accept(now) else None
 
     def _aggregate(self, event: Event, now: float) -> tuple[Event, Any]:
-        """The event, combined with others of its group if there are many, and a key that equal events share."""
+        """Returns the event, aggregated if its group has many messages, and a key that identical events
+        share.
+        """
         key, message = (event.type, event.reason), event.message
         if event.action:
             return event, (*key, message)
@@ -233,7 +247,7 @@ class _History(Struct, eq=False, gc=False):
         return event, (*key, message, event.involved_object.field_path)
 
     def _count(self, event: Event, key: Any) -> Event:
-        """The event with the number of equal ones, and the name of the first of them."""
+        """Returns the event with its repeat count and the name of its first occurrence."""
         seen = self.seen.get(key)
         count = 1 if seen is None else seen.count + 1
         if seen is not None:

@@ -1,4 +1,6 @@
-"""Finds the resources of extension servers, which are in no definition and in no resource table of a program."""
+"""Discovers the resources of extension API servers, which appear in neither CRDs nor the built-in resource
+table.
+"""
 
 from kube.api.helpers.api_services import is_available, is_only_simulated
 from kube.api.resources import Resource
@@ -9,7 +11,9 @@ from kube.client.typed import TypedClient
 
 
 async def extension_kinds(client: TypedClient) -> tuple[list[Resource], list[str]]:
-    """The resources of the extension servers, and the group versions whose server does not answer. Raises ApiError."""
+    """Returns the resources of all extension API servers, and the group versions whose server is unavailable.
+    Raises ApiError.
+    """
     found: list[Resource] = []
     unknown: list[str] = []
     for service in (await client.list(APIService)).items:

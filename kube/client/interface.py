@@ -1,4 +1,4 @@
-"""The requests to an API server, and the transports that carry them.
+"""API requests and the interface of the transports that send them.
 
 A transport works in process (``kube.apiserver.local``), where objects are passed by reference, or over HTTP
 (``kube.client.http.transport``). Both run the same filters, admission and authorization, and both raise
@@ -28,7 +28,7 @@ PatchType = Literal[
 
 
 class Patch(Struct, frozen=True):
-    """A patch document in its encoded form. That of ``application/apply-patch+yaml`` is YAML or JSON."""
+    """An encoded patch document. For ``application/apply-patch+yaml``, the data is YAML or JSON."""
 
     type: PatchType
     data: bytes
@@ -37,8 +37,8 @@ class Patch(Struct, frozen=True):
 
 
 class Options(Struct, frozen=True, kw_only=True):
-    """The query parameters of all verbs; each verb uses its own (upstream: GetOptions, ListOptions,
-    CreateOptions, ...).
+    """The query parameters of all verbs, combining upstream's GetOptions, ListOptions, CreateOptions and so
+    on. Each verb uses a subset.
 
     A ``resource_version`` of None asks for the latest state, ``"0"`` for any state.
     """
@@ -65,7 +65,7 @@ NO_OPTIONS = Options()
 
 
 class Request(Struct, frozen=True, kw_only=True, gc=False):
-    """One call. ``body`` is an API object of the resource (or of the subresource), or a :class:`Patch`."""
+    """An API request. ``body`` is an object of the resource or subresource, or a :class:`Patch`."""
 
     verb: Verb | Literal["watch"]
     resource: Resource
@@ -75,7 +75,7 @@ class Request(Struct, frozen=True, kw_only=True, gc=False):
     body: Any = None
     options: Options = NO_OPTIONS
     service_account: str = ""
-    """The account in ``kube-system`` as which a controller acts. Over HTTP, only the transport of
+    """The ServiceAccount in ``kube-system`` that a controller acts as. Over HTTP, only the transport of
     ``kube controller-manager`` honours it.
     """
     warnings: list[str] | None = None
@@ -83,7 +83,7 @@ class Request(Struct, frozen=True, kw_only=True, gc=False):
 
 
 class ObjectList(Struct, Generic[T], frozen=True):
-    """A list with its revision, from which a watch can continue."""
+    """A list of objects with the resource version from which a watch can continue."""
 
     items: tuple[T, ...]
     resource_version: str
@@ -104,30 +104,30 @@ class WatchSink(Protocol):
     """The receiver of a watch. Both methods are called on the event loop and must not block."""
 
     def deliver(self, events: Sequence[AnyWatchEvent]) -> bool:
-        """Take a batch of events in order. False closes the stream without a call of ``closed``: the receiver
-        is too slow, and resumes later.
+        """Receives a batch of events in order. A receiver that has fallen behind returns False and resumes
+        later. That closes the stream without calling ``closed``.
         """
 
     def closed(self, error: ApiError | None) -> None:
-        """The last call: the stream has ended, by time-out (None) or by an error such as 410 Gone."""
+        """Called last, when the stream has ended with a timeout (None) or an error such as 410 Gone."""
 
 
 class WatchHandle(Protocol):
     def cancel(self) -> None:
-        """End the stream; ``closed`` is not called. Idempotent."""
+        """Stops the stream without calling ``closed``. This method is idempotent."""
 
 
 class Transport(Protocol):
-    """Carries requests to an API server under one identity."""
+    """Sends requests to an API server under one identity."""
 
     async def call(self, request: Request) -> Any:
-        """The object, an :class:`ObjectList` for list and deletecollection, or a ``Status``.
+        """Returns the object, a ``Status``, or an :class:`ObjectList` for list and deletecollection.
 
         Raises ApiError with the server's Status.
         """
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
-        """Start a watch. Returns when the server has accepted it, and raises ApiError if it has not."""
+        """Starts a watch. Returns once the server has accepted it, and raises ApiError otherwise."""
 
     async def aclose(self) -> None:
-        """End every watch, call ``closed(None)`` of its sink, and release the connections."""
+        """Stops every watch, calls ``closed(None)`` on each sink, and releases the connections."""

@@ -1,4 +1,4 @@
-"""Copies all objects between a program and the cluster in its process, as a connection would.
+"""Copies all objects that pass between a program and its in-process cluster, as a network connection would.
 
 The cluster's components share objects by reference. An embedding program could change their maps, or pass
 objects that no decoder would accept. Its client therefore uses this transport.
@@ -23,22 +23,22 @@ _CALLS_PER_YIELD: Final = 32
 
 
 def copy_of(obj: T) -> T:
-    """The object after encoding and decoding: canonical, and not shared. Raises DecodeError."""
+    """Returns a canonical deep copy, made by encoding and decoding the object. Raises DecodeError."""
     return serializer.decode(type(obj), serializer.encode(obj))
 
 
 def _checked_copy(obj: T, field_validation: str) -> T:
-    """``copy_of`` for what a program writes. An unknown key in one of its dicts gives a warning, or with the validation
-    Strict a DecodeError.
+    """Copies an object that a program writes. An unknown dict key causes a warning, or a DecodeError with
+    Strict field validation.
     """
     try:
         decoded = serializer.decode_strict(type(obj), serializer.encode(obj), encoded=True)
     except serializer.DecodeError:
-        return copy_of(obj)  # which takes larger numbers
+        return copy_of(obj)  # the lenient decoder accepts larger numbers
     if decoded.problems and field_validation == serializer.STRICT:
         raise serializer.DecodeError(serializer.strict_failure(decoded.problems))
     if decoded.problems and field_validation != serializer.IGNORE:
-        from kube.client.mistakes import warn_of_unknown_keys  # noqa: PLC0415  # only mistakes need it
+        from kube.client.mistakes import warn_of_unknown_keys  # noqa: PLC0415  # rarely needed
 
         warn_of_unknown_keys(obj)
     return decoded.object
@@ -47,7 +47,7 @@ def _checked_copy(obj: T, field_validation: str) -> T:
 class IsolatedTransport:
     """A transport that copies requests, responses and events, and yields to the event loop as a connection would.
 
-    Without that, a program that polls or reopens a watch in a loop would keep the cluster from running.
+    Without yielding, a program that polls or reopens a watch in a loop would starve the cluster.
     """
 
     def __init__(self, inner: Transport) -> None:
@@ -58,7 +58,7 @@ class IsolatedTransport:
     async def call(self, request: Request) -> Any:
         """See ``Transport.call``. Raises ApiError (400) for a body whose fields do not have their declared types."""
         self._calls += 1
-        must_yield = not self._calls % _CALLS_PER_YIELD  # after the call, so that requests keep their order
+        must_yield = not self._calls % _CALLS_PER_YIELD  # yield after the call, to preserve order
         try:
             answer = await self._inner.call(_isolated(request))
         except ApiError as error:

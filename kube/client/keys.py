@@ -1,6 +1,7 @@
 """The keys of objects in caches and work queues.
 
-Semantics: client-go's ``cache.MetaNamespaceKeyFunc``: ``NAMESPACE/NAME``, or ``NAME`` without a namespace.
+As in client-go's ``cache.MetaNamespaceKeyFunc``, a key is ``NAMESPACE/NAME``, or ``NAME`` for a
+cluster-scoped object.
 """
 
 from typing import Protocol
@@ -11,7 +12,7 @@ Key = str
 
 
 class HasMetadata(Protocol):
-    """Every API object: a built-in type or a custom resource."""
+    """Any API object, whether built-in or a custom resource."""
 
     @property
     def metadata(self) -> ObjectMeta: ...

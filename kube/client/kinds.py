@@ -1,4 +1,4 @@
-"""How callers name a kind, and the kind's row in the resource table."""
+"""Resolves the ways of specifying a kind to an entry in the resource table."""
 
 from collections.abc import Iterator
 from difflib import get_close_matches
@@ -17,13 +17,13 @@ else:
     T = TypeVar("T", bound=HasMetadata)
 
 Kind = type[T] | str | Resource | tuple[str, str, str]
-"""A type, which also types the results; or for untyped results, one of kubectl's names (``deploy``, ``pods``,
-``sites.example.com``), a row of the resource table or its (group, version, plural).
+"""A kind is given as a type, which gives typed results. It can also be a kubectl name (``deploy``, ``pods``,
+``sites.example.com``), a ``Resource`` or a (group, version, plural) tuple, which give untyped results.
 """
 
 
 def declared(kind: type[Any]) -> tuple[str, str]:
-    """The apiVersion and kind of a top-level type. Raises TypeError for any other type."""
+    """Returns the apiVersion and kind of a top-level type. Raises TypeError for any other type."""
     values = dict(_own_values(kind))
     api_version, name = values.get("api_version"), values.get("kind")
     if not (isinstance(api_version, str) and isinstance(name, str) and api_version and name):
@@ -35,19 +35,20 @@ def declared(kind: type[Any]) -> tuple[str, str]:
 
 
 def _own_values(kind: type[Any]) -> Iterator[tuple[str, Any]]:
-    """The defaults of the two fields. ``msgspec.structs.fields`` would resolve the annotations of all fields,
-    which takes 0.2 ms for each kind.
+    """Yields the defaults of ``api_version`` and ``kind``. This avoids ``msgspec.structs.fields``, which
+    takes 0.2 ms per kind to resolve all annotations.
     """
     names = getattr(kind, "__struct_fields__", ())
     defaults = getattr(kind, "__struct_defaults__", ())
-    for name, default in zip(reversed(names), reversed(defaults), strict=False):  # the last have defaults
+    # Only trailing fields have defaults.
+    for name, default in zip(reversed(names), reversed(defaults), strict=False):
         if name in ("api_version", "kind"):
             factory = getattr(default, "factory", None)
             yield name, default if factory is None else factory()
 
 
 def resource_of(resources: ResourceTable, kind: Kind[Any]) -> Resource:
-    """The row of a kind. Raises LookupError if the table does not have it."""
+    """Returns the resource for a kind. Raises LookupError if it is not in the table."""
     if isinstance(kind, Resource):
         return kind
     if isinstance(kind, str):
@@ -76,7 +77,9 @@ def row_of_object(resources: ResourceTable, api_version: str, kind: str) -> Reso
 
 
 def _named(resources: ResourceTable, name: str) -> Resource:
-    """A plural, singular, short name or kind in any case, which a group, or a version and a group, may follow."""
+    """Looks up a plural, singular, short name or kind, ignoring case. The name may be followed by ``.GROUP``
+    or ``.VERSION.GROUP``.
+    """
     word, _, place = name.lower().partition(".")
     for row in resources.resolve(word):
         if place in ("", row.group, f"{row.version}.{row.group}"):

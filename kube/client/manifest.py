@@ -1,6 +1,6 @@
-"""Manifests: the objects in a YAML or JSON text that was written for kubectl. Pure.
+"""Parses YAML and JSON manifests, as accepted by kubectl, without any I/O.
 
-Source: the resource builder of k8s.io/cli-runtime.
+Modelled on the resource builder in k8s.io/cli-runtime.
 """
 
 import re
@@ -20,7 +20,7 @@ from kube.client.documents import DocumentError, documents
 from kube.client.mistakes import steps_to
 
 _MAX_LISTS: Final = 10
-"""Each list in a list is a copy of its text."""
+"""The maximum nesting depth of lists. Each level copies the JSON that it contains."""
 
 
 class _List(msgspec.Struct, frozen=True):
@@ -28,7 +28,7 @@ class _List(msgspec.Struct, frozen=True):
 
 
 class WrongFieldError(ValueError):
-    """``steps`` are the keys and indexes that lead to the field."""
+    """A manifest has an invalid field. ``steps`` is the field's path, as keys and indexes."""
 
     def __init__(self, why: str, steps: tuple[str | int, ...]) -> None:
         super().__init__(why)
@@ -36,10 +36,11 @@ class WrongFieldError(ValueError):
 
 
 def parse(text: str | bytes, resources: ResourceTable, *, source: str = "the manifest") -> tuple[Any, ...]:
-    """The objects of all documents, including the items of lists, in order. Error messages call the text
-    ``source``.
+    """Returns the objects in all documents, including list items, in order. ``source`` names the input in
+    error messages.
 
-    Raises ApiError (400) for documents that are no objects, unknown kinds, and unknown or repeated fields.
+    Raises ApiError (400) for documents that are not objects, for unknown kinds, and for unknown or duplicate
+    fields.
     """
     found: list[Any] = []
     try:
@@ -57,7 +58,9 @@ def parse(text: str | bytes, resources: ResourceTable, *, source: str = "the man
 
 
 def decode(data: bytes, resources: ResourceTable) -> tuple[Any, ...]:
-    """The object in a JSON text, or the items of a list. Raises ValueError with a remedy if one is known."""
+    """Decodes a JSON object, or the items of a list. Raises ValueError, with a suggested fix if one is
+    known.
+    """
     try:
         return tuple(_objects(data, resources))
     except WrongFieldError:
@@ -67,10 +70,10 @@ def decode(data: bytes, resources: ResourceTable) -> tuple[Any, ...]:
 
 
 _UNQUOTED: Final = ("int32", "int64", "float64", "bool")
-"""The Go types of values without quotes."""
+"""The Go types whose values are written without quotes."""
 
 _ESCAPE: Final = re.compile(r"\\u([0-9a-f]{4})")
-"""The form of an unprintable character in a quoted name."""
+"""Matches the escape sequence for an unprintable character in a quoted name."""
 
 
 def _remedy(problem: Exception) -> str:
@@ -89,7 +92,9 @@ def _remedy(problem: Exception) -> str:
 def _objects(
     data: bytes, resources: ResourceTable, element: Resource | None = None, depth: int = 0
 ) -> Iterator[Any]:
-    """The object, or the items of a list. An item without apiVersion and kind is an ``element`` of its list."""
+    """Yields the object, or the items of a list. ``element`` is the resource to assume for items without
+    apiVersion and kind.
+    """
     if not data.startswith(b"{"):
         raise ValueError(f"this is not a Kubernetes object: {data[:40].decode(errors='replace')}")
     meta = serializer.peek(data)
@@ -112,7 +117,9 @@ def _objects(
 
 
 def _items(data: bytes, kind: GroupVersionKind, resources: ResourceTable, depth: int) -> Iterator[Any]:
-    """The items of a ``List``, which exists in all versions, or of a typed list such as ``ConfigMapList``."""
+    """Yields the items of a ``List``, which exists in every group version, or of a typed list such as
+    ``ConfigMapList``.
+    """
     element = resources.by_kind(kind.group, kind.version, kind.kind.removesuffix("List"))
     if element is None and not (kind.kind == "List" and resources.in_group_version(kind.group, kind.version)):
         meant = next(iter(resources.resolve(kind.kind)), None)

@@ -1,7 +1,7 @@
-"""Says in Python's terms what is wrong with an object: the path of the field, and what to pass there.
+"""Explains type errors in an object in Python terms, giving the field's path and the expected type.
 
-Structs don't check their arguments, and the decoder's messages are Go's. This check is slow, so it runs only after an
-object was refused. Messages name the types of values and not the values, which may be secret.
+Structs do not check their arguments, and the decoder's messages use Go terms. This check is slow, so it runs
+only after an object has been rejected. Messages show types but never values, which may be secret.
 """
 
 import difflib
@@ -29,24 +29,26 @@ _UNKNOWN: Final = re.compile(r'unknown field "(.*?)"')
 _STEP: Final = re.compile(r"\[(\d+)\]|\['(.*?)'\]|([^.\[\]]+)")
 
 TOLERATED: Final[Conversions] = {
-    # Programs may rely on passing other types for these.
+    # These arguments are converted, because existing programs may pass other types.
     "dry_run": bool,
     "grace_period_seconds": int,
     "limit": int,
-    "name": models.manifest,  # the place of the patch in patch(obj, model)
+    "name": models.manifest,  # receives the patch in patch(obj, model)
     "preconditions": lambda given: msgspec.convert(given, serializer.prepared(Preconditions)),
     "resource_version": str,
     "timeout_seconds": lambda given: ceil(float(given)),
-    # These have better messages of their own.
+    # These arguments are validated later, with better error messages.
     "field_selector": as_given,
     "label_selector": as_given,
     "patch": as_given,
 }
-"""The arguments of ``Client`` for which a value of the wrong type is not refused at once."""
+"""The ``Client`` arguments for which a value of the wrong type is not rejected immediately."""
 
 
 def refusal(obj: Any, kind: type) -> ApiError | None:
-    """400 for a typed object or a dict that is no ``kind``; None if no mistake is found."""
+    """Returns a 400 error that explains why a typed object or dict is not a valid ``kind``, or None if no
+    problem is found.
+    """
     found = list(_mistakes(obj, kind, ""))
     if isinstance(obj, msgspec.Struct) and isinstance(getattr(obj, "metadata", None), Mapping):
         found.insert(0, "metadata: pass ObjectMeta, not dict, or give the whole object as a dict")
@@ -56,12 +58,14 @@ def refusal(obj: Any, kind: type) -> ApiError | None:
 
 @contextmanager
 def noting_wrong_types(patch: Any, resource: Resource, subresource: str) -> Iterator[None]:
-    """The server's error for a wrong type in a patch does not always name the field, so it gets a note."""
+    """Adds notes about wrongly typed patch fields to an InvalidError, because the server does not always name
+    the field.
+    """
     try:
         yield
     except InvalidError as error:
         if isinstance(patch, Mapping) and not resource.is_custom and subresource in ("", "status"):
-            # Directives such as $patch are unknown fields too, and they are no mistake.
+            # Ignore unknown fields, because valid directives such as $patch are also reported as unknown.
             found = [why for why in _mistakes(patch, resource.type, "") if not _UNKNOWN.match(why)]
             for why in found[:_SHOWN]:
                 error.add_note(why)
@@ -69,7 +73,9 @@ def noting_wrong_types(patch: Any, resource: Resource, subresource: str) -> Iter
 
 
 def note_missing_status(error: ApiError, resource: Resource, subresource: str) -> None:
-    """A server gives the same 404 for a missing object and for a CRD without the subresource."""
+    """Adds a hint to a 404, which the server returns both for a missing object and for a CRD without the
+    status subresource.
+    """
     if subresource == "status" and resource.is_custom:
         error.add_note(
             f"if the object exists, add `subresources: {{status: {{}}}}` to the CRD {resource.group_resource}"
@@ -77,7 +83,9 @@ def note_missing_status(error: ApiError, resource: Resource, subresource: str) -
 
 
 def warn_of_base64(obj: Any) -> None:
-    """Text in a Secret's ``data`` is most likely a mistake, but programs may rely on its being decoded."""
+    """Warns about a str in a Secret's ``data``. It is probably a mistake, but existing programs may rely on
+    it being decoded as base64.
+    """
     data: Any = obj.data if isinstance(obj, Secret) else None
     if isinstance(data, Mapping) and (keys := [key for key in data if isinstance(data[key], str)]):
         why = f"data[{keys[0]!r}] of a Secret is a str, so it is decoded as base64"
@@ -85,20 +93,26 @@ def warn_of_base64(obj: Any) -> None:
 
 
 def warn_of_unknown_keys(obj: Any) -> None:
-    """For the dicts in a typed object. Programs may rely on such keys being left out."""
+    """Warns about unknown keys in the dicts inside a typed object. Existing programs may rely on such keys
+    being dropped.
+    """
     for why in filter(_UNKNOWN.match, _mistakes(obj, type(obj), "")):
         _warn(f"{type(obj).__name__} is written without the {why}")
 
 
 def warn_of_dropped_fields(answers: Iterable[str], written: Any) -> None:
-    """Pass on the server's warnings about unknown fields, with the nearest name. ``written`` is the stored object."""
+    """Re-issues the server's unknown-field warnings with a suggested field name. ``written`` is the stored
+    object.
+    """
     for why in answers:
         if unknown := _UNKNOWN.search(why):
             _warn(f"{written.kind} is written without the {unknown[0]}{_nearest(type(written), unknown[1])}")
 
 
 def _nearest(form: Any, path: str) -> str:
-    """Return a hint for the first name in the path that the type lacks, or "" if no field has a similar name."""
+    """Returns a "did you mean" hint for the first unknown field in the path, or "" if no field has a similar
+    name.
+    """
     for index, _, name in _STEP.findall(path):
         form = _members(form)[0]
         if index and get_origin(form) is tuple:
@@ -116,8 +130,8 @@ def _nearest(form: Any, path: str) -> str:
 
 
 def steps_to(complaint: str, data: bytes, kind: type) -> tuple[str | int, ...]:
-    """The keys and indexes that lead to the field in a JSON object that the decoder complains of; none if it is not
-    found. For a wrong type, the decoder's own path has neither indexes nor the keys of maps.
+    """Returns the path (keys and indexes) of the field that a decoder error refers to, or () if it is not
+    found. For type errors, the decoder's own path omits indexes and map keys.
     """
     if unknown := _UNKNOWN.search(complaint):
         path = unknown[1]
@@ -131,7 +145,7 @@ def steps_to(complaint: str, data: bytes, kind: type) -> tuple[str | int, ...]:
 
 
 def _warn(text: str) -> None:
-    """The warning names the line of the program that has called the client."""
+    """Issues a warning that is attributed to the first caller outside the ``kube`` package."""
     level, frame = 1, inspect.currentframe()
     while frame is not None and frame.f_globals.get("__name__", "").startswith("kube."):
         level, frame = level + 1, frame.f_back
@@ -176,7 +190,7 @@ def _in_fields(value: Any, kind: type[msgspec.Struct], path: str) -> Iterator[st
 
 
 def _misfit(value: Any, form: Any) -> str:
-    """Why the decoder does not take the value, or ""."""
+    """Returns the decoder's error message for the value, or "" if it is valid."""
     try:
         msgspec.json.decode(
             serializer.encode(value), type=serializer.prepared(form), dec_hook=serializer.dec_hook
@@ -187,14 +201,14 @@ def _misfit(value: Any, form: Any) -> str:
 
 
 def _is_like(value: Any, forms: list[Any]) -> bool:
-    """Whether the value has the right type, so that only its content is wrong."""
+    """Returns whether the value has one of the expected types, regardless of its content."""
     return not isinstance(value, bool) and any(
         form in (Any, msgspec.Raw) or isinstance(value, get_origin(form) or form) for form in forms
     )
 
 
 def _members(form: Any) -> list[Any]:
-    """The types in a union, without None and annotations."""
+    """Returns the members of a union type, without None and ``Annotated`` wrappers."""
     if get_origin(form) is Annotated:
         return _members(get_args(form)[0])
     if get_origin(form) in (Union, UnionType):

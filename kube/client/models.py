@@ -1,4 +1,6 @@
-"""Converts the models of the official clients, ``kubernetes`` and ``kubernetes_asyncio``, without importing them. Pure."""
+"""Converts the models of the official ``kubernetes`` and ``kubernetes_asyncio`` clients, without importing
+those packages.
+"""
 
 import re
 from collections.abc import Mapping
@@ -8,7 +10,9 @@ from typing import Any, Final
 from kube.api.resources import builtin_table
 
 _CLASS_NAME: Final = re.compile(r"([A-Z][a-z]+)?(V\d+(?:(?:alpha|beta)\d+)?)(\w+)")
-"""``V1Pod``, or with the group if two have the kind: ``CoreV1Event``."""
+"""Matches model class names such as ``V1Pod``, or ``CoreV1Event`` for a kind that exists in several
+groups.
+"""
 
 
 def is_model(value: object) -> bool:
@@ -16,7 +20,7 @@ def is_model(value: object) -> bool:
 
 
 def plain(value: Any) -> Any:
-    """The value with a dict in place of each model in it."""
+    """Recursively replaces each model in the value with a dict."""
     if is_model(value):
         fields = ((name, getattr(value, attribute)) for attribute, name in value.attribute_map.items())
         return {name: plain(each) for name, each in fields if each is not None}
@@ -28,7 +32,9 @@ def plain(value: Any) -> Any:
 
 
 def manifest(model: Any) -> dict[str, Any]:
-    """A whole object. Its class stands in for ``apiVersion`` and ``kind``, which models usually lack."""
+    """Converts a top-level model to a dict. Models usually lack ``apiVersion`` and ``kind``, so these are
+    derived from the class name.
+    """
     if not is_model(model):
         raise TypeError(f"{type(model).__name__} is not a model of the official client")
     tree: dict[str, Any] = plain(model)

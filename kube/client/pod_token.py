@@ -1,4 +1,6 @@
-"""The token that a pod finds in a projected volume: for its service account, and valid as long as the pod exists."""
+"""Requests the ServiceAccount token for a pod's projected volume. The token is bound to the pod's
+lifetime.
+"""
 
 from kube.api.types.authentication_v1 import (
     BoundObjectReference,
@@ -13,7 +15,9 @@ from kube.client.typed import TypedClient
 async def pod_token(
     client: TypedClient, pod: Pod, projection: ServiceAccountTokenProjection
 ) -> TokenRequestStatus:
-    """The token and the time when it expires. A kubelet asks again after four fifths of this time. Raises ApiError."""
+    """Returns the token and its expiry time. A kubelet refreshes it after 80% of its lifetime. Raises
+    ApiError.
+    """
     meta = pod.metadata
     spec = TokenRequestSpec(
         audiences=(projection.audience,) if projection.audience else (),

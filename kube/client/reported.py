@@ -1,4 +1,6 @@
-"""Shows a program why its controller does nothing. Informers and leader election retry forever, and log quietly."""
+"""Logs failed requests to show why a controller is idle. Informers and leader election would otherwise retry
+forever with little logging.
+"""
 
 from collections.abc import Awaitable
 from typing import Any, TypeVar
@@ -11,7 +13,9 @@ T = TypeVar("T")
 
 
 class ReportingTransport:
-    """Logs a failed request, unless the last one with its verb and resource has failed with the same status."""
+    """Logs each failed request, unless the previous request with the same verb and resource failed with the
+    same status.
+    """
 
     def __init__(self, inner: Transport, log: Logger) -> None:
         self._inner = inner
@@ -32,7 +36,7 @@ class ReportingTransport:
         try:
             result = await response
         except ApiError as error:
-            # Candidates race for a Lease that may not exist yet, and watches expire.
+            # Some errors are routine: candidates race for a Lease that may not exist yet, and watches expire.
             is_usual = error.code in (409, 410) or (error.code, request.verb) == (404, "get")
             if not is_usual and self._failures.get(what) != error.code:
                 self._failures[what] = error.code

@@ -1,6 +1,6 @@
-"""Questions to the API server about the clients of another server: who they are, and what they may do.
+"""Delegates authentication and authorization to the API server, using TokenReviews and SubjectAccessReviews.
 
-The times for which answers count are those of KubeletConfiguration.
+The cache TTLs match the defaults of KubeletConfiguration.
 """
 
 from hashlib import sha256
@@ -26,22 +26,24 @@ _CACHE_SIZE: Final = 1024
 
 
 def without_stray_bytes(text: str) -> str:
-    """A part of a request as JSON can have it. Bytes that are no UTF-8 are replaced, as in Go's JSON."""
+    """Replaces invalid UTF-8 bytes, as Go's JSON encoder does, so that the string can be sent as JSON."""
     return text.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
 
 
 class Reviews:
-    """``client`` needs the right to create the two kinds of reviews."""
+    """Creates and caches TokenReviews and SubjectAccessReviews. ``client`` needs permission to create
+    both.
+    """
 
     def __init__(self, client: TypedClient, clock: Clock) -> None:
         self._client = client
         self._clock = clock
-        # The keys are hashes, because everyone can send tokens and paths of a megabyte.
+        # The keys are hashes, because any client can send megabyte-sized tokens and paths.
         self._users: LruCache[bytes, tuple[UserInfo | None, float]] = LruCache(_CACHE_SIZE)
         self._answers: LruCache[bytes, tuple[bool, float]] = LruCache(_CACHE_SIZE)
 
     async def user(self, token: str) -> UserInfo | None:
-        """The user of a bearer token, or None if it is not valid. Raises ApiError."""
+        """Returns the user of a bearer token, or None if the token is invalid. Raises ApiError."""
         token = without_stray_bytes(token)
         now, key = self._clock.monotonic(), sha256(token.encode()).digest()
         user, until = self._users.get(key, (None, 0.0))
@@ -52,7 +54,7 @@ class Reviews:
         return user
 
     async def may(self, user: UserInfo, what: ResourceAttributes | NonResourceAttributes) -> bool:
-        """Raises ApiError."""
+        """Returns whether the user is authorized for the given attributes. Raises ApiError."""
         spec = SubjectAccessReviewSpec(
             user=user.username,
             uid=user.uid,

@@ -1,4 +1,4 @@
-"""Makes the keys of nodes, and the requests to sign certificates for them."""
+"""Generates private keys and certificate signing requests for nodes."""
 
 from ipaddress import ip_address
 
@@ -10,9 +10,10 @@ from cryptography.x509.oid import NameOID
 
 
 def signing_request(node: str, addresses: tuple[str, ...] = ()) -> tuple[bytes, str]:
-    """The request and its private key, both PEM. ``addresses`` are the names and IP addresses of a server.
+    """Returns a CSR and its private key, both as PEM. ``addresses`` are the DNS names and IP addresses for a
+    serving certificate.
 
-    Raises ValueError for names that a certificate can't hold.
+    Raises ValueError for names that are not valid in a certificate.
     """
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name(

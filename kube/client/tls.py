@@ -1,4 +1,4 @@
-"""The client's side of TLS. It accepts the same certificates as kubectl."""
+"""Client-side TLS, which accepts the same certificates as kubectl."""
 
 import ssl
 
@@ -8,7 +8,9 @@ from kube.client.kubeconfig.connection import Connection
 
 
 def tls_context(connection: Connection, certificate: bytes = b"", key: bytes = b"") -> ssl.SSLContext:
-    """A context for a connection. ``certificate`` and ``key`` replace the connection's own. Raises KubeconfigError."""
+    """Builds the SSL context for a connection. ``certificate`` and ``key`` override the connection's client
+    certificate. Raises KubeconfigError.
+    """
     try:
         context = pem.client_context(connection.ca, insecure=connection.insecure)
     except (ssl.SSLError, pem.PEMError) as error:

@@ -1,4 +1,4 @@
-"""A transport whose requests may begin traces, for programs that embed a cluster."""
+"""A transport that can start a trace for each request, for programs that embed a cluster."""
 
 from typing import Any
 

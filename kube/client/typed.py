@@ -1,5 +1,4 @@
-"""The verbs of the API for all kinds, with types. Pure: it only awaits a transport, so reconcilers can use
-it.
+"""The typed API verbs for all kinds. This module only awaits a transport, so reconcilers can use it.
 
 ``kube.sdk.client`` adds watches and waits, which need an event loop.
 """
@@ -28,12 +27,12 @@ PATCH_TYPES: Final[Mapping[PatchName, PatchType]] = {
 }
 
 PatchBody = Patch | bytes | Mapping[str, Any] | Sequence[Any]
-"""A patch with its type, or only its JSON, as bytes or as a document."""
+"""A ``Patch`` with an explicit type, or just the patch's JSON as bytes, a dict or a list."""
 
 PropagationPolicy = Literal["Background", "Foreground", "Orphan"]
 
 Selector = str | Mapping[str, str]
-"""A selector as kubectl takes it, or the values that the labels or fields must have."""
+"""A selector string in kubectl's syntax, or a mapping of the required label or field values."""
 
 Warnings = list[str] | None
 """See ``Request.warnings``."""
@@ -42,7 +41,7 @@ _SELECTORS: Final = (("label_selector", "app=web,tier!=cache"), ("field_selector
 
 
 def options_of(**given: Any) -> Options:
-    """The options that are not empty; one shared object if all are."""
+    """Builds Options from the non-empty arguments. Returns the shared ``NO_OPTIONS`` if all are empty."""
     given = {
         name: value
         for name, value in given.items()
@@ -61,19 +60,21 @@ def _selector_of(name: str, given: object, example: str) -> str:
         raise TypeError(f'{name} is a dict of strings, or a string as in "{example}", not {given!r}')
     if name == "field_selector":
         return ",".join(fields.equals(key, value) for key, value in given.items())
-    if any("," in f"{key}{value}" for key, value in given.items()):  # it would begin another requirement
+    if any("," in f"{key}{value}" for key, value in given.items()):  # a comma separates requirements
         raise ValueError(f'a label has no comma: select several values with "app in (a, b)", not {given!r}')
     return ",".join(f"{key}={value}" for key, value in given.items())
 
 
 def _write_options(dry_run: bool, field_manager: str = "", field_validation: str = "") -> Options:
-    if not (dry_run or field_manager or field_validation):  # nearly always
+    if not (dry_run or field_manager or field_validation):  # the common case
         return NO_OPTIONS
     return options_of(dry_run=dry_run, field_manager=field_manager, field_validation=_mode(field_validation))
 
 
 def _mode(field_validation: str) -> str:
-    """Checked here because a server in this process does not parse a query. kubectl writes the modes in lower case."""
+    """Normalizes and checks the mode, because an in-process server does not parse a query. kubectl's
+    lower-case spelling is accepted.
+    """
     mode = field_validation.capitalize()
     if mode not in ("", "Ignore", "Strict", "Warn"):
         raise ValueError(f"field_validation is Ignore, Strict or Warn, not {field_validation!r}")
@@ -83,9 +84,9 @@ def _mode(field_validation: str) -> str:
 class TypedClient:
     """A client for one identity. All methods raise ApiError with the server's Status.
 
-    A kind is a Struct type (``Pod``), which also types the results, one of kubectl's names for it, or its
-    (group, version, plural). The namespace of a namespaced object is the argument ``namespace``, or else the
-    object's own, or else the client's; ``list`` without one covers all namespaces.
+    A kind can be given as a Struct type (``Pod``), which gives typed results, as a kubectl name, or as
+    (group, version, plural). The namespace comes from the ``namespace`` argument, then from the object, and
+    then from the client. ``list`` without a namespace covers all namespaces.
     """
 
     def __init__(
@@ -96,8 +97,8 @@ class TypedClient:
         namespace: str = "default",
         service_account: str = "",
     ) -> None:
-        """``resources`` is the table, or finds the present one. By default there are the built-in kinds.
-        ``service_account``: see ``Request``.
+        """``resources`` is the resource table or a function that returns the current one, and defaults to the
+        built-in kinds. See ``Request`` for ``service_account``.
         """
         require_sync("resources", resources)
         self.transport = transport
@@ -124,7 +125,9 @@ class TypedClient:
         namespace: str | None = None,
         resource_version: str | None = None,
     ) -> T:
-        """``resource_version="0"`` lets the server answer from its cache; by default the answer is the latest."""
+        """Returns the latest state of an object. ``resource_version="0"`` lets the server respond from its
+        cache instead.
+        """
         options = options_of(resource_version=resource_version) if resource_version else NO_OPTIONS
         return await self._named("get", kind, name, namespace, options)
 
@@ -140,7 +143,9 @@ class TypedClient:
         resource_version: str | None = None,
         resource_version_match: str = "",
     ) -> ObjectList[T]:
-        """With ``limit``, this is one page. Pass its ``continue_`` to get the next one, until it is empty."""
+        """Lists objects. With ``limit``, returns one page. Pass the result's ``continue_`` to get the next
+        page, until that token is empty.
+        """
         options = options_of(
             label_selector=label_selector,
             field_selector=field_selector,
@@ -162,7 +167,9 @@ class TypedClient:
         field_manager: str = "",
         field_validation: str = "",
     ) -> T:
-        """The stored object. The server completes a name from ``metadata.generate_name``."""
+        """Creates an object and returns it as stored. The server generates a name if
+        ``metadata.generate_name`` is used.
+        """
         options = _write_options(dry_run, field_manager, field_validation)
         written: T = await self._write("create", obj, namespace, options)
         return written
@@ -177,14 +184,14 @@ class TypedClient:
         namespace: str | None = None,
         dry_run: bool = False,
     ) -> Any:
-        """POST to a subresource: ``pods/binding``, ``pods/eviction``, ``serviceaccounts/token``."""
+        """Posts to a subresource such as ``pods/binding``, ``pods/eviction`` or ``serviceaccounts/token``."""
         options = _write_options(dry_run)
         return await self._named("create", kind, name, namespace, options, subresource=subresource, body=body)
 
     async def get_subresource(
         self, kind: Kind[Any], name: str, subresource: str, *, namespace: str | None = None
     ) -> Any:
-        """The subresource's object, such as the Scale of ``deployments/scale``."""
+        """Returns a subresource's object, such as the Scale of ``deployments/scale``."""
         return await self._named("get", kind, name, namespace, NO_OPTIONS, subresource=subresource)
 
     async def update_subresource(
@@ -197,7 +204,7 @@ class TypedClient:
         namespace: str | None = None,
         dry_run: bool = False,
     ) -> Any:
-        """Replace the subresource's object, whose kind differs from the resource's: ``deployments/scale``."""
+        """Replaces a subresource that has its own kind, such as ``deployments/scale``."""
         options = _write_options(dry_run)
         return await self._named("update", kind, name, namespace, options, subresource=subresource, body=body)
 
@@ -211,7 +218,7 @@ class TypedClient:
         field_manager: str = "",
         field_validation: str = "",
     ) -> T:
-        """Replace the object. Raises ApiError (Conflict) if its resourceVersion is set and not the current one."""
+        """Replaces the object. Raises ApiError (Conflict) if its resourceVersion is set and stale."""
         options = _write_options(dry_run, field_manager, field_validation)
         written: T = await self._write("update", obj, namespace, options, subresource)
         return written
@@ -224,7 +231,7 @@ class TypedClient:
         dry_run: bool = False,
         field_manager: str = "",
     ) -> T:
-        """Write only the status; other fields of ``obj`` are ignored, except its metadata."""
+        """Writes only the status. All other fields of ``obj`` except its metadata are ignored."""
         options = _write_options(dry_run, field_manager)
         written: T = await self._write("update", obj, namespace, options, "status")
         return written
@@ -243,11 +250,11 @@ class TypedClient:
         field_validation: str = "",
         force: bool = False,
     ) -> T:
-        """Without a type, a list is a JSON patch. Anything else is a strategic merge patch, as for kubectl,
-        or for a custom resource a merge patch.
+        """Patches an object. By default, a list is sent as a JSON patch. Anything else is sent as a strategic
+        merge patch, as in kubectl, or as a merge patch for a custom resource.
 
-        The type ``apply`` is a server-side apply, which needs a ``field_manager``. With ``force`` it takes fields from
-        other managers instead of failing.
+        The type ``apply`` performs a server-side apply, which needs a ``field_manager``. With ``force``, it
+        takes over conflicting fields from other managers instead of failing.
         """
         options = options_of(
             dry_run=dry_run,
@@ -269,7 +276,9 @@ class TypedClient:
         preconditions: Preconditions | None = None,
         dry_run: bool = False,
     ) -> T | Status:
-        """The object if it still exists (graceful deletion, finalizers), else the deleted object or a Status."""
+        """Deletes an object. Returns the object if it still exists (graceful deletion, finalizers), and
+        otherwise the deleted object or a Status.
+        """
         how = _deletion(grace_period_seconds, propagation_policy, preconditions)
         return await self._named("delete", kind, name, namespace, options_of(dry_run=dry_run, delete=how))
 
@@ -284,8 +293,8 @@ class TypedClient:
         propagation_policy: PropagationPolicy | None = None,
         dry_run: bool = False,
     ) -> ObjectList[T]:
-        """Delete the objects that the selectors match, without selectors all objects, in one namespace (by
-        default the client's).
+        """Deletes the matching objects in one namespace, by default the client's. Without selectors, all
+        objects match.
         """
         options = options_of(
             dry_run=dry_run,
@@ -296,10 +305,10 @@ class TypedClient:
         namespace = self._namespace(await self.discover(kind), namespace)
         return await self._collection("deletecollection", kind, namespace, options)
 
-    # Subresources with a shape of their own
+    # Subresources with their own request types
 
     def bind(self, binding: Binding, *, dry_run: bool = False) -> Coroutine[Any, Any, Any]:
-        """Assign the pod that the binding's metadata names to the binding's target node."""
+        """Binds the pod named in the Binding's metadata to the target node."""
         metadata = binding.metadata
         options = _write_options(dry_run)
         return self._named(
@@ -309,7 +318,7 @@ class TypedClient:
     # Resources
 
     def resource(self, kind: Kind[Any]) -> Resource:
-        """The row of a kind. Raises LookupError if the client's table does not have it."""
+        """Returns the resource for a kind. Raises LookupError if it is not in the client's resource table."""
         if isinstance(kind, type):
             row = self._rows.get(kind)
             if row is None:
@@ -318,13 +327,15 @@ class TypedClient:
         return resource_of(self.resources, kind)
 
     async def discover(self, kind: Kind[Any]) -> Resource:
-        """Like ``resource``, but a Client over HTTP asks the server about a kind that it does not know yet."""
+        """Like ``resource``, but a Client that uses HTTP queries the server for unknown kinds."""
         return self.resource(kind)
 
     def _resource_of(self, obj: Any) -> Resource:
-        """The row of an object whose type has none in ``_rows`` yet. Raises LookupError."""
+        """Looks up an object's resource, and caches it in ``_rows`` for built-in types. Raises
+        LookupError.
+        """
         row = row_of_object(self.resources, obj.api_version, obj.kind)
-        if not row.is_custom and row.type is type(obj):  # custom kinds share their type
+        if not row.is_custom and row.type is type(obj):  # all custom kinds share one type
             self._rows[type(obj)] = row
         return row
 
@@ -342,7 +353,9 @@ class TypedClient:
         warnings: Warnings = None,
         body: Any = None,
     ) -> Coroutine[Any, Any, Any]:
-        """Only ``Client``, which overrides this, takes dicts too. ``body`` is sent in place of ``obj``."""
+        """Sends a write request for a typed object. The override in ``Client`` also accepts dicts. ``body``,
+        if given, is sent instead of ``obj``.
+        """
         resource, metadata = self._rows.get(type(obj)) or self._resource_of(obj), obj.metadata
         request = Request(
             verb=verb,

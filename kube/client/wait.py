@@ -1,6 +1,6 @@
 """Waits for objects to reach a state, across expired watches and restarts of the server.
 
-Source of the semantics: ``UntilWithSync`` and ``RetryWatcher`` of client-go, and ``kubectl wait``.
+Modelled on client-go's ``UntilWithSync`` and ``RetryWatcher``, and on ``kubectl wait``.
 """
 
 import asyncio
@@ -22,25 +22,25 @@ from kube.client.typed import TypedClient, options_of
 from kube.client.watch import Watch
 
 WATCH_AGAIN: Final = Backoff(0.1, 2.0)
-"""The pauses of a wait after failures, and after watches that ended without an event."""
+"""The backoff after a failed request, or after a watch that ended without any event."""
 WATCH_SECONDS: Final = 60
-"""The timeout of a wait's watches, which bounds the time in which a dead connection goes unnoticed."""
+"""The watch timeout, which bounds how long a dead connection can go unnoticed."""
 
 
 class Retries:
-    """Decides which failures of a wait's requests are retried, and pauses between attempts."""
+    """Decides which failed list and watch requests are retried, and backs off between attempts."""
 
     def __init__(self) -> None:
         self.failure: ApiError | None = None
-        """The last error, until the server has accepted a watch again."""
+        """The last error, which is cleared when the server accepts a watch again."""
         self._pauses = BackoffState(WATCH_AGAIN)
 
     def tolerate(self, error: ApiError | WatchFellBehindError) -> None:
-        """Raise the error unless a new attempt may succeed."""
+        """Raises the error unless a retry may succeed."""
         if isinstance(error, WatchFellBehindError) or is_resource_version_too_old(error):
             return
         is_transient = error.code == 429 or error.code >= 500
-        # A server that has just restarted refuses requests until it has loaded its roles and CRDs.
+        # A server that has just restarted rejects requests until it has loaded its roles and CRDs.
         is_starting = self.failure is not None and error.code in (401, 403, 404)
         if isinstance(error, ClientClosedError) or not (is_transient or is_starting):
             raise error
@@ -59,7 +59,9 @@ class Retries:
 async def states_of(
     client: TypedClient, resource: Resource, namespace: str, selectors: Mapping[str, Any], retries: Retries
 ) -> AsyncGenerator[Collection[Any], None]:
-    """Follow the objects that the selectors match without end, with as many watches as necessary."""
+    """Yields the current set of matching objects after each change, restarting the watch as often as
+    necessary.
+    """
     objects: dict[str, Any] = {}
     version = ""
     while True:
@@ -87,8 +89,8 @@ async def states_of(
 
 
 class Wait:
-    """One wait for an object, or without a name for all that the selectors match. After a timeout, ``last`` and
-    ``retries`` say what it saw.
+    """Waits for one named object, or for all objects that match the selectors. After a timeout, ``last`` and
+    ``retries`` describe the last observed state.
     """
 
     def __init__(
@@ -97,13 +99,13 @@ class Wait:
         self.resource, self.name, self.namespace = resource, name, namespace
         self.objects: Collection[Any] = ()
         self.last: Any = None
-        """The object that ``until`` has looked at last."""
+        """The object that ``until`` checked most recently."""
         self.retries = Retries()
         self.selectors = {"field_selector": fields.equals("metadata.name", name)} if name else selectors
         self._states = states_of(client, resource, namespace, self.selectors, self.retries)
 
     async def until(self, done: Callable[[Any], object], seconds: float | None) -> bool:
-        """Wait until ``done`` is true for every object, and return False on a timeout.
+        """Waits until ``done`` is true for every object. Returns False on timeout.
 
         ``done`` may be ``async``. While no object exists, it is called with None.
         """
@@ -112,14 +114,14 @@ class Wait:
         try:
             async with aclosing(self._states), limit:
                 async for self.objects in self._states:  # noqa: B020  # the loop does not iterate over self
-                    for self.last in self.objects or (None,):  # noqa: B020  # as above
+                    for self.last in self.objects or (None,):  # noqa: B020  # the loop does not iterate over self
                         verdict = done(self.last)
                         if not (await verdict if inspect.isawaitable(verdict) else verdict):
                             break
                     else:
                         break
         except TimeoutError:
-            if not limit.expired():  # the predicate has raised it
+            if not limit.expired():  # the predicate raised the TimeoutError
                 raise
             return False
         return True
@@ -131,8 +133,8 @@ async def until_seen(
     names: Iterable[tuple[str, str]],
     holds: Callable[[Any], bool] = lambda _: True,
 ) -> None:
-    """Wait until ``holds`` has been true for each of the objects, given by namespace and name. Raises ApiError, and
-    retries only after the server has accepted a first watch.
+    """Waits until ``holds`` has been true for each object, given as (namespace, name). Raises ApiError.
+    Errors are retried only after the server has accepted the first watch.
     """
     waiting = dict.fromkeys(names)
     request = Request(verb="watch", resource=client.resource(kind))
@@ -159,7 +161,9 @@ async def until_seen(
 
 
 def is_deleted(uid: str) -> Callable[[Any], bool]:
-    """Holds when the object with this uid is gone, even if another has its name. "" stands for the first one seen."""
+    """Returns a predicate that is true once the object with this UID is deleted or replaced. An empty UID
+    means the first object seen.
+    """
 
     def holds(obj: Any) -> bool:
         nonlocal uid
@@ -172,9 +176,9 @@ def is_deleted(uid: str) -> Callable[[Any], bool]:
 
 
 def _conditions(obj: Any) -> Iterator[tuple[str, str, int]]:
-    """The type and status of each condition, and the generation for which it was reported, 0 if that is unknown."""
+    """Yields the type, status and observed generation (0 if unknown) of each condition."""
     status = getattr(obj, "status", None)
-    if isinstance(status, dict):  # of a custom resource
+    if isinstance(status, dict):  # a custom resource
         generation = status.get("observedGeneration", 0)
         conditions = status.get("conditions")
         for condition in conditions if isinstance(conditions, list) else ():
@@ -189,7 +193,9 @@ def _conditions(obj: Any) -> Iterator[tuple[str, str, int]]:
 
 
 def _number(generation: object) -> int:
-    """Some operators report the generation as a string, or as a hash that can't be compared."""
+    """Returns the generation as an int, or 0. Some operators report it as a string, or as a hash that cannot
+    be compared.
+    """
     return int(str(generation)) if str(generation).isdecimal() else 0
 
 
@@ -198,13 +204,14 @@ def _phase(obj: Any) -> str:
 
 
 def condition_names(obj: Any) -> Iterator[str]:
-    """The names that ``has_condition`` can find in the object."""
+    """Returns the object's phase and condition types, which are the names that ``has_condition`` accepts."""
     return filter(None, (_phase(obj), *(kind for kind, _, _ in _conditions(obj))))
 
 
 def has_condition(name: str, value: str = "True") -> Callable[[Any], bool]:
-    """Like ``kubectl wait --for=condition=NAME=VALUE``: the condition must have the value for the object's current
-    generation. The name of a built-in kind's phase, such as Running or Bound, holds in that phase.
+    """Returns a predicate like ``kubectl wait --for=condition=NAME=VALUE``. The condition must have the value
+    for the object's current generation. For built-in kinds, ``name`` may also be a phase such as Running or
+    Bound.
     """
     wanted = name.lower()
 

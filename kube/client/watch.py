@@ -22,14 +22,14 @@ DEFAULT_BUFFER: Final = 1024
 class Watch(Generic[T]):
     """The events of one watch request, in order.
 
-    ``async with client.watch(Pod) as events: async for event in events`` ends the stream at the end of the
-    block. Without the block, the stream starts with the first event that is awaited, and ends with
-    ``aclose``, the server's time-out or the client.
+    In ``async with client.watch(Pod) as events``, the stream is closed at the end of the block. Without
+    ``async with``, the stream starts when the first event is awaited, and runs until ``aclose``, the server's
+    timeout or the client's shutdown.
 
-    The iteration stops when the server ends the stream by time-out. It raises ApiError if the stream breaks
-    (410: the version is compacted), and WatchFellBehindError if more than ``buffer`` events (and one batch), or more
-    than 32 MiB of them, waited for the reader; earlier events are delivered first. ``resource_version`` is that of the
-    last event taken.
+    Iteration stops when the server times the stream out. It raises ApiError if the stream breaks (410 if the
+    version was compacted). It raises WatchFellBehindError if more than ``buffer`` events (plus one batch) or
+    32 MiB were left unread, after delivering the earlier events. ``resource_version`` is the version of the
+    last event read.
     """
 
     def __init__(
@@ -66,7 +66,7 @@ class Watch(Generic[T]):
                 handle.cancel()
 
     async def aclose(self) -> None:
-        """End the stream and drop events that were not read. Idempotent."""
+        """Closes the stream and drops unread events. This method is idempotent."""
         self._ended = True
         self._events.clear()
         self._wake()
@@ -75,7 +75,7 @@ class Watch(Generic[T]):
 
     @property
     def ended(self) -> bool:
-        """Whether the stream has ended; there can still be events to read."""
+        """Whether the stream has ended. Buffered events may still be available."""
         return self._ended
 
     async def __aenter__(self) -> Self:
@@ -101,7 +101,7 @@ class Watch(Generic[T]):
         return event
 
     def _finish(self) -> None:
-        """Raise the reason for the end once, and StopAsyncIteration afterwards."""
+        """Raises the error that ended the stream on the first call, and StopAsyncIteration afterwards."""
         error, self._error = self._error, None
         fell_behind, self._fell_behind = self._fell_behind, False
         if error is not None:

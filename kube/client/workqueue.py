@@ -1,9 +1,9 @@
-"""The work queue: keys that need to be reconciled, and the delays after failures.
+"""The work queue of keys to reconcile, with rate-limited retries.
 
-Semantics: client-go's util/workqueue. A key that is added several times is handed out once. If it is added
-while it is processed, it waits until `done`. Pure: the queue neither sleeps nor blocks. `get` returns None if
-no key is due, and `next_ready` says when one will be; the actor `kube.actors.controller` has the workers and
-the timer.
+Modelled on client-go's util/workqueue. A key that is added several times is handed out once. A key that is
+added while it is being processed is queued after `done`. The queue never sleeps or blocks: `get` returns None
+if no key is ready, and `next_ready` returns the time until one is. The workers and the timer are in
+`kube.actors.controller`.
 """
 
 import heapq
@@ -19,16 +19,17 @@ from kube.base.metrics import Counter, Family, Gauge, Histogram, Metrics
 K = TypeVar("K", bound=Hashable)
 
 _RESOLUTION: Final = 1e-6
-"""An item can be handed out this many seconds early. Sums of times are rounded, so a timer can fire slightly
-too soon, and under a simulated clock that stands still it would then fire forever. For the same reason a
-delay is never shorter than twice this.
+"""An item may be handed out this many seconds early. Rounding can make a timer fire slightly too soon, and it
+would then fire forever under a simulated clock that does not advance. For the same reason, delays are at
+least twice this value.
 """
 
 
 class Result(Struct, frozen=True):
-    """The result of a reconciliation: call again after ``requeue_after`` seconds, or only after a change.
+    """The result of a reconciliation. The key is requeued after ``requeue_after`` seconds if that is set, and
+    otherwise on the next change.
 
-    ``deferred``: nothing was tried, so earlier failures of the key still count.
+    ``deferred`` means that nothing was attempted, so the key's failure count is not reset.
     """
 
     requeue_after: float | None = None
@@ -36,28 +37,32 @@ class Result(Struct, frozen=True):
 
 
 class InvalidObjectError(ValueError):
-    """A stored object has a value that validation would refuse. The log gets one line without a traceback."""
+    """A stored object has a value that validation would reject. It is logged as one line without a
+    traceback.
+    """
 
 
 class NotYetError(Exception):
-    """A reconciler has to wait for something that it cannot influence. The log gets one line without a traceback."""
+    """A reconciler has to wait for something outside its control. It is logged as one line without a
+    traceback.
+    """
 
 
 class Reconciler(Protocol):
-    """Brings the object with `key` (`namespace/name`, or `name`) closer to its spec. Idempotent.
+    """Moves the object with `key` (`namespace/name`, or `name`) towards its desired state. It must be
+    idempotent.
 
-    An exception is logged, and the key is tried again under the rate limit.
+    An exception is logged, and the key is retried with rate limiting.
     """
 
     async def reconcile(self, key: str) -> Result: ...
 
 
 class RateLimiter:
-    """Decides how long a failed item waits: ``base_delay * 2**failures`` seconds, at most ``max_delay``. In
-    addition, after the first ``burst`` failures, all items together get at most ``qps`` new attempts a
-    second.
+    """Computes the retry delay of a failed item as ``base_delay * 2**failures`` seconds, capped at
+    ``max_delay``. In addition, a token bucket of size ``burst`` limits all retries to ``qps`` per second.
 
-    The defaults are those of most of upstream's controllers. Times are seconds of a monotonic clock.
+    The defaults match most upstream controllers. Times are monotonic seconds.
     """
 
     def __init__(
@@ -68,12 +73,12 @@ class RateLimiter:
         self._qps = qps
         self._burst = burst
         self._tokens = burst
-        """Below zero: tokens that are promised to waiting items."""
+        """The token count, which is negative when tokens are reserved for waiting items."""
         self._last = 0.0
         self._failures: dict[Hashable, int] = {}
 
     def when(self, item: Hashable, now: float) -> float:
-        """The seconds that ``item`` has to wait. This counts as one more failure."""
+        """Counts a failure of ``item``, and returns how many seconds it has to wait."""
         failures = self._failures.get(item, 0)
         self._failures[item] = failures + 1
         self._tokens = min(self._burst, self._tokens + (now - self._last) * self._qps) - 1
@@ -83,19 +88,19 @@ class RateLimiter:
         )
 
     def forget(self, item: Hashable) -> None:
-        """The item was processed successfully or given up: reset its failures."""
+        """Resets the failure count of an item that has succeeded or been abandoned."""
         self._failures.pop(item, None)
 
     def num_requeues(self, item: Hashable) -> int:
-        """Failures since ``item`` was last forgotten."""
+        """Returns the number of failures since ``forget`` was last called for ``item``."""
         return self._failures.get(item, 0)
 
 
 class WorkQueue(Generic[K]):
-    """The keys that need work, in the order in which they were added. None cannot be a key.
+    """A FIFO queue of distinct keys that need work. None is not a valid key.
 
-    `now` returns seconds of a monotonic clock. With a `name` and `metrics`, the queue has the metrics of
-    upstream's named queues.
+    `now` returns monotonic seconds. With a `name` and `metrics`, the queue exports upstream's workqueue
+    metrics.
     """
 
     def __init__(
@@ -108,22 +113,23 @@ class WorkQueue(Generic[K]):
     ) -> None:
         self._now = now
         self._limiter = rate_limiter or RateLimiter()
-        # All items of the queue are dirty and not in process. An item in process can become dirty again.
+        # Every queued item is dirty and not being processed. An item that is being processed can become dirty
+        # again.
         self._queue: deque[K] = deque()
         self._dirty: dict[K, float] = {}
-        """The time since which each item waits."""
+        """The time at which each dirty item was added."""
         self._processing: dict[K, float] = {}
-        """The time since which each item is in process."""
+        """The time at which processing of each item started."""
         self._waiting: dict[K, float] = {}
         self._waiting_heap: list[tuple[float, int, K]] = []
         self._sequence = itertools.count()
         self._shutting_down = False
         self._metrics = _QueueMetrics(metrics if metrics is not None and name else Metrics(), name, self)
 
-    # Adding
+    # Adding items
 
     def add(self, item: K) -> None:
-        """Add an item. Ignored if it already waits, and after `shut_down`."""
+        """Adds an item, unless it is already queued or the queue has been shut down."""
         if self._shutting_down or item in self._dirty:
             return
         self._dirty[item] = self._now()
@@ -132,7 +138,7 @@ class WorkQueue(Generic[K]):
             self._queue.append(item)
 
     def add_after(self, item: K, seconds: float) -> None:
-        """Add `item` after a delay. The earliest of several such times counts."""
+        """Adds `item` after a delay. If it is already delayed, the earlier time wins."""
         if self._shutting_down:
             return
         self._metrics.retries.inc()
@@ -146,22 +152,22 @@ class WorkQueue(Generic[K]):
         heapq.heappush(self._waiting_heap, (ready, next(self._sequence), item))
 
     def add_rate_limited(self, item: K) -> float:
-        """Add `item` after the rate limiter's delay, which is returned."""
+        """Adds `item` after the rate limiter's delay, and returns that delay."""
         seconds = self._limiter.when(item, self._now())
         self.add_after(item, seconds)
         return seconds
 
     def forget(self, item: K) -> None:
-        """`item` no longer fails: reset its failures."""
+        """Resets the item's failure count."""
         self._limiter.forget(item)
 
     def num_requeues(self, item: K) -> int:
         return self._limiter.num_requeues(item)
 
-    # Working
+    # Processing items
 
     def get(self) -> K | None:
-        """The next item to process, or None if none is due. Call `done` afterwards."""
+        """Returns the next item, or None if no item is ready. Call `done` after processing it."""
         if self._waiting_heap:
             self.release()
         if not self._queue:
@@ -173,56 +179,60 @@ class WorkQueue(Generic[K]):
         return item
 
     def done(self, item: K) -> None:
-        """The item was processed. If it was added again meanwhile, it waits again. Raises KeyError if it was
-        not in process.
+        """Marks an item as processed, and requeues it if it was added in the meantime. Raises KeyError if it
+        was not being processed.
         """
         since = self._processing.pop(item)
         self._metrics.work_duration.observe(self._now() - since)
         if item in self._dirty:
             self._queue.append(item)
 
-    # Time
+    # Delayed items
 
     def release(self) -> None:
-        """Add the items whose delay has expired."""
+        """Adds the items whose delay has expired."""
         heap, waiting = self._waiting_heap, self._waiting
         due = self._now() + _RESOLUTION
         while heap and heap[0][0] <= due:
             ready, _, item = heapq.heappop(heap)
-            if waiting.get(item) == ready:  # else an earlier time has replaced this one
+            if waiting.get(item) == ready:  # skip entries superseded by an earlier time
                 del waiting[item]
                 self.add(item)
 
     def next_ready(self) -> float | None:
-        """The seconds until `release` has an item to add (0 or less if it has one now); None if no item is delayed."""
+        """Returns the seconds until the next delayed item is due (0 or less if it is already due), or None if
+        no item is delayed.
+        """
         heap = self._waiting_heap
         while heap and self._waiting.get(heap[0][2]) != heap[0][0]:
             heapq.heappop(heap)
         return heap[0][0] - self._now() if heap else None
 
-    # Ending
+    # Shutdown
 
     def shut_down(self) -> None:
-        """Ignore new items and drop delayed ones. Queued items are still handed out."""
+        """Stops accepting new items and drops delayed ones. Items that are already queued are still handed
+        out.
+        """
         self._shutting_down = True
         self._waiting.clear()
         self._waiting_heap.clear()
 
     def close_metrics(self) -> None:
-        """Remove the queue's metrics."""
+        """Unregisters the queue's gauges."""
         self._metrics.close()
 
     def __len__(self) -> int:
-        """The number of items that can be handed out now."""
+        """Returns the number of items that are ready to be processed."""
         return len(self._queue)
 
     @property
     def depth(self) -> int:
-        """The number of items that need work, including items in process that were added again."""
+        """The number of items that need work, including items that were added again while being processed."""
         return len(self._dirty)
 
     def unfinished(self) -> tuple[float, float]:
-        """The total and the longest time for which the current items have been in process."""
+        """Returns the total and the longest processing time of the items currently being processed."""
         now = self._now()
         ages = [now - since for since in self._processing.values()]
         return sum(ages), max(ages, default=0.0)
@@ -233,7 +243,7 @@ _SECONDS: Final = tuple(10.0**exponent for exponent in range(-8, 2))
 
 
 class _QueueMetrics:
-    """client-go's metrics of one named queue; names, help and buckets are upstream's."""
+    """The metrics of one named queue, with client-go's names, help strings and buckets."""
 
     def __init__(self, metrics: Metrics, name: str, queue: WorkQueue[K]) -> None:
         def counter(what: str, text: str) -> Counter:
@@ -271,6 +281,6 @@ class _QueueMetrics:
         )
 
     def close(self) -> None:
-        """Stop reading from the queue; what was counted stays."""
+        """Unregisters the gauges. Counters and histograms keep their values."""
         for family in self._families:
             family.remove(self._name)

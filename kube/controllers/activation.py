@@ -1,7 +1,7 @@
-"""Controllers that have nothing to do before some object exists. Until then they are neither imported nor started.
+"""Lazy activation of controllers, which are not imported or started until a relevant object exists.
 
-That saves a tenth of the processor time of a cluster's start (``kube bench cluster/startup``). The table
-is optional: a controller that is not in it starts with the cluster.
+This saves a tenth of the CPU time of cluster startup (``kube bench cluster/startup``). A controller that is
+not listed here starts with the cluster.
 """
 
 from collections.abc import Callable, Mapping
@@ -32,17 +32,21 @@ def _is_disrupted(pod: Any) -> bool:
 
 
 def _is_tracked(pod: Any) -> bool:
-    """Whether a job may count the pod, or did so before it was deleted."""
+    """Returns whether the pod has finalizers, and may therefore be tracked by a Job, including a deleted
+    Job.
+    """
     return bool(pod.metadata.finalizers)
 
 
 def _is_own_range(cidr: Any) -> bool:
-    """Whether a user has made the range, or deletes the one that every cluster has."""
+    """Returns whether the ServiceCIDR is user-created, or is the default one and is being deleted."""
     return cidr.metadata.name != "kubernetes" or cidr.metadata.deletion_timestamp is not None
 
 
 def _has_no_ttl(node: Any) -> bool:
-    """Whether the node's kubelet is another program, which reads Secrets again and again instead of watching them."""
+    """Returns whether the node lacks the TTL annotation, which indicates an external kubelet that polls
+    Secrets instead of watching them.
+    """
     return TTL_ANNOTATION not in node.metadata.annotations
 
 
@@ -59,7 +63,7 @@ def _has_csi_driver(volume: Any) -> bool:
 
 
 def _names_disk(pod: Any) -> bool:
-    """Whether the pod names a disk of an old plugin itself, without a claim."""
+    """Returns whether the pod has an inline volume of an in-tree plugin that was migrated to CSI."""
     for volume in pod.spec.volumes:  # noqa: SIM110  # `any` takes twice as long, and there are many pods
         if migrated_plugin(volume) is not None:
             return True
@@ -67,7 +71,9 @@ def _names_disk(pod: Any) -> bool:
 
 
 def _wants_to_grow(claim: Any) -> bool:
-    """Whether a bound claim asks for another size than it has, which is only allowed if it is larger."""
+    """Returns whether a bound PVC requests a size other than its capacity. Validation only allows a larger
+    size.
+    """
     size = claim.status.capacity.get("storage")
     return size is not None and size != claim.spec.resources.requests.get("storage")
 
@@ -85,7 +91,9 @@ def _has_selector(service: Any) -> bool:
 
 
 def _is_written_by_controller(endpoints: Any) -> bool:
-    """Whether the endpoint controller has made the object, and must delete it if its service is gone."""
+    """Returns whether the endpoints controller created the object, and so must delete it along with its
+    Service.
+    """
     return "endpoints.kubernetes.io/managed-by" in endpoints.metadata.labels
 
 
@@ -141,4 +149,6 @@ ACTIVATION: Final[Mapping[str, Mapping[Resource, Callable[[Any], bool]]]] = {
         ("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies"): _any
     },
 }
-"""The first object that passes one of these tests starts the controller."""
+"""Maps each controller to its trigger predicates by resource. The first matching object starts the
+controller.
+"""

@@ -1,5 +1,5 @@
-"""Deletes expired bootstrap tokens, and signs the public description of the cluster with the others. A new node that
-has such a token can then trust the description. Semantics: pkg/controller/bootstrap.
+"""Deletes expired bootstrap tokens, and signs the cluster-info ConfigMap with the valid ones, so that a
+joining node can verify it. Modelled on pkg/controller/bootstrap.
 """
 
 import hmac
@@ -19,13 +19,13 @@ from kube.controllers.framework.interface import Environment, Result, Watch, del
 PUBLIC: Final = "kube-public"
 CLUSTER_INFO: Final = "cluster-info"
 SIGNED: Final = "kubeconfig"
-"""The field of the config map that is signed."""
+"""The ConfigMap key whose value is signed."""
 SIGNATURE_PREFIX: Final = "jws-kubeconfig-"
 _TOKEN_ID: Final = re.compile(r"[a-z0-9]{6}")
 
 
 def signature(content: str, token_id: str, token_secret: str) -> str:
-    """Returns a JSON Web Signature without the content, which the reader has already (RFC 7515, appendix F)."""
+    """Returns a JSON Web Signature with detached content (RFC 7515, appendix F)."""
     header = _base64(json.dumps({"alg": "HS256", "kid": token_id}, separators=(",", ":")).encode())
     signed = f"{header}.{_base64(content.encode())}".encode()
     return f"{header}..{_base64(hmac.digest(token_secret.encode(), signed, 'sha256'))}"
@@ -36,7 +36,7 @@ def _base64(data: bytes) -> str:
 
 
 def signed(data: Mapping[str, str], tokens: Mapping[str, str]) -> dict[str, str]:
-    """Returns the data with one signature for each token, and without those of other tokens."""
+    """Returns the data with one signature for each token, and with stale signatures removed."""
     rest = {key: value for key, value in data.items() if not key.startswith(SIGNATURE_PREFIX)}
     return rest | {
         f"{SIGNATURE_PREFIX}{token_id}": signature(data[SIGNED], token_id, token_secret)
@@ -56,7 +56,7 @@ _token_key: Final = key_if(_is_token)
 
 
 class TokenCleaner:
-    """One key is ``namespace/name`` of a Secret with a bootstrap token."""
+    """Deletes expired bootstrap token Secrets. Work queue keys are the Secret's ``namespace/name``."""
 
     name = "tokencleaner"
     workers = 1
@@ -89,7 +89,7 @@ def _info_of_token(old: Secret | None, new: Secret | None) -> Iterable[str]:
 
 
 class BootstrapSigner:
-    """The only key is that of the config map ``cluster-info``. Nothing happens in clusters that have none."""
+    """Signs the ``cluster-info`` ConfigMap, if it exists. That ConfigMap is the only work queue key."""
 
     name = "bootstrapsigner"
     workers = 1
@@ -113,7 +113,7 @@ class BootstrapSigner:
         return Result()
 
     def _tokens(self) -> dict[str, str]:
-        """The secrets of the tokens that may sign, by the tokens' ids."""
+        """Maps the ID of each token that is valid for signing to its secret."""
         found = {}
         for secret in self._secrets.list(namespace=NAMESPACE):
             token_id = secret.data.get("token-id", b"").decode(errors="replace")

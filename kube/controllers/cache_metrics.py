@@ -1,4 +1,6 @@
-"""The controllers' metrics that a scrape computes from the caches, by upstream's names and labels."""
+"""Controller metrics that are computed from the informer caches at scrape time, with upstream's names and
+labels.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
@@ -40,7 +42,7 @@ def _desired(autoscalers: Iterable[Any]) -> Reading:
 
 
 def _zones(measure: Callable[[list[bool]], float], nodes: Iterable[Any]) -> Reading:
-    """``measure`` gets the readiness of each node of a zone."""
+    """Returns one sample per zone. ``measure`` is called with the readiness of each node in the zone."""
     ready: dict[str, list[bool]] = {}
     for node in nodes:
         if EXCLUDED not in node.metadata.labels:
@@ -49,7 +51,7 @@ def _zones(measure: Callable[[list[bool]], float], nodes: Iterable[Any]) -> Read
 
 
 def _slices(manager: str, count: Callable[[list[Any]], int], slices: Iterable[Any]) -> Reading:
-    """``count`` gets the slices of one service."""
+    """Sums ``count`` over all Services. ``count`` is called with the EndpointSlices of one Service."""
 
     def service(each: Any) -> tuple[str, str]:
         return each.metadata.namespace, each.metadata.labels.get(SERVICE_NAME, "")
@@ -63,7 +65,9 @@ def _endpoints(slices: Iterable[Any]) -> int:
 
 
 def _fewest(most: int, slices: Iterable[Any]) -> int:
-    """The slices that a service would need if all had ``most`` endpoints. A service without endpoints has one."""
+    """Returns the minimum number of slices for a Service with at most ``most`` endpoints per slice. A Service
+    without endpoints needs one slice.
+    """
     sizes: Counter[Any] = Counter()
     for each in slices:
         sizes[each.address_type, each.ports] += len(each.endpoints)
@@ -76,7 +80,7 @@ def _distributions(services: Iterable[Any]) -> Reading:
 
 
 def _attachments(state: str, attachments: Iterable[Any]) -> Reading:
-    """Upstream's states are what the controller wants, and what it knows to be attached."""
+    """Counts attachments per plugin, either in the desired or in the actual state of the world."""
     found = Counter(
         f"kubernetes.io/csi:{each.spec.attacher}"
         for each in attachments
@@ -170,7 +174,7 @@ READ: Final[Mapping[str, tuple[Read, ...]]] = {
         )
     ),
 }
-"""By the name of the controller. Only a running one has metrics."""
+"""The gauges of each controller, by controller name. They are registered only while it runs."""
 
 
 def register_readings(metrics: Metrics, controller: str, listers: Listers) -> None:

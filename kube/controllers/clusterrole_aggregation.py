@@ -1,5 +1,5 @@
-"""Gathers the rules of aggregated ClusterRoles, such as ``admin``, ``edit`` and ``view``, from all roles that their
-selectors match (pkg/controller/clusterroleaggregation).
+"""Fills in aggregated ClusterRoles, such as ``admin``, ``edit`` and ``view``, with the rules of the roles
+that they select (pkg/controller/clusterroleaggregation).
 """
 
 from collections.abc import Iterable, Sequence
@@ -19,7 +19,9 @@ def _index(role: ClusterRole) -> tuple[str, ...]:
 
 
 def gathered(role: ClusterRole, roles: Iterable[ClusterRole]) -> tuple[PolicyRule, ...]:
-    """The rules of the other roles, by selector and then by name, each once. Raises SelectorError."""
+    """Returns the deduplicated rules of the selected roles, ordered by selector and then by role name. Raises
+    SelectorError.
+    """
     if role.aggregation_rule is None:
         return role.rules
     others = sorted(
@@ -38,7 +40,7 @@ def gathered(role: ClusterRole, roles: Iterable[ClusterRole]) -> tuple[PolicyRul
 
 
 class ClusterRoleAggregationController:
-    """One key is the name of an aggregated role. Every change of a role concerns all of them."""
+    """Work queue keys are the names of aggregated ClusterRoles. A change to any role requeues all of them."""
 
     name = "clusterrole-aggregation"
     workers = 1

@@ -1,5 +1,5 @@
-"""Keeps the Endpoints of services with a selector: the older form of EndpointSlices, with up to 1,000
-addresses. Semantics: pkg/controller/endpoint, pkg/api/v1/endpoints (subsets); KEP-4974.
+"""Maintains the Endpoints (the predecessor of EndpointSlices, limited to 1,000 addresses) of Services with a
+selector. Modelled on pkg/controller/endpoint, pkg/api/v1/endpoints (subsets) and KEP-4974.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -45,7 +45,7 @@ MANAGED_BY: Final = "endpoints.kubernetes.io/managed-by"
 CONTROLLER: Final = "endpoint-controller"
 
 Address = tuple[str, str]
-"""IP and uid of the pod, because pods of the host network share addresses."""
+"""A pod's IP and UID. The UID is needed because host-network pods share an IP."""
 
 
 def address_of(pod: Pod, service: Service) -> EndpointAddress | None:
@@ -64,7 +64,9 @@ def address_of(pod: Pod, service: Service) -> EndpointAddress | None:
 
 
 def subsets_of(service: Service, pods: Iterable[Pod]) -> tuple[EndpointSubset, ...]:
-    """Ports with the same addresses form one subset. All is sorted, so that equal content is equal."""
+    """Builds one subset for each group of ports with the same addresses. Everything is sorted, so that
+    results can be compared.
+    """
     publish = service.spec.publish_not_ready_addresses
     addresses: dict[Address, EndpointAddress] = {}
     by_port: dict[EndpointPort | None, dict[Address, bool]] = {}
@@ -83,7 +85,7 @@ def subsets_of(service: Service, pods: Iterable[Pod]) -> tuple[EndpointSubset, .
 
 
 def _ports_of(service: Service, pod: Pod) -> Iterable[EndpointPort | None]:
-    """None means that the service has no ports, as a headless one may."""
+    """Returns the pod's endpoint ports. A single None stands for a headless Service without ports."""
     if not service.spec.ports:
         return (None,) if is_headless(service) else ()
     return [
@@ -104,7 +106,7 @@ def _port_order(port: EndpointPort) -> tuple[str, int, str]:
 def _grouped(
     by_port: Mapping[EndpointPort | None, Mapping[Address, bool]],
 ) -> list[tuple[Mapping[Address, bool], tuple[EndpointPort, ...]]]:
-    """The addresses with their readiness, and the ports that have exactly these addresses."""
+    """Groups ports that have the same addresses. Returns pairs of the addresses' readiness and the ports."""
     groups: dict[frozenset[Address], tuple[Mapping[Address, bool], list[EndpointPort]]] = {}
     for port, ready in by_port.items():
         group = groups.setdefault(frozenset(ready), (ready, []))
@@ -130,7 +132,9 @@ def _subset(
 def truncated(
     subsets: tuple[EndpointSubset, ...], most: int = MAX_CAPACITY
 ) -> tuple[tuple[EndpointSubset, ...], bool]:
-    """At most ``most`` addresses, ready ones first, and whether any were left out."""
+    """Truncates the subsets to ``most`` addresses, preferring ready ones. Also returns whether any were
+    dropped.
+    """
     ready = sum(len(subset.addresses) for subset in subsets)
     not_ready = sum(len(subset.not_ready_addresses) for subset in subsets)
     if ready + not_ready <= most:
@@ -149,7 +153,7 @@ def truncated(
 
 
 def _shares(sizes: Sequence[int], most: int) -> list[int]:
-    """The shares are in proportion to the sizes, rounded up while there is room."""
+    """Divides ``most`` in proportion to the sizes, rounding up while capacity remains."""
     left, total = most, sum(sizes)
     shares = []
     for size in sizes:
@@ -170,7 +174,7 @@ def endpoints_labels(service: Service) -> dict[str, str]:
 def wanted_endpoints(
     service: Service, pods: Iterable[Pod], held: Endpoints | None, trigger_time: str
 ) -> Endpoints | None:
-    """The Endpoints to write; None if ``held`` is right already."""
+    """Returns the Endpoints to write, or None if ``held`` is already up to date."""
     subsets, over = truncated(subsets_of(service, pods))
     labels = endpoints_labels(service)
     if held is None:
@@ -190,7 +194,7 @@ def wanted_endpoints(
 
 
 class EndpointController:
-    """One key is ``namespace/name`` of a service, which is also the name of its Endpoints."""
+    """Reconciles Endpoints. Work queue keys are the Service's ``namespace/name``."""
 
     name = "endpoint"
     workers = 5
@@ -204,7 +208,7 @@ class EndpointController:
         self._trigger_times = TriggerTimes()
         self._pacing = Pacing(environment.monotonic)
         self._written: dict[str, str] = {}
-        """The versions of own writes that the cache has not shown yet."""
+        """The resource versions of this controller's writes that have not reached the cache yet."""
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
@@ -214,7 +218,9 @@ class EndpointController:
         )
 
     def _endpoints_changed(self, old: Endpoints | None, new: Endpoints | None) -> Iterable[str]:
-        """Reconcile after changes by other writers, and after a restart also Endpoints whose service is gone."""
+        """Enqueues Endpoints that another writer has changed. After a restart, this also finds Endpoints
+        whose Service was deleted.
+        """
         (key,) = own_key(old, new)
         if new is None:
             self._written.pop(key, None)

@@ -1,5 +1,5 @@
-"""Copies the Endpoints that users write for services without a selector into EndpointSlices (KEP-1713). Semantics:
-pkg/controller/endpointslicemirroring.
+"""Mirrors the user-managed Endpoints of Services without a selector into EndpointSlices. Modelled on
+pkg/controller/endpointslicemirroring and KEP-1713.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -24,20 +24,20 @@ from kube.controllers.framework.pod_control import is_namespace_terminating, pod
 CONTROLLER: Final = "endpointslicemirroring-controller.k8s.io"
 SKIP_MIRROR: Final = "endpointslice.kubernetes.io/skip-mirror"
 LEADER: Final = "control-plane.alpha.kubernetes.io/leader"
-"""An annotation of Endpoints that are only a lock of a leader election."""
+"""The annotation that marks an Endpoints object as a leader election lock."""
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 MOST: Final = 1000
-"""The most addresses that are copied from each subset, and the most of a slice."""
+"""The maximum number of addresses that are mirrored per subset, and per slice."""
 MIRRORED: Final = "mirrored"
-"""An index of the slices by the key of their Endpoints."""
+"""An index of EndpointSlices by the key of the Endpoints that they mirror."""
 _endpoints_keys: Final = partial(service_keys, CONTROLLER)
 
 Key = tuple[str, tuple[EndpointPort, ...]]
-"""Address type and ports, which all endpoints of a slice share."""
+"""The address type and ports, which all endpoints in a slice share."""
 
 
 class Mirror(Struct):
-    """The endpoints that the slices should contain, and the numbers of addresses that are left out."""
+    """The endpoints that the slices should contain, and counts of the addresses that were left out."""
 
     endpoints: dict[Key, dict[Any, Endpoint]] = field(default_factory=dict)
     invalid: int = 0
@@ -79,7 +79,9 @@ def _endpoint(address: EndpointAddress, ip: str, ready: bool) -> Endpoint:
 
 
 def new_slice(endpoints: Endpoints, key: Key, members: Iterable[Endpoint], name: str = "") -> EndpointSlice:
-    """Makes a slice that replaces the one called ``name``. If ``name`` is empty, the server names the new slice."""
+    """Builds a slice that replaces the slice called ``name``. If ``name`` is empty, the server generates
+    one.
+    """
     metadata = endpoints.metadata
     annotations = {
         name: text for name, text in metadata.annotations.items() if name not in (TRIGGER_TIME, LAST_APPLIED)
@@ -107,7 +109,7 @@ def _is_same(held: EndpointSlice, wanted: EndpointSlice) -> bool:
 
 
 class EndpointSliceMirroringController:
-    """One key is ``namespace/name`` of a service and of its Endpoints."""
+    """Mirrors Endpoints. Work queue keys are the ``namespace/name`` shared by a Service and its Endpoints."""
 
     name = "endpointslicemirroring"
     workers = 5
@@ -129,7 +131,9 @@ class EndpointSliceMirroringController:
         )
 
     def _keys(self, old: Endpoints | None, new: Endpoints | None) -> Iterable[str]:
-        """Most Endpoints belong to a service with a selector, and their controller also writes the slices."""
+        """Skips the Endpoints of Services with a selector, whose slices come from the EndpointSlice
+        controller.
+        """
         (key,) = own_key(old, new)
         service = self._services.get_by_key(key)
         return () if service is not None and service.spec.selector else (key,)
@@ -176,7 +180,9 @@ class EndpointSliceMirroringController:
         self._meter.inc("changes", "delete")
 
     async def _write(self, endpoints: Endpoints, wanted: Mirror, held: Sequence[EndpointSlice]) -> None:
-        """Replace the slices of the same ports, then others of the same address type, which can't change."""
+        """Updates the slices with matching ports first, then reuses other slices of the same address type,
+        which is immutable.
+        """
         surplus = list(held)
         missing: list[tuple[Key, EndpointSlice]] = []
         for key, members in wanted.endpoints.items():
@@ -203,7 +209,9 @@ class EndpointSliceMirroringController:
 
 
 def _changes(wanted: Mirror, held: Iterable[EndpointSlice]) -> dict[str, int]:
-    """The numbers of endpoints that are new, different or gone from the slices whose ports stay."""
+    """Counts the added, updated and removed endpoints, considering only slices whose ports are still
+    wanted.
+    """
     before = {
         (slice_.address_type, slice_.ports, each.addresses): each
         for slice_ in held

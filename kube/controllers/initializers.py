@@ -1,4 +1,6 @@
-"""All controllers by their names in Kubernetes. Each module is imported when its controller is first made."""
+"""The registry of controllers by their Kubernetes names. Each module is imported when its controller is first
+created.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
@@ -74,14 +76,14 @@ _CONTROLLERS: Final = {
     "svm": ("storageversionmigrator", "StorageVersionMigratorController"),
     "local-path-provisioner": ("volume.local_path_provisioner", "LocalPathProvisioner"),
 }
-"""The module and the class or function of each controller, in the order in which they start."""
+"""The module and the class or factory of each controller, in start order."""
 
 
 class Settings(Struct, frozen=True, kw_only=True):
-    """The flags of kube-controller-manager that controllers read. Periods are in seconds. ``root_ca`` is the
-    PEM that clients inside the cluster trust. ``cluster_cidr`` is divided into ranges of ``node_mask`` bits;
-    if it is empty, 10.244.0.0/16 is used first, then the rest of 10.128.0.0/9. It may have a second range, of
-    IPv6, with a comma between them.
+    """The kube-controller-manager flags that controllers read. Periods are in seconds. ``root_ca`` is the PEM
+    bundle that in-cluster clients trust. ``cluster_cidr`` is divided into node ranges with the prefix length
+    ``node_mask``, and may be followed by a comma and an IPv6 range. If it is empty, 10.244.0.0/16 is used
+    first, and then the rest of 10.128.0.0/9.
     """
 
     root_ca: str
@@ -92,18 +94,18 @@ class Settings(Struct, frozen=True, kw_only=True):
     steady_nodes: frozenset[str] = frozenset()
     """See ``NodeLifecycleConfig``. Kubernetes has no such flag."""
     node_eviction_rate: float = 0.1
-    """Nodes per second in each zone."""
+    """The eviction rate in nodes per second, per zone."""
     namespace_deletion_delay: float = 5.0
-    """The time from the deletion of a namespace to that of its content. Kubernetes has no such flag."""
+    """The delay between deleting a namespace and deleting its content. Kubernetes has no such flag."""
     sign_token: Callable[[ServiceAccount, str], str] | None = None
-    """Makes the token of an account for the Secret of a name; upstream has the key in
+    """Signs a token, given a ServiceAccount and a Secret name. It replaces upstream's
     ``--service-account-private-key-file``.
     """
     machines: "Machines | None" = None
     """Runs simulated kubelets for nodes with KWOK's annotation."""
     sign_certificate: Callable[[CertificateRequest, Sequence[str], int, float], bytes] | None = None
-    """``certificates.signer.Sign``; upstream has the authority in ``--cluster-signing-cert-file`` and
-    ``--cluster-signing-key-file``.
+    """Signs CSRs (see ``certificates.signer.Sign``). It replaces upstream's ``--cluster-signing-cert-file``
+    and ``--cluster-signing-key-file``.
     """
 
 
@@ -130,7 +132,9 @@ _ARGUMENTS: Final[Mapping[str, Callable[[Any, Settings], Any]]] = {
     "nodelifecycle": _node_lifecycle,
     "kwok": lambda _, settings: settings.machines,
 }
-"""The second argument of the controllers that have flags, computed from their module and the settings."""
+"""For each configurable controller, a function that builds its second constructor argument from its module
+and the settings.
+"""
 
 
 def _make(name: str, settings: Settings | None, environment: Environment) -> Controller:
@@ -154,4 +158,4 @@ def initializers(settings: Settings) -> dict[str, NewController]:
 INITIALIZERS: Final[Mapping[str, NewController]] = {
     name: partial(_make, name, None) for name in _CONTROLLERS if name != "root-ca-certificate-publisher"
 }
-"""The controllers that need no settings, with the defaults of Kubernetes."""
+"""Factories for the controllers that work without settings, using the Kubernetes defaults."""

@@ -1,8 +1,8 @@
-"""Deletes unused tokens that older versions of Kubernetes made for every service account.
+"""Deletes the unused tokens that older Kubernetes versions generated for every ServiceAccount.
 
 A token that has not been used for a year is marked as invalid. It is deleted after another year.
 
-Source of the semantics: pkg/controller/serviceaccount/legacy_serviceaccount_token_cleaner.go; KEP-2799.
+Modelled on pkg/controller/serviceaccount/legacy_serviceaccount_token_cleaner.go and KEP-2799.
 """
 
 from collections.abc import Iterable, Sequence
@@ -35,9 +35,10 @@ Step = Literal["keep", "mark", "delete"]
 
 
 def next_step(secret: Secret, account: ServiceAccount | None, pods: Iterable[Pod], oldest: float) -> Step:
-    """What to do with the token. ``oldest`` is the start of the last year, in seconds since the epoch.
+    """Decides whether to keep, mark or delete a token. ``oldest`` is the start of the clean-up period, in
+    seconds since the epoch.
 
-    A token that its account does not list was made by a user, and stays.
+    A token that its ServiceAccount does not list was created by a user, and is kept.
     """
     meta, oldest_day = secret.metadata, day_of(oldest)
     created = meta.creation_timestamp
@@ -59,7 +60,7 @@ def next_step(secret: Secret, account: ServiceAccount | None, pods: Iterable[Pod
 
 
 class LegacyServiceAccountTokenCleaner:
-    """One key is a Secret with a token, which is checked once a day."""
+    """Checks each token Secret once a day. Work queue keys are the Secret's ``namespace/name``."""
 
     name = "legacy-serviceaccount-token-cleaner"
     workers = 1
@@ -96,7 +97,7 @@ class LegacyServiceAccountTokenCleaner:
             await delete(self._client, secret, preconditions=same)
 
     async def _tracked_since(self) -> float:
-        """The first moment since which every use of a token is noted; infinity if that is not known."""
+        """Returns the time since which all token use has been tracked, or infinity if that is unknown."""
         with ignoring(is_not_found):
             found = await self._client.get(ConfigMap, TRACKING, namespace=TRACKING_NAMESPACE)
             if (start := start_of(found.data.get(SINCE, ""))) is not None:

@@ -1,4 +1,6 @@
-"""The names of controllers: Kubernetes has two for most, and others for their service accounts and events."""
+"""Controller names. Most Kubernetes controllers have two names, plus separate names for their
+ServiceAccounts, events and queues.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
@@ -21,7 +23,9 @@ LONG_NAMES: Final[Mapping[str, str]] = {
     "svm": "storage-version-migrator-controller",
     "tokencleaner": "token-cleaner-controller",
 }
-"""The name in today's documentation, if it is not ``NAME-controller``. Both are accepted."""
+"""The canonical name of each controller, where it is not ``NAME-controller``. Both the short and the
+canonical name are accepted.
+"""
 
 EVENT_SOURCES: Final[Mapping[str, str]] = {
     "cluster-autoscaler": "cluster-autoscaler",
@@ -40,7 +44,7 @@ EVENT_SOURCES: Final[Mapping[str, str]] = {
     "ephemeral-volume": "ephemeral_volume",
     "local-path-provisioner": "rancher.io/local-path",
 }
-"""The source of a controller's events, if it is not ``NAME-controller``."""
+"""The event source of each controller, where it is not ``NAME-controller``."""
 
 SERVICE_ACCOUNTS: Final[Mapping[str, str]] = {
     "bootstrapsigner": "bootstrap-signer",
@@ -71,7 +75,9 @@ SERVICE_ACCOUNTS: Final[Mapping[str, str]] = {
     "taint-eviction": "node-controller",
     "tokencleaner": "token-cleaner",
 }
-"""The service account of a controller, if it is not ``NAME-controller``. Empty: the manager's own user."""
+"""The ServiceAccount of each controller, where it is not ``NAME-controller``. An empty string means the
+controller manager's own user.
+"""
 
 QUEUES: Final[Mapping[str, str]] = {
     "bootstrapsigner": "bootstrap_signer_queue",
@@ -100,14 +106,14 @@ QUEUES: Final[Mapping[str, str]] = {
     "ttl-after-finished": "ttl_jobs_to_delete",
     "volumeattributesclass-protection": "vacprotection",
 }
-"""The name of a controller's work queue in the metrics, if it has another one."""
+"""The work queue name used in metrics, where it differs from the controller's name."""
 
 
 def enabled(names: Iterable[str], selection: Sequence[str]) -> tuple[str, ...]:
-    """The controllers that ``--controllers`` turns on: ``*`` stands for all, ``name`` adds one and ``-name``
-    removes one. Both names of a controller are known.
+    """Returns the controllers that ``--controllers`` enables. ``*`` enables all, ``name`` enables one and
+    ``-name`` disables one. Both short and canonical names are accepted.
 
-    Raises ValueError for the name of an unknown controller.
+    Raises ValueError for an unknown controller name.
     """
     known = tuple(names)
     short = {LONG_NAMES.get(name, f"{name}-controller"): name for name in known}

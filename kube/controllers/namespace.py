@@ -1,6 +1,6 @@
-"""Deletes the content of namespaces that are being deleted, pods first, and then removes their finalizer.
-Semantics: pkg/controller/namespace with its ``deletion`` package; KEP-5080 (ordered deletion); the API page
-"Namespace".
+"""Deletes the content of terminating namespaces, pods first, and then removes their finalizer. Modelled on
+pkg/controller/namespace and its ``deletion`` package, KEP-5080 (ordered deletion), and the "Namespace"
+documentation.
 """
 
 from collections import Counter
@@ -24,9 +24,9 @@ from kube.controllers.framework.interface import Environment, Result, Watch, lef
 FINALIZER: Final = "kubernetes"
 PODS: Final = ("", "pods")
 FINALIZER_ESTIMATE: Final = 15
-"""The seconds that finalizers of the content are expected to take."""
+"""The estimated seconds until the finalizers of a namespace's objects complete."""
 FIRST_RETRY: Final = 0.25
-"""The first pause in seconds. Each further one is twice as long, up to half of the estimate and a second."""
+"""The first retry delay in seconds. It doubles each time, up to half the estimate plus one second."""
 
 OK: Final[Mapping[str, tuple[str, str]]] = {
     "NamespaceDeletionDiscoveryFailure": ("ResourcesDiscovered", "All resources successfully discovered"),
@@ -44,18 +44,22 @@ OK: Final[Mapping[str, tuple[str, str]]] = {
         "All content-preserving finalizers finished",
     ),
 }
-"""Reason and message of each condition while its status is False, in the order in which they are added."""
+"""The reason and message of each condition while it is False, in the order in which conditions are added."""
 
 
 class Remains(Struct, frozen=True):
-    """The objects that are left after one pass, and the ``estimate`` in seconds until they are gone."""
+    """The objects that remain after one deletion pass. ``estimate`` is the expected number of seconds until
+    they are deleted.
+    """
 
     resources: Mapping[str, int] = field(default_factory=dict)
     finalizers: Mapping[str, int] = field(default_factory=dict)
     estimate: int = 0
     errors: tuple[str, ...] = ()
     unknown: tuple[str, ...] = ()
-    """The group versions whose extension server does not answer, so that objects may be left there."""
+    """The group versions whose extension server is unavailable, and which may therefore still hold
+    objects.
+    """
 
     def __add__(self, other: "Remains") -> "Remains":
         return Remains(
@@ -71,7 +75,7 @@ NOTHING: Final = Remains()
 
 
 def failures(remains: Remains) -> dict[str, tuple[str, str]]:
-    """Reason and message of the conditions whose status is True."""
+    """Returns the reason and message of each condition that should be True."""
     found = {}
     if remains.unknown:
         each = sorted(f"{name}: stale GroupVersion discovery: {name}" for name in remains.unknown)
@@ -96,7 +100,7 @@ def failures(remains: Remains) -> dict[str, tuple[str, str]]:
 def conditions(
     old: tuple[NamespaceCondition, ...], remains: Remains, now: float
 ) -> tuple[NamespaceCondition, ...]:
-    """All five conditions; the same tuple if nothing changes."""
+    """Returns all five deletion conditions. Returns ``old`` itself if nothing has changed."""
     failing = failures(remains)
     moment = from_seconds(now)
     for kind, okay in OK.items():
@@ -113,7 +117,9 @@ def conditions(
 
 
 def grace_of(pods: Iterable[Pod], deleted_at: float, now: float) -> int:
-    """The longest grace period of the pods; 0 if it has passed since the deletion of the namespace."""
+    """Returns the pods' longest grace period, or 0 if that much time has passed since the namespace was
+    deleted.
+    """
     longest = max(
         (pod.spec.termination_grace_period_seconds or 0 for pod in pods if not is_pod_terminal(pod)),
         default=0,
@@ -122,7 +128,7 @@ def grace_of(pods: Iterable[Pod], deleted_at: float, now: float) -> int:
 
 
 def remaining(row: Resource, namespace: str, items: Sequence[HasMetadata], estimate: int) -> Remains:
-    """The objects of one resource that are left after its deletion."""
+    """Summarizes the objects of one resource that remain after a deletion pass."""
     if not items:
         return NOTHING
     finalizers = Counter(name for item in items for name in item.metadata.finalizers)
@@ -141,27 +147,29 @@ def retry_after(estimate: int, attempt: int) -> float:
 
 
 class NamespaceController:
-    """One key is the name of a namespace."""
+    """Deletes namespace content. Work queue keys are namespace names."""
 
     name = "namespace"
     workers = 10
 
     def __init__(self, environment: Environment, deletion_delay: float = 0.0) -> None:
-        """``deletion_delay`` is the time in seconds between the deletion of a namespace and that of its
-        content. During this time, ``kubectl delete -f`` can still find the content of the same file.
+        """``deletion_delay`` is the seconds between deleting a namespace and deleting its content. It lets
+        ``kubectl delete -f`` still find the other objects in the same file.
         """
         self._environment = environment
         self._deletion_delay = deletion_delay
         self._client = environment.client
         self._namespaces = environment.listers.lister(Namespace)
         self._attempts: dict[str, tuple[int, float]] = {}
-        """The number of passes that have left something, and the earliest time of the next one."""
+        """For each namespace, the number of incomplete passes and the earliest time of the next pass."""
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (Watch(Namespace, own_key), Watch(Pod, self._namespace_of_ended_pod))
 
     def _namespace_of_ended_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
-        """Reconcile when a pod has ended, not only when its grace period is over."""
+        """Requeues a terminating namespace as soon as one of its pods is deleted, instead of waiting for the
+        grace period.
+        """
         if new is None and old is not None and old.metadata.namespace in self._attempts:
             return (old.metadata.namespace,)
         return ()
@@ -199,7 +207,9 @@ class NamespaceController:
         return Result()
 
     async def _delete_content(self, namespace: Namespace) -> Remains:
-        """Everything else is deleted after the pods are gone, or if they can't be deleted."""
+        """Deletes the pods first. Other objects are deleted once no pods remain, or if the pods cannot be
+        deleted.
+        """
         extensions, unknown = await extension_kinds.extension_kinds(self._client)
         rows = [
             row
@@ -219,13 +229,13 @@ class NamespaceController:
         )
         total = NOTHING
         for result in results:
-            if result is not NOTHING:  # as for nearly all of hundreds of kinds
+            if result is not NOTHING:  # nearly all of the hundreds of kinds are empty
                 total += Remains(errors=(str(result),)) if isinstance(result, Exception) else result
         return total
 
     async def _delete_resource(self, namespace: Namespace, row: Resource) -> Remains:
         name = namespace.metadata.name
-        with ignoring(is_not_found):  # the resource may no longer be served
+        with ignoring(is_not_found):  # the resource may have stopped being served
             if items := await self._list(row, name):
                 await self._delete_items(row, name, items)
                 left = await self._list(row, name)
@@ -256,7 +266,9 @@ class NamespaceController:
         return await self._client.update_status(replace(namespace, status=status))
 
     async def _finalize(self, namespace: Namespace) -> None:
-        """Remove the finalizer. The server then deletes the namespace. After a conflict, the queue tries again."""
+        """Removes the finalizer, after which the server deletes the namespace. A conflict is raised, so that
+        the work queue retries.
+        """
         kept = tuple(name for name in namespace.spec.finalizers if name != FINALIZER)
         finalized = replace(namespace, spec=replace(namespace.spec, finalizers=kept))
         with ignoring(is_not_found):

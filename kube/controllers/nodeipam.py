@@ -1,4 +1,4 @@
-"""Gives each node its range of pod addresses (the range allocator of pkg/controller/nodeipam/ipam)."""
+"""Allocates a pod CIDR to each node (the range allocator in pkg/controller/nodeipam/ipam)."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from ipaddress import IPv4Network, IPv6Network, ip_network
@@ -15,23 +15,25 @@ from kube.controllers.framework.metrics import Meter
 SMALL: Final = "10.244.0.0/16"
 LARGE: Final = "10.128.0.0/9"
 RETRY_SECONDS: Final = 5.0
-"""The pause before the next attempt for a node that got no range."""
+"""The delay before retrying a node for which no CIDR was available."""
 
 Network = IPv4Network | IPv6Network
 
 
 def default_range(nodes: int, mask: int) -> str:
-    """Where the pods of so many nodes have their addresses if the cluster has no ``cluster_cidr``."""
+    """Returns the CIDR that covers the pods of this many nodes if no ``cluster_cidr`` is configured."""
     return SMALL if nodes << (32 - mask) <= ip_network(SMALL).num_addresses else LARGE
 
 
 class CidrSet:
-    """Ranges of one size within a cluster CIDR, given out in turn, so that a freed one is not reused soon."""
+    """Allocates equally sized subnets of a cluster CIDR round-robin, so that a released subnet is not reused
+    soon.
+    """
 
     def __init__(self, cluster_cidr: str, mask: int) -> None:
         """If ``cluster_cidr`` is empty, 10.244.0.0/16 is used first, then the rest of 10.128.0.0/9.
 
-        Raises ValueError for an invalid CIDR, and for a mask that is shorter than that of the CIDR.
+        Raises ValueError for an invalid CIDR, or a mask that is shorter than the CIDR's prefix.
         """
         self.cluster: Network = ip_network(cluster_cidr or LARGE)
         if not self.cluster.prefixlen <= mask <= self.cluster.max_prefixlen:
@@ -40,7 +42,9 @@ class CidrSet:
         self._shift = self.cluster.max_prefixlen - mask
         self._base = int(self.cluster.network_address)
         self.size = self._open = 1 << (mask - self.cluster.prefixlen)
-        """The number of all ranges, and the number of those that are given out for now, from the first on."""
+        """``size`` is the total number of subnets. ``_open`` is how many of them, starting at ``_first``, are
+        currently allocatable.
+        """
         self._first = 0
         if not cluster_cidr:
             small = self._indexes(SMALL)
@@ -48,15 +52,15 @@ class CidrSet:
         self._used: set[int] = set()
         self.allocations = self.releases = 0
         self.tries = 0
-        """How many ranges in use the last allocation has skipped."""
+        """The number of used subnets that the last allocation skipped."""
         self._next = 0
 
     def __len__(self) -> int:
-        """The number of ranges in use."""
+        """Returns the number of subnets in use."""
         return len(self._used)
 
     def allocate(self) -> str | None:
-        """None if all ranges are in use."""
+        """Returns a free subnet, or None if all are in use."""
         if len(self._used) >= self._open:
             if self._open == self.size:
                 return None
@@ -72,7 +76,9 @@ class CidrSet:
         return f"{address}/{self._mask}"
 
     def occupy(self, cidr: str) -> None:
-        """Mark all ranges that overlap the CIDR as used. One that is invalid or outside of the cluster's changes nothing."""
+        """Marks all subnets that overlap the CIDR as used. A CIDR that is invalid or outside the cluster CIDR
+        is ignored.
+        """
         before = len(self._used)
         self._used.update(self._indexes(cidr))
         self.allocations += len(self._used) - before
@@ -94,7 +100,7 @@ class CidrSet:
 _READINGS: Final[Mapping[str, tuple[str, Callable[[CidrSet], float]]]] = {
     "cidrset_cidrs_allocations_total": ("Ranges that nodes got.", lambda cidrs: cidrs.allocations),
     "cidrset_cidrs_releases_total": ("Ranges that nodes returned.", lambda cidrs: cidrs.releases),
-    "cirdset_max_cidrs": ("All ranges.", lambda cidrs: cidrs.size),  # upstream has the letters in this order
+    "cirdset_max_cidrs": ("All ranges.", lambda cidrs: cidrs.size),  # the typo is upstream's
     "cidrset_usage_cidrs": ("The share of ranges in use.", lambda cidrs: len(cidrs) / cidrs.size),
 }
 
@@ -104,19 +110,19 @@ def _register(metrics: Metrics, sets: Sequence[CidrSet]) -> None:
         metrics.reading(
             f"node_ipam_controller_{name}",
             text,
-            lambda read=read: [((str(cidrs.cluster),), read(cidrs)) for cidrs in sets],  # type: ignore[misc]  # a default binds it
+            lambda read=read: [((str(cidrs.cluster),), read(cidrs)) for cidrs in sets],  # type: ignore[misc]  # the default captures read
             labels=("clusterCIDR",),
             kind="counter" if name.endswith("_total") else "gauge",
         )
 
 
 def _is_replaced(error: BaseException) -> bool:
-    """Whether the patch was refused because another node has the name now."""
+    """Returns whether the patch was rejected because the node was recreated under the same name."""
     return is_conflict(error) or (is_invalid(error) and "metadata.uid" in str(error))
 
 
 class NodeIpamController:
-    """One key is the name of a node that has no CIDR yet."""
+    """Allocates pod CIDRs. Work queue keys are the names of nodes that have no CIDR yet."""
 
     name = "nodeipam"
     workers = 30
@@ -124,14 +130,14 @@ class NodeIpamController:
     def __init__(
         self, environment: Environment, cluster_cidrs: Sequence[tuple[str, int]] = (("", 24),)
     ) -> None:
-        """``cluster_cidrs``: a CIDR and mask for each IP family, as ``CidrSet`` takes them."""
+        """``cluster_cidrs`` holds a (CIDR, node mask) pair for each IP family, as passed to ``CidrSet``."""
         self._client = environment.client
         self._recorder = environment.recorder
         self._nodes = environment.listers.lister(Node)
         self._cidrs = cluster_cidrs
         self._sets = tuple(CidrSet(cidr, mask) for cidr, mask in cluster_cidrs)
         self._given: dict[str, tuple[str, ...]] = {}
-        """The ranges of nodes that the cache still shows without them, by uid."""
+        """The allocated CIDRs that the cache does not show yet, by node UID."""
         self._meter = Meter(environment.metrics, "node_ipam_controller")
         _register(environment.metrics, self._sets)
 
@@ -139,7 +145,9 @@ class NodeIpamController:
         return (Watch(Node, self._observe),)
 
     def _observe(self, old: Node | None, new: Node | None) -> Iterable[str]:
-        """Runs for all existing nodes before the first reconcile, so all used ranges are known by then."""
+        """Tracks the CIDRs in use. This runs for every existing node before the first reconcile, so nothing
+        is allocated twice.
+        """
         if new is None:
             if old is not None:
                 self._release(self._given.pop(old.metadata.uid, old.spec.pod_cidrs))
@@ -147,7 +155,7 @@ class NodeIpamController:
         if not new.spec.pod_cidrs:
             return (new.metadata.name,)
         given = self._given.pop(new.metadata.uid, ())
-        if given != new.spec.pod_cidrs:  # another writer was first
+        if given != new.spec.pod_cidrs:  # another writer assigned CIDRs first
             self._release(given)
         if old is None or old.spec.pod_cidrs != new.spec.pod_cidrs:
             for cidrs in self._sets:
@@ -156,7 +164,7 @@ class NodeIpamController:
         return ()
 
     def differences(self) -> Iterable[str]:
-        """Compares the used ranges with those of the nodes."""
+        """Compares the number of allocated CIDRs with the number that nodes actually have."""
         for cidrs, range_ in zip(self._sets, self._cidrs, strict=True):
             fresh = CidrSet(*range_)
             for node in self._nodes.list():
@@ -181,14 +189,14 @@ class NodeIpamController:
                 node, NORMAL, "CIDRNotAvailable", f"Node {key} status is now: CIDRNotAvailable"
             )
             return Result(RETRY_SECONDS)
-        self._given[uid] = taken  # kept until the cache shows the ranges, or the node is gone
+        self._given[uid] = taken  # kept until the cache shows the CIDRs or the node is deleted
         patch = {"metadata": {"uid": uid}, "spec": {"podCIDR": taken[0], "podCIDRs": taken}}
         with ignoring(is_not_found, _is_replaced):
             await self._client.patch(Node, key, patch)
         return Result()
 
     def _take(self) -> tuple[str, ...]:
-        """One range of each family; empty if a family has none left."""
+        """Allocates one CIDR per IP family. Returns an empty tuple if any family is exhausted."""
         given = [cidrs.allocate() for cidrs in self._sets]
         for cidrs, cidr in zip(self._sets, given, strict=True):
             if cidr is not None:

@@ -1,6 +1,6 @@
-"""Deletes pods that no kubelet deletes: pods of missing nodes, pods that were deleted before they were
-scheduled, pods on nodes that are out of service, and ended pods beyond a threshold. Semantics:
-pkg/controller/podgc; KEP-3329 (conditions), KEP-2268 (out of service).
+"""Deletes pods that no kubelet will delete. These are pods on missing or out-of-service nodes, terminating
+pods that were never scheduled, and terminated pods beyond a threshold. Modelled on pkg/controller/podgc,
+KEP-3329 (conditions) and KEP-2268 (out of service).
 """
 
 import heapq
@@ -38,7 +38,9 @@ ORPHANED: Final[Mapping[str, str]] = {
 
 
 class PodGCConfig(Struct, frozen=True, kw_only=True):
-    """Periods in seconds; ``terminated_threshold`` ended pods are kept, or all if it is 0."""
+    """Periods are in seconds. Up to ``terminated_threshold`` terminated pods are kept, or all of them if it
+    is 0.
+    """
 
     check_period: float = 20.0
     quarantine: float = 40.0
@@ -46,7 +48,7 @@ class PodGCConfig(Struct, frozen=True, kw_only=True):
 
 
 def terminated_beyond(pods: Iterable[Pod], threshold: int) -> Sequence[Pod]:
-    """The ended pods beyond the threshold: evicted ones first, then the oldest."""
+    """Returns the terminated pods beyond the threshold, choosing evicted pods first and then the oldest."""
     if threshold <= 0:
         return ()
     ended = [pod for pod in pods if is_pod_terminal(pod)]
@@ -63,7 +65,7 @@ def unscheduled_terminating(pods: Iterable[Pod]) -> Sequence[Pod]:
 
 
 def out_of_service(pods: Iterable[Pod], nodes: Iterable[Node]) -> Sequence[Pod]:
-    """Pods that are being deleted on a node with the out-of-service taint."""
+    """Returns the terminating pods on nodes that are not ready and have the out-of-service taint."""
     names = {
         node.metadata.name
         for node in nodes
@@ -75,7 +77,7 @@ def out_of_service(pods: Iterable[Pod], nodes: Iterable[Node]) -> Sequence[Pod]:
 
 
 class PodGarbageCollector:
-    """The only key is ``gc``, for a pass over all pods."""
+    """The pod garbage collector. Its only work queue key, ``gc``, triggers a pass over all pods."""
 
     name = "podgc"
     workers = 1
@@ -87,7 +89,7 @@ class PodGarbageCollector:
         self._nodes = environment.listers.lister(Node)
         self._pods = environment.listers.lister(Pod)
         self._missing: dict[str, float] = {}
-        """The missing nodes that pods refer to, and since when they are missing."""
+        """Maps each missing node that still has pods to the time when it was first found missing."""
         self._started = False
         self._meter = Meter(environment.metrics, "pod_gc_collector")
 
@@ -98,7 +100,7 @@ class PodGarbageCollector:
         return (GC,) if new is None else ()
 
     def _pod_changed(self, _old: Pod | None, _new: Pod | None) -> Iterable[str]:
-        """The first pod starts the passes. After that, each pass schedules the next."""
+        """Triggers the first pass when the first pod is seen. After that, each pass schedules the next."""
         if self._started:
             return ()
         self._started = True
@@ -128,7 +130,9 @@ class PodGarbageCollector:
         return Result(max(LEAST_PAUSE, min(self._config.check_period, next_end)))
 
     async def _orphans(self) -> Sequence[Pod]:
-        """The pods of nodes that were missing for the quarantine, and that the server does not have."""
+        """Returns the pods of nodes that have been missing for the quarantine period, after confirming with
+        the server.
+        """
         now = self._environment.monotonic()
         names = [name for name in self._pods.index_values(BY_NODE) if self._nodes.get("", name) is None]
         self._missing = {name: self._missing.get(name, now) for name in names}
@@ -146,7 +150,7 @@ class PodGarbageCollector:
         return found
 
     async def _collect(self, pod: Pod, reason: str) -> None:
-        """``reason`` is the one in upstream's metrics."""
+        """Force-deletes a pod. ``reason`` is the label for upstream's metrics."""
         labels = (pod.metadata.namespace, reason)
         try:
             await self._fail_and_delete(pod, ORPHANED if reason == "orphaned" else {})
@@ -157,7 +161,7 @@ class PodGarbageCollector:
             self._meter.inc("force_delete_pods_total", *labels)
 
     async def _fail_and_delete(self, pod: Pod, condition: Mapping[str, Any]) -> None:
-        """Without its node, no kubelet reports that the pod has ended."""
+        """Marks the pod as Failed, because no kubelet will do so, and then force-deletes it."""
         if not is_pod_terminal(pod):
             now, generation = from_seconds(self._environment.now()), pod.metadata.generation
             if condition:

@@ -1,6 +1,7 @@
-"""Makes the ResourceClaims that the pods of a PodGroup share, and names them in the status of the group and its pods.
+"""Creates the ResourceClaims that a PodGroup's pods share, and records their names in the status of the group
+and its pods.
 
-Semantics: pkg/controller/resourceclaim, where this is a part of the controller resourceclaim.
+Modelled on pkg/controller/resourceclaim, where this is part of the resourceclaim controller.
 """
 
 from collections.abc import Iterable, Sequence
@@ -32,7 +33,7 @@ def _holders(claim: ResourceClaim) -> Iterable[str]:
 
 
 class PodGroupClaims(ResourceClaimController):
-    """One key is ``namespace/name`` of a group."""
+    """Manages the ResourceClaims of PodGroups. Work queue keys are the group's ``namespace/name``."""
 
     name = "podgroup-claims"
     workers = 1
@@ -53,7 +54,9 @@ class PodGroupClaims(ResourceClaimController):
         return _member_keys(new) if old is None and new is not None else ()
 
     def _claim_changed(self, old: ResourceClaim | None, new: ResourceClaim | None) -> Iterable[str]:
-        """A claim that was made for a group and is gone is made again."""
+        """Enqueues the PodGroup when one of its generated ResourceClaims is deleted, so that it is
+        recreated.
+        """
         owner = None if old is None or new is not None else controller_of(old.metadata)
         if old is None or owner is None or owner.kind != "PodGroup":
             return ()

@@ -1,6 +1,6 @@
-"""Keeps PodGroups that pods belong to from being deleted.
+"""Prevents the deletion of PodGroups that still have pods.
 
-Semantics: pkg/controller/scheduling/podgroupprotection.
+Modelled on pkg/controller/scheduling/podgroupprotection.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -31,7 +31,7 @@ def _is_leaving(group: PodGroup) -> bool:
 
 
 class PodGroupProtection:
-    """One key is ``namespace/name`` of a group."""
+    """Removes the protection finalizer from unused PodGroups. Work queue keys are ``namespace/name``."""
 
     name = "podgroup-protection"
     workers = 1
@@ -50,7 +50,7 @@ class PodGroupProtection:
 
     @staticmethod
     def _pod_keys(old: Pod | None, new: Pod | None) -> Iterable[str]:
-        """The group of a pod that is gone or has ended."""
+        """Enqueues the PodGroup of a pod that was deleted or has terminated."""
         before = () if old is None else _member_keys(old)
         return before if new is None or not _member_keys(new) else ()
 

@@ -1,6 +1,6 @@
-"""Makes the ResourceClaims of pods from their templates, and takes devices back that no pod uses any more.
+"""Creates pods' ResourceClaims from templates, and deallocates devices that no pod uses any more.
 
-Semantics: pkg/controller/resourceclaim.
+Modelled on pkg/controller/resourceclaim.
 """
 
 from collections import Counter
@@ -38,12 +38,12 @@ from kube.controllers.framework.interface import Environment, Result, Watch, del
 from kube.controllers.framework.metrics import Meter
 
 OF_POD: Final = "resource.kubernetes.io/pod-claim-name"
-"""The annotation of a claim that was made from a template: its name in the pod."""
+"""The annotation on a generated ResourceClaim that holds its name in the pod spec."""
 LONGEST_BASE: Final = 57
-"""The longest name to which a random suffix is added."""
+"""The maximum length of a ResourceClaim's generateName."""
 
 _POD: Final = "pod:"
-"""The prefix of the keys of pods."""
+"""The work queue key prefix for pods."""
 BY_TEMPLATE: Final = "resourceclaim/template"
 BY_OWNER: Final = "resourceclaim/owner"
 
@@ -54,7 +54,7 @@ def _template_keys(pod: Pod) -> Iterable[str]:
 
 
 def owner_uid(claim: ResourceClaim) -> tuple[str, ...]:
-    """The uid of the pod or the group for which the claim was made."""
+    """Indexes a ResourceClaim by the UID of the Pod or PodGroup that it was generated for."""
     owner = controller_of(claim.metadata)
     return (owner.uid,) if owner is not None and owner.kind in ("Pod", "PodGroup") else ()
 
@@ -65,7 +65,7 @@ def _has_admin_access(claim: ResourceClaim) -> str:
 
 
 def _labels_of(claim: ResourceClaim) -> tuple[str, str, str]:
-    """Those of the claim in metrics."""
+    """Returns the ``allocated``, ``admin_access`` and ``source`` metric labels for a ResourceClaim."""
     annotations, source = claim.metadata.annotations, ""
     if annotations.get(OF_EXTENDED_RESOURCE) == "true":
         source = "extended_resource"
@@ -75,12 +75,12 @@ def _labels_of(claim: ResourceClaim) -> tuple[str, str, str]:
 
 
 def _is_done(pod: Pod) -> bool:
-    """Whether the pod runs no more, or never will."""
+    """Returns whether the pod has terminated or will never run."""
     return is_pod_terminal(pod) or (pod.metadata.deletion_timestamp is not None and not pod.spec.node_name)
 
 
 class ResourceClaimController:
-    """One key is ``namespace/name`` of a claim, or of a pod after ``pod:``."""
+    """Work queue keys are either a ResourceClaim's ``namespace/name`` or a pod's ``pod:namespace/name``."""
 
     name = "resourceclaim"
     workers = 10
@@ -138,20 +138,20 @@ class ResourceClaimController:
             await self._sync_claim(claim)
         return Result()
 
-    # Claims for pods
+    # Creating and reserving ResourceClaims
 
     async def _sync_pod(self, pod: Pod) -> None:
         made: dict[str, str] = {}
         group = await self._group_of(pod)
         for each in pod.spec.resource_claims:
             if group is not None and shares(group, each):
-                continue  # podgroup-claims makes it
+                continue  # created by the podgroup-claims controller
             claim = await self._ensure_claim(pod, each)
             if claim is not None:
                 made[each.name] = claim.metadata.name
         if made:
             await self._name_claims(pod, made)
-        if pod.spec.node_name:  # bound by something other than the scheduler, which reserves claims itself
+        if pod.spec.node_name:  # needed if the pod bypassed the scheduler, which normally reserves claims
             await self._reserve_claims(pod, group)
 
     async def _name_claims(self, user: Pod | PodGroup, names: dict[str, str]) -> None:
@@ -163,7 +163,9 @@ class ResourceClaimController:
         )
 
     async def _group_of(self, pod: Pod) -> PodGroup | None:
-        """Raises ApiError, NotYetError. Without groups in the API, no pod has one."""
+        """Returns the pod's PodGroup, or None if it has no group or no claims. Raises ApiError, or
+        NotYetError if the group is missing.
+        """
         group = pod.spec.scheduling_group
         if group is None or not group.pod_group_name or not pod.spec.resource_claims:
             return None
@@ -177,13 +179,14 @@ class ResourceClaimController:
     async def _ensure_claim(
         self, user: Pod | PodGroup, each: PodResourceClaim | PodGroupResourceClaim
     ) -> ResourceClaim | None:
-        """Returns the claim for a template if the user's status doesn't name it. Raises ApiError, NotYetError, which
-        are events of the user, too.
+        """Returns the ResourceClaim generated from a template, unless the status already names it. Raises
+        ApiError or NotYetError, after recording a warning event.
         """
         try:
             return await self._find_or_create(user, each)
         except (ApiError, NotYetError) as error:
-            which = "create ResourceClaim : " if isinstance(error, ApiError) else ""  # it has no name yet
+            # The claim has no name yet.
+            which = "create ResourceClaim : " if isinstance(error, ApiError) else ""
             text = f"{type(each).__name__} {each.name}: {which}{error}"
             self._recorder.event(user, WARNING, "FailedResourceClaimCreation", text)
             raise
@@ -231,7 +234,7 @@ class ResourceClaimController:
                 status = replace(claim.status, reserved_for=(*claim.status.reserved_for, user))
                 await self._client.update_status(replace(claim, status=status))
 
-    # Claims that pods have left
+    # Releasing unused ResourceClaims
 
     async def _sync_claim(self, claim: ResourceClaim) -> None:
         users = [user for user in claim.status.reserved_for if await self._is_user(claim, user)]
@@ -251,7 +254,9 @@ class ResourceClaimController:
             await self._delete_generated(claim)
 
     async def _is_user(self, claim: ResourceClaim, user: ResourceClaimConsumerReference) -> bool:
-        """The server is asked about pods that the cache lacks. Other kinds of users are kept."""
+        """Returns whether a reservation is still in use. Pods missing from the cache are checked with the
+        server, and unknown consumer kinds count as in use.
+        """
         namespace = claim.metadata.namespace
         with ignoring(is_not_found):
             if is_group(user):
@@ -266,7 +271,9 @@ class ResourceClaimController:
         return False
 
     async def _delete_generated(self, claim: ResourceClaim) -> None:
-        """Delete the claim if it was made for a pod that is done. The garbage collector does it for deleted pods."""
+        """Deletes the ResourceClaim if it was generated for a pod that has finished. The garbage collector
+        handles deleted pods.
+        """
         owner = controller_of(claim.metadata)
         pod = self._pods.get(claim.metadata.namespace, owner.name) if owner and owner.kind == "Pod" else None
         if owner is not None and pod is not None and (pod.metadata.uid != owner.uid or _is_done(pod)):
@@ -274,7 +281,7 @@ class ResourceClaimController:
 
 
 def new_claim(pod: Pod | PodGroup, name: str, template: ResourceClaimTemplate) -> ResourceClaim:
-    """The claim for the entry ``name`` of the pod's ``resourceClaims``."""
+    """Builds the ResourceClaim for the entry ``name`` in the pod's ``resourceClaims``."""
     base = f"{pod.metadata.name}-{name}-"
     if len(base) > LONGEST_BASE:
         pod_length, name_length = (

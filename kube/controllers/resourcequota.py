@@ -1,9 +1,9 @@
-"""Keeps the usage in the status of resource quotas. Semantics: pkg/controller/resourcequota.
+"""Maintains the usage in the status of ResourceQuotas. Modelled on pkg/controller/resourcequota.
 
-The API server adds the usage of a new object to the quota before it writes the object. The cache may not show this
-object yet, so a count of the cache could be too low, and the quota would admit too many objects. Therefore this
-controller subtracts the usage of deleted objects. It counts all objects only for a new quota, and when a quota has
-not changed for a while. It also counts them when a deleted pod is overdue, because a quota does not wait for lost nodes.
+The API server charges a new object to the quota before it stores the object. A recount from the cache could
+miss that object, and the quota would then admit too many. This controller therefore normally just subtracts
+the usage of deleted objects. It recounts everything only for a new quota, for a quota that has been idle for
+a while, and when a terminating pod is overdue, because a quota does not wait for lost nodes.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -32,9 +32,9 @@ from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.controllers.framework.interface import Environment, Result, Watch, left_behind, own_key
 
 REST: Final = 5.0
-"""Seconds without a change after which all objects are counted again."""
+"""The seconds that a quota must be idle before its usage is recounted."""
 _MARGIN: Final = 0.1
-"""Seconds after which a time has certainly passed."""
+"""Extra seconds to wait, to be sure that a deadline has passed."""
 IGNORED: Final = (("", "events"), ("events.k8s.io", "events"))
 _CLASSES: Final = ("resource.k8s.io", "deviceclasses")
 NEEDED: Final = {"create", "delete", "list", "watch"}
@@ -47,7 +47,7 @@ def quotable(row: Resource) -> bool:
 def used_by(
     quota: ResourceQuota, row: Resource, obj: Any, now: float, extended: Extended = UNKNOWN
 ) -> Amounts:
-    """The usage of an object, as far as the quota counts it."""
+    """Returns the part of an object's usage that the quota tracks."""
     names = concerned(row, quota.spec.hard, extended)
     if not names or not in_scope(quota, obj):
         return {}
@@ -56,7 +56,7 @@ def used_by(
 
 
 class ResourceQuotaController:
-    """One key is ``namespace/name`` of a quota."""
+    """Reconciles ResourceQuotas. Work queue keys are ``namespace/name``."""
 
     name = "resourcequota"
     workers = 5
@@ -68,13 +68,13 @@ class ResourceQuotaController:
         self._quotas: Lister[ResourceQuota] = environment.listers.lister(ResourceQuota)
         self._rows: dict[tuple[str, str, str], Resource] = {}
         self._classes: Lister[Any] | None = None
-        """The classes of devices, if there are any."""
+        """The DeviceClass lister, or None if that resource is not served."""
         self._freed: dict[str, Amounts] = {}
-        """The usage of deleted objects that is not subtracted yet, by the key of the quota."""
+        """The released usage that has not been subtracted yet, by quota key."""
         self._seen: dict[str, str] = {}
-        """The version of each quota at its last reconcile."""
+        """The resource version of each quota at its last reconcile."""
         self._resting: set[str] = set()
-        """The quotas that were counted at rest, so that no further count is due."""
+        """The quotas that were recounted while idle, and need no further recount."""
 
     def watches(self) -> Sequence[Watch[Any]]:
         rows = self._client.resources.storages()
@@ -94,7 +94,9 @@ class ResourceQuotaController:
         self._rows.pop(row.gvr, None)
 
     def _changed(self, row: Resource, old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
-        """Note what an object no longer uses: it is gone, is smaller or has ended."""
+        """Records the usage that an object released by being deleted, shrinking or terminating, and returns
+        the affected quotas.
+        """
         if old is None:
             if new is not None and self._resting:
                 self._expect_count(row, new)
@@ -105,7 +107,9 @@ class ResourceQuotaController:
         return [meta_namespace_key(quota) for quota in quotas if self._free(quota, row, old, new)]
 
     def _expect_count(self, row: Resource, new: HasMetadata) -> None:
-        """Count again after a new object has arrived, because a cache that is late may have lacked it at the last count."""
+        """Schedules a recount after an object is added, because a stale cache may have missed it in the last
+        count.
+        """
         for quota in self._quotas.list(namespace=new.metadata.namespace):
             key = meta_namespace_key(quota)
             if key in self._resting and concerned(row, quota.spec.hard, self._extended(row)):
@@ -113,7 +117,7 @@ class ResourceQuotaController:
                 self._environment.enqueue_after(key, REST)
 
     def _reclassified(self, old: Any | None, new: Any | None) -> Iterable[str]:
-        """Count again when a class comes, goes or gets another extended resource."""
+        """Schedules a recount when the extended resource of a DeviceClass is added, removed or changed."""
         before, after = (extended_resources([each] if each is not None else ()) for each in (old, new))
         if before != after:
             names = Extended(before).names() | Extended(after).names()
@@ -128,7 +132,7 @@ class ResourceQuotaController:
         return Extended(extended_resources(self._classes.list()))
 
     def _expect_end(self, quota: ResourceQuota, obj: HasMetadata | None) -> None:
-        """Count again when the end of a deleted pod is overdue."""
+        """Schedules a recount for the time at which a terminating pod becomes overdue."""
         overdue = overdue_at(obj) if isinstance(obj, Pod) else None
         if overdue is not None and (left := overdue - self._environment.now()) >= 0:
             self._environment.enqueue_after(meta_namespace_key(quota), left + _MARGIN)
@@ -136,7 +140,7 @@ class ResourceQuotaController:
     def _free(self, quota: ResourceQuota, row: Resource, old: Any, new: HasMetadata | None) -> bool:
         now = self._environment.now()
         extended = self._extended(row)
-        if extended.resources and maker_of(old):  # what it used depends on its pod
+        if extended.resources and maker_of(old):  # its usage depends on its pod, so recount
             self._environment.enqueue_after(meta_namespace_key(quota), REST)
             extended = UNKNOWN
         freed = used_by(quota, row, old, now, extended)
@@ -160,7 +164,7 @@ class ResourceQuotaController:
             return Result()
         version = quota.metadata.resource_version
         for gvr in [each for each in self._rows if self._client.resources.get(*each) is None]:
-            del self._rows[gvr]  # a custom resource whose definition was deleted
+            del self._rows[gvr]  # its CRD was deleted
         names = {name for row in self._rows.values() for name in concerned(row, quota.spec.hard)}
         is_known = quota.spec.hard == quota.status.hard and names == set(quota.status.used)
         is_new = not is_known or key not in self._seen
@@ -184,7 +188,9 @@ class ResourceQuotaController:
         return Result(None if is_at_rest else REST)
 
     def _count(self, quota: ResourceQuota) -> tuple[Amounts, Mapping[str, Quantity]]:
-        """The usage of the quota, and quantities with the suffixes for it. Limits that belong to no kind have none."""
+        """Recounts the quota's usage. Also returns sample quantities that determine its formatting. Limits
+        that match no resource are omitted.
+        """
         now = self._environment.now()
         used: Amounts = {}
         like: dict[str, Quantity] = {}
@@ -204,7 +210,9 @@ class ResourceQuotaController:
         return used, like
 
     def _charged(self, claim: Any, claims: Iterable[Any], extended: Extended) -> Extended:
-        """``extended`` with the usage that is already counted for the pod, if the claim was made for one."""
+        """Returns ``extended`` with the usage already charged to the pod that the ResourceClaim was generated
+        for, if any.
+        """
         name = maker_of(claim)
         pod = self._listers.lister(Pod).get(claim.metadata.namespace, name) if name else None
         if pod is None or not is_made_for(claim, pod, claims):

@@ -1,4 +1,4 @@
-"""Puts the certificates that verify the API server into a config map in every namespace."""
+"""Publishes the API server's CA bundle in a ConfigMap in every namespace."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
@@ -23,7 +23,9 @@ DESCRIPTION: Final = (
 
 
 def in_line(config_map: ConfigMap, root_ca: str) -> ConfigMap:
-    """The config map with the right data; itself if nothing changes. Any description is accepted."""
+    """Returns the ConfigMap with the correct data, or the same object if it is up to date. Any non-empty
+    description is accepted.
+    """
     metadata, data = config_map.metadata, {DATA_KEY: root_ca}
     if metadata.annotations.get(ANNOTATION) and config_map.data == data:
         return config_map
@@ -42,7 +44,7 @@ def _namespace_of(old: ConfigMap | None, _new: ConfigMap | None) -> Iterable[str
 
 
 class RootCACertificatePublisher:
-    """One key is the name of a namespace. ``root_ca`` is in PEM."""
+    """Publishes ``root_ca``, a PEM bundle. Work queue keys are namespace names."""
 
     name = "root-ca-certificate-publisher"
     workers = 1
@@ -84,6 +86,6 @@ class RootCACertificatePublisher:
 
     async def _create(self, namespace: str) -> None:
         metadata = ObjectMeta(name=CONFIG_MAP, namespace=namespace, annotations={ANNOTATION: DESCRIPTION})
-        # One that already exists is an error, because its data may be wrong.
+        # AlreadyExists is not ignored, because the existing ConfigMap may have the wrong data.
         with ignoring(cannot_hold_content):
             await self._client.create(ConfigMap(metadata=metadata, data={DATA_KEY: self._root_ca}))

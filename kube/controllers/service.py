@@ -1,6 +1,6 @@
-"""Tells a Service of type LoadBalancer why it gets no address.
+"""Records an event that explains why a LoadBalancer Service gets no address.
 
-It is not in the table of controllers: only a cluster knows whether it has load balancers, and adds this one if not.
+This controller is not in the registry. A cluster adds it only if load balancers are disabled.
 """
 
 from collections.abc import Iterable, Sequence
@@ -18,7 +18,7 @@ _MESSAGE: Final = (
 
 
 class ServiceController:
-    """One key is a Service."""
+    """Warns about LoadBalancer Services without an address. Work queue keys are ``namespace/name``."""
 
     name = "service"
     workers = 1

@@ -13,7 +13,7 @@ DEFAULT_NAME: Final = "default"
 
 
 def cannot_hold_content(error: BaseException) -> bool:
-    """Whether a creation failed because the namespace is gone or is being deleted."""
+    """Returns whether a create failed because the namespace is missing or terminating."""
     return is_not_found(error) or is_namespace_terminating(error)
 
 
@@ -24,7 +24,7 @@ def _namespace_of(old: ServiceAccount | None, new: ServiceAccount | None) -> Ite
 
 
 class ServiceAccountController:
-    """One key is the name of a namespace."""
+    """Creates default ServiceAccounts. Work queue keys are namespace names."""
 
     name = "serviceaccount"
     workers = 1

@@ -1,5 +1,5 @@
-"""Fills Secrets of type ``kubernetes.io/service-account-token`` with the token of their service account, and
-deletes them with the account (pkg/controller/serviceaccount/tokens_controller.go).
+"""Populates Secrets of type ``kubernetes.io/service-account-token``, and deletes them along with their
+ServiceAccount (pkg/controller/serviceaccount/tokens_controller.go).
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -21,8 +21,8 @@ _BY_ACCOUNT: Final = "serviceaccount-token/account"
 
 
 class TokenSource(Struct, frozen=True):
-    """Gives the controller what it writes into the Secrets. ``sign`` takes an account and the name of a Secret and
-    returns a token that is bound to that Secret. ``root_ca`` is a certificate in PEM.
+    """The source of the data for token Secrets. ``sign`` takes a ServiceAccount and a Secret name, and
+    returns a token bound to that Secret. ``root_ca`` is a PEM certificate.
     """
 
     sign: Callable[[ServiceAccount, str], str] | None = None
@@ -30,7 +30,7 @@ class TokenSource(Struct, frozen=True):
 
 
 def _account_of(secret: Secret) -> tuple[str, ...]:
-    """The index of token Secrets: the key of their account."""
+    """Indexes a token Secret by the key of its ServiceAccount."""
     name = secret.metadata.annotations.get(ACCOUNT_NAME, "") if secret.type == TYPE else ""
     return (f"{secret.metadata.namespace}/{name}",) if name else ()
 
@@ -39,7 +39,9 @@ _own_key: Final = key_if(_account_of)
 
 
 class ServiceAccountTokenController:
-    """One key is a Secret. Without a source Secrets stay empty."""
+    """Populates token Secrets, or leaves them empty if there is no token source. Work queue keys are the
+    Secret's ``namespace/name``.
+    """
 
     name = "serviceaccount-token"
     workers = 1
@@ -50,7 +52,7 @@ class ServiceAccountTokenController:
         self._secrets = environment.listers.lister(Secret)
         self._accounts = environment.listers.lister(ServiceAccount)
         self._accounts_of_gone: dict[str, tuple[str, str]] = {}
-        """The names and uids of the accounts that deleted Secrets had, by the keys of the Secrets."""
+        """Maps the key of each deleted Secret to the name and UID of its ServiceAccount."""
         self._sign = source.sign
         self._root_ca = source.root_ca.encode()
 
@@ -88,7 +90,9 @@ class ServiceAccountTokenController:
         return Result()
 
     async def _account(self, secret: Secret) -> ServiceAccount | None:
-        """The Secret's account, read from the API if the cache lacks it, because a mistake deletes the Secret."""
+        """Returns the Secret's ServiceAccount. A cache miss is checked with the server, because a missing
+        account causes the Secret's deletion.
+        """
         annotations = secret.metadata.annotations
         name, uid = annotations[ACCOUNT_NAME], annotations.get(ACCOUNT_UID, "")
         found = self._accounts.get(secret.metadata.namespace, name)
@@ -116,7 +120,7 @@ class ServiceAccountTokenController:
             await self._client.update(filled)
 
     async def _forget(self, key: str) -> None:
-        """Remove a deleted Secret from the list of its account."""
+        """Removes a deleted Secret from its ServiceAccount's ``secrets`` list."""
         namespace, _, name = key.partition("/")
         account_name, uid = self._accounts_of_gone.get(key, ("", ""))
         account = self._accounts.get(namespace, account_name)

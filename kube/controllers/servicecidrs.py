@@ -1,6 +1,6 @@
-"""Marks ServiceCIDRs as ready, and keeps each while a Service has an address that only it contains.
+"""Marks ServiceCIDRs as ready, and blocks the deletion of a ServiceCIDR while a Service's IP depends on it.
 
-Source of the semantics: pkg/controller/servicecidrs; KEP-1880.
+Modelled on pkg/controller/servicecidrs and KEP-1880.
 """
 
 from collections.abc import Iterable, Sequence
@@ -18,7 +18,7 @@ from kube.apimachinery.time import elapsed, from_seconds, to_seconds
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 
 GRACE_SECONDS: Final = 10.0
-"""The time from a deletion until the API servers no longer take addresses from the range."""
+"""The time that API servers need to stop allocating from a deleted ServiceCIDR."""
 
 _READY: Final = Condition(type="Ready", status="True", message="Kubernetes Service CIDR is ready")
 _NEEDED: Final = Condition(
@@ -30,7 +30,7 @@ _NEEDED: Final = Condition(
 
 
 class ServiceCIDRController:
-    """One key is the name of a ServiceCIDR."""
+    """Reconciles ServiceCIDRs. Work queue keys are their names."""
 
     name = "service-cidr"
     workers = 1
@@ -45,7 +45,7 @@ class ServiceCIDRController:
         return (Watch(ServiceCIDR, self._range_keys), Watch(Service, self._service_keys))
 
     def _range_keys(self, old: ServiceCIDR | None, new: ServiceCIDR | None) -> Iterable[str]:
-        """A new range may contain the addresses of those that are being deleted."""
+        """Also enqueues all terminating ServiceCIDRs, because a new one may cover their addresses."""
         return dict.fromkeys((*own_key(old, new), *self._deleting()))
 
     def _service_keys(self, old: Service | None, new: Service | None) -> Iterable[str]:
@@ -84,7 +84,7 @@ class ServiceCIDRController:
 
 
 def is_needed(own: ServiceCIDR, ranges: Iterable[ServiceCIDR], services: Iterable[Service]) -> bool:
-    """Whether a Service has an address that no other range contains."""
+    """Returns whether a Service has an IP that is in ``own`` and in no other ServiceCIDR."""
     networks = [network for cidr in own.spec.cidrs if (network := parse_cidr(cidr))]
     others = [
         network

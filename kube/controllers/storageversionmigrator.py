@@ -1,5 +1,5 @@
-"""Writes all objects of a resource again, so that the store has them in the present storage version (KEP-4192).
-Semantics: pkg/controller/storageversionmigrator.
+"""Rewrites all objects of a resource, so that they are stored in the current storage version (KEP-4192).
+Modelled on pkg/controller/storageversionmigrator.
 """
 
 from collections.abc import Iterable, Sequence
@@ -27,7 +27,7 @@ VERBS: Final = ("update", "patch", "list")
 MANAGER: Final = "storage-version-migrator-controller"
 RUNNER: Final = "migration-runner-controller"
 TIMEOUT: Final = 60.0
-"""Seconds after its creation in which a migration waits for the definition of its resource."""
+"""The seconds after its creation for which a migration waits for its resource to be served."""
 AT_ONCE: Final = 50
 _IS_RUNNING: Final = "The migration is running"
 _SUCCEEDED_REASON: Final = "StorageVersionMigrationSucceeded"
@@ -47,7 +47,9 @@ def _is_running(migration: StorageVersionMigration) -> bool:
 
 
 class StorageVersionMigratorController:
-    """One key is the name of a migration. Those of one resource run one after the other, the oldest first."""
+    """Runs StorageVersionMigrations. Work queue keys are their names. Migrations of the same resource run
+    sequentially, oldest first.
+    """
 
     name = "svm"
     workers = 5
@@ -68,7 +70,7 @@ class StorageVersionMigratorController:
         return dict.fromkeys((changed.metadata.name, *(each.metadata.name for each in self._queue(changed))))
 
     def _queue(self, migration: StorageVersionMigration) -> list[StorageVersionMigration]:
-        """The migrations of the same resource that have not ended; the first one may run."""
+        """Returns the unfinished migrations of the same resource, in the order in which they run."""
         found = [
             each
             for each in self._migrations
@@ -91,7 +93,7 @@ class StorageVersionMigratorController:
         if not _is_running(migration):
             await self._mark_definition(migration, "True", "MigrationRunning", "Migration {} is running")
             await self._report(migration, RUNNING, "MigrationRunning", _IS_RUNNING)
-            return  # the change requeues the key
+            return  # the status update requeues the key
         try:
             row = self._row(migration)
             found = await self._client.list(row)
@@ -114,7 +116,9 @@ class StorageVersionMigratorController:
     async def _conclude(
         self, migration: StorageVersionMigration, left: int, total: int, error: Exception | None
     ) -> None:
-        """Reports the progress, and the end unless ``error`` may pass. Then it is raised, so that the key is retried."""
+        """Reports the progress and the final result. A transient ``error`` is raised instead, so that the key
+        is retried.
+        """
         progress = _IS_RUNNING
         if total:
             progress += (
@@ -135,7 +139,9 @@ class StorageVersionMigratorController:
             await self._report(migration, FAILED, _FAILED_REASON, why)
 
     def _row(self, migration: StorageVersionMigration) -> Resource:
-        """Raises MigrationError, and NotYetError as long as the resource may still be defined."""
+        """Returns the resource to migrate. Raises MigrationError, or NotYetError while the resource may still
+        appear.
+        """
         wanted, created = migration.spec.resource, migration.metadata.creation_timestamp
         rows = (row for row in self._client.resources if row.group == wanted.group)
         row = next((row for row in rows if row.plural == wanted.resource), None)
@@ -151,7 +157,9 @@ class StorageVersionMigratorController:
         return row
 
     async def _write_all(self, row: Resource, objects: Sequence[HasMetadata]) -> tuple[int, Exception | None]:
-        """Stops at the first error. Returns the number of objects that are left, and that error."""
+        """Rewrites the objects, stopping at the first error. Returns the number of remaining objects and that
+        error.
+        """
         left = len(objects)
         for start in range(0, len(objects), AT_ONCE):
             calls = [partial(self._write_again, row, each) for each in objects[start : start + AT_ONCE]]
@@ -162,10 +170,10 @@ class StorageVersionMigratorController:
         return 0, None
 
     async def _write_again(self, row: Resource, obj: HasMetadata) -> None:
-        """Patch nothing. The server stores the object again if that changes its encoded form."""
+        """Sends an empty patch, which makes the server store the object again if its encoding has changed."""
         metadata = obj.metadata
         body = {"metadata": {"resourceVersion": metadata.resource_version}}
-        with ignoring(is_conflict, is_not_found):  # it may have been written or deleted meanwhile
+        with ignoring(is_conflict, is_not_found):  # already rewritten or deleted
             await self._client.patch(
                 row,
                 metadata.name,
@@ -201,8 +209,8 @@ class StorageVersionMigratorController:
     async def _mark_definition(
         self, migration: StorageVersionMigration, status: str, reason: str, message: str
     ) -> None:
-        """Say in a custom resource's definition whether a migration runs. After one that has succeeded, objects are stored
-        in the present version only, unless the definition has changed meanwhile.
+        """Records the migration's state in the CRD's status. On success, storedVersions is reduced to the
+        storage version, unless the CRD changed in the meantime.
         """
         of = migration.spec.resource
         try:

@@ -1,6 +1,6 @@
-"""Evicts pods that do not tolerate the NoExecute taints of their node. A toleration with a limited time
-counts from when this process first saw the pod with the taint. Semantics: pkg/controller/tainteviction;
-KEP-3902; the API page "Taints and Tolerations".
+"""Evicts pods that do not tolerate their node's NoExecute taints. tolerationSeconds counts from when this
+process first saw the pod with the taint. Modelled on pkg/controller/tainteviction, KEP-3902 and the "Taints
+and Tolerations" documentation.
 """
 
 from collections.abc import Iterable, Sequence
@@ -22,7 +22,7 @@ def no_execute_taints(node: Node | None) -> tuple[Taint, ...]:
 
 
 def toleration_time(taints: Sequence[Taint], tolerations: Sequence[Toleration]) -> float | None:
-    """The seconds for which all taints are tolerated; None for ever."""
+    """Returns the seconds for which all taints are tolerated, or None if they are tolerated forever."""
     times = []
     for taint in taints:
         used = next((each for each in tolerations if tolerates(each, taint)), None)
@@ -34,7 +34,7 @@ def toleration_time(taints: Sequence[Taint], tolerations: Sequence[Toleration]) 
 
 
 class TaintEvictionController:
-    """One key is ``namespace/name`` of a pod."""
+    """Evicts pods from tainted nodes. Work queue keys are the pod's ``namespace/name``."""
 
     name = "taint-eviction"
     workers = 8
@@ -45,7 +45,9 @@ class TaintEvictionController:
         self._nodes = environment.listers.lister(Node)
         self._pods = environment.listers.lister(Pod)
         self._scheduled: dict[str, tuple[str, float]] = {}
-        """The uid of each pod that tolerates its taints for a limited time, and since when."""
+        """Maps the key of each pod with a time-limited toleration to its UID and the time when the countdown
+        started.
+        """
         self._meter = Meter(environment.metrics, "taint_eviction_controller")
 
     def watches(self) -> Sequence[Watch[Any]]:

@@ -1,5 +1,5 @@
-"""Tells kubelets for how long they may use a Secret or ConfigMap before they read it again: the more nodes, the longer.
-Semantics: pkg/controller/ttl.
+"""Annotates nodes with the TTL for which kubelets may cache Secrets and ConfigMaps. The TTL grows with the
+cluster size. Modelled on pkg/controller/ttl.
 """
 
 from collections.abc import Iterable, Sequence
@@ -10,15 +10,15 @@ from kube.api.types.core_v1 import Node
 from kube.controllers.framework.interface import Environment, Result, Watch
 
 SPREAD: Final = 300.0
-"""Seconds over which the nodes of a large cluster are written."""
+"""The seconds over which node updates are spread in a large cluster."""
 _STEPS: Final = ((0, 100, 0), (90, 500, 15), (450, 1000, 30), (900, 2000, 60), (1800, 2**31 - 1, 300))
-"""The smallest and the largest number of nodes, and the seconds. The ranges overlap, so that one node that comes and goes
-does not change the others.
+"""Tuples of (minimum nodes, maximum nodes, TTL in seconds). The ranges overlap, so that one flapping node
+does not change the TTL.
 """
 
 
 def next_step(step: int, nodes: int) -> int:
-    """The row of ``_STEPS`` that follows the present one."""
+    """Returns the index in ``_STEPS`` for this node count, moving from the current ``step``."""
     while nodes > _STEPS[step][1]:
         step += 1
     while nodes < _STEPS[step][0]:
@@ -27,7 +27,7 @@ def next_step(step: int, nodes: int) -> int:
 
 
 class TTLController:
-    """One key is the name of a node."""
+    """Maintains the TTL annotation. Work queue keys are node names."""
 
     name = "ttl"
     workers = 1

@@ -1,4 +1,4 @@
-"""Deletes finished jobs when their time to live is over (KEP-592). Semantics: pkg/controller/ttlafterfinished."""
+"""Deletes finished Jobs when their TTL expires (KEP-592). Modelled on pkg/controller/ttlafterfinished."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any
@@ -13,7 +13,7 @@ from kube.controllers.job.conditions import COMPLETE, FAILED, true_condition
 
 
 def expires_at(job: Job) -> float | None:
-    """Returns the time of the job's deletion in seconds since the epoch, or None if the job is not deleted."""
+    """Returns when the Job should be deleted, in seconds since the epoch, or None if no TTL is running."""
     ttl = job.spec.ttl_seconds_after_finished
     if ttl is None or job.metadata.deletion_timestamp is not None:
         return None
@@ -28,7 +28,7 @@ def _expiring(old: Job | None, new: Job | None) -> Iterable[str]:
 
 
 class TTLAfterFinishedController:
-    """One key is ``namespace/name`` of a job."""
+    """Deletes expired Jobs. Work queue keys are ``namespace/name``."""
 
     name = "ttl-after-finished"
     workers = 5
@@ -48,7 +48,7 @@ class TTLAfterFinishedController:
         if job is None or left is None or left > 0:
             return Result(left)
         with ignoring(is_not_found):
-            # The time to live may have grown since the cache got the job.
+            # Read the Job again, because its TTL may have been extended since it was cached.
             job = await self._client.get(Job, job.metadata.name, namespace=job.metadata.namespace)
             left = self._left(job)
             if left is None or left > 0:

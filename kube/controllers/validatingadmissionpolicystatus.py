@@ -1,4 +1,4 @@
-"""Checks the types in new ValidatingAdmissionPolicies, and writes warnings into their status
+"""Type-checks new ValidatingAdmissionPolicies, and writes warnings to their status
 (pkg/controller/validatingadmissionpolicystatus).
 """
 
@@ -16,7 +16,7 @@ from kube.controllers.framework.interface import Environment, Result, Watch
 
 
 class ValidatingAdmissionPolicyStatusController:
-    """One key is the name of a policy."""
+    """Type-checks ValidatingAdmissionPolicies. Work queue keys are policy names."""
 
     name = "validatingadmissionpolicy-status"
     workers = 1
@@ -54,9 +54,11 @@ class ValidatingAdmissionPolicyStatusController:
 def _check(
     policy: ValidatingAdmissionPolicy, table: ResourceTable, definitions: Sequence[CustomResourceDefinition]
 ) -> tuple[ExpressionWarning, ...]:
-    """The warnings about a policy. The compiler of expressions is large, and most clusters have no policy."""
+    """Returns the type-checking warnings for a policy. The CEL compiler is imported lazily, because it is
+    large and most clusters have no policies.
+    """
     load("kube.api.admission.type_checking")
-    from kube.api.admission.type_checking import check  # noqa: PLC0415  # see above
+    from kube.api.admission.type_checking import check  # noqa: PLC0415  # the CEL compiler is large
 
     return check(policy, table, definitions)
 

@@ -1,4 +1,4 @@
-"""The addresses of a node's pods, in one range."""
+"""Allocates pod IP addresses from a single CIDR."""
 
 import ipaddress
 from collections.abc import Collection
@@ -7,11 +7,11 @@ from typing import Final
 from kube.cri.interface import RuntimeServiceError
 
 RESERVED: Final = 2
-"""The addresses of the network itself and its gateway."""
+"""The number of reserved leading addresses, which are the network address and the gateway."""
 
 
 class AddressPool:
-    """Has no addresses until `set_range`."""
+    """A pool of pod IPs, which is empty until `set_range` is called."""
 
     def __init__(self) -> None:
         self._prefix = 0
@@ -22,13 +22,13 @@ class AddressPool:
         self._reserved: set[int] | None = None
 
     def set_range(self, pod_cidr: str) -> None:
-        """Raises RuntimeServiceError."""
+        """Sets the pool's CIDR. Raises RuntimeServiceError if it is invalid."""
         try:
             network = ipaddress.ip_network(pod_cidr)
         except ValueError as error:
             raise RuntimeServiceError(f"the pod CIDR is invalid: {error}") from None
         self._prefix = int(network.network_address)
-        self._size = network.num_addresses - 1  # the last one is IPv4's broadcast address
+        self._size = network.num_addresses - 1  # excludes the IPv4 broadcast address
         self._is_ipv6 = network.version == 6
 
     @property
@@ -36,7 +36,9 @@ class AddressPool:
         return self._size > 0
 
     def occupy(self, addresses: Collection[str]) -> None:
-        """Mark the addresses that were taken before this process has started. The last one is the newest."""
+        """Marks addresses that were allocated before this process started. The most recent address must come
+        last.
+        """
         taken = [int(ipaddress.ip_address(address)) - self._prefix for address in addresses]
         if taken:
             self._next = max(taken) + 1
@@ -45,13 +47,17 @@ class AddressPool:
             self._free += [number for number in unused if number < taken[-1]]
 
     def reserve(self, address: str) -> None:
-        """Skip an address until it is given back. It may be outside of the range, and that may be set later."""
+        """Excludes an address until it is released. The address may be outside the CIDR, and the CIDR need
+        not be set yet.
+        """
         if self._reserved is None:
             self._reserved = set()
         self._reserved.add(int(ipaddress.ip_address(address)))
 
     def take(self) -> str:
-        """Returns a new address, and a released one only when all have been used. Raises RuntimeServiceError."""
+        """Allocates an address, reusing released addresses only after all others have been used. Raises
+        RuntimeServiceError.
+        """
         if not self._size:
             raise RuntimeServiceError("the node has no pod CIDR")
         while self._reserved and self._prefix + self._next in self._reserved:

@@ -1,7 +1,7 @@
-"""Sends the requests of a reflector, and reports the results as messages to the stream's owner.
+"""Sends a reflector's list and watch requests, and passes the results as messages to the stream's owner.
 
-The owner decides when it handles a message: an actor in its turn (``kube.actors.informer.WatchStream``), an
-informer in its task.
+The owner decides when to handle a message. An actor does so in its turn
+(``kube.actors.informer.WatchStream``), and an informer in its own task.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -45,7 +45,7 @@ class StreamMessage(msgspec.Struct, frozen=True):
 
 
 class _Attempt:
-    """One request. Its results are ignored after the next request has begun."""
+    """A single list or watch request. Its results are ignored once the next request has started."""
 
     __slots__ = ("_stream",)
 
@@ -61,11 +61,12 @@ class _Attempt:
 
 
 class ListWatch(Generic[T]):
-    """Keeps ``reflector.indexer`` equal to the server's state by lists and watches.
+    """Keeps ``reflector.indexer`` in sync with the server by listing and watching.
 
-    ``tell`` passes a message to the owner, who iterates over ``steps`` or ``receive`` of it. If ``tell``
-    returns False, the owner has no room, and calls ``start`` when it has. A reflector can outlive its stream:
-    the next stream continues from its version.
+    The ``tell`` callback passes each message to the owner, which must iterate over ``steps(message)`` or
+    ``receive(message)``. If ``tell`` returns False, the owner's queue is full, and the owner calls ``start``
+    when there is room again. A reflector can outlive its stream, in which case the next stream resumes from
+    the reflector's resource version.
     """
 
     __slots__ = ("_clock", "_handle", "_tasks", "_transport", "attempt", "reflector", "selection", "tell")
@@ -94,27 +95,31 @@ class ListWatch(Generic[T]):
         return self.reflector.indexer
 
     def start(self) -> None:
-        """List, then watch. After an earlier stream, watch from its last version."""
+        """Lists and then watches. If the cache is already complete, only watches from its resource
+        version.
+        """
         reflector = self.reflector
         self._carry_out(reflector.watch(self._now()) if reflector.complete else reflector.start())
 
     def stop(self) -> None:
-        """End the stream. Idempotent."""
+        """Stops the stream. This method is idempotent."""
         self.attempt = None
         handle, self._handle = self._handle, None
         if handle is not None:
             handle.cancel()
 
-    # Called by the owner for each message
+    # Message handling, called by the stream's owner
 
     def receive(self, message: StreamMessage) -> Iterator[Change[T]]:
         for changes in self.steps(message):
             yield from changes
 
     def steps(self, message: StreamMessage) -> Iterable[Sequence[Change[T]]]:
-        """The changes of a message, grouped by event. The cache has them when they are yielded.
+        """Yields the changes in a message, grouped by event. Each change is applied to the cache before it is
+        yielded.
 
-        The current cause is that of the event. Iterate to the end.
+        While an event's changes are yielded, the current trace cause is set to the event's cause. The caller
+        must exhaust the iterator.
         """
         return message.act(message.argument) if message.attempt is self.attempt else ()
 
@@ -177,7 +182,7 @@ class ListWatch(Generic[T]):
                 self.tell(StreamMessage(attempt, self._listed, await self._transport.call(request)))
             else:
                 self._watching(attempt, await self._transport.watch(request, attempt))
-        except Exception as error:  # noqa: BLE001  # repeated like any other failure
+        except Exception as error:  # noqa: BLE001  # retried like any other failure
             if not isinstance(error, ApiError):
                 _LOG.exception("list or watch failed", resource=selection.resource.group_resource)
                 error = ApiError(500, INTERNAL_ERROR, str(error))

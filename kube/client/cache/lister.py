@@ -1,7 +1,7 @@
 """Read access to an informer's cache: objects by name, by namespace and by index.
 
-Objects are immutable and shared by the whole process. Methods return tuples, which do not change while their
-reader awaits; only an iteration over the lister itself is live.
+Objects are immutable and shared by the whole process. Methods return tuples, which stay unchanged while the
+caller awaits. Only iterating over the lister itself gives a live view.
 """
 
 import heapq
@@ -15,7 +15,7 @@ from kube.client.keys import HasMetadata, Key
 T = TypeVar("T", bound=HasMetadata)
 
 NO_ENTRIES: Final[Mapping[str, Any]] = MappingProxyType({})
-"""Shared by the thousands of caches without an index."""
+"""An empty mapping that is shared by the thousands of caches that have no index."""
 
 
 class LabelMatcher(Protocol):
@@ -27,8 +27,7 @@ class LabelMatcher(Protocol):
 class Lister(Generic[T]):
     """The read-only interface of an ``Indexer``.
 
-    Cluster-scoped objects have the namespace ``""``. No object is copied. Lists have the order in which the
-    objects arrived.
+    Cluster-scoped objects have the namespace ``""``. Objects are never copied. Lists are in insertion order.
     """
 
     __slots__ = ("_indexes", "_namespaces", "_number", "_waiting", "resource_version")
@@ -37,24 +36,25 @@ class Lister(Generic[T]):
         self._namespaces: dict[str, dict[str, T]] = {}
         self._indexes: Mapping[str, dict[str, dict[Key, T]]] = NO_ENTRIES
         self.resource_version = ""
-        """The cache has all changes up to this version; empty before the first list."""
+        """The resource version up to which the cache is current. It is empty before the first list."""
         self._waiting: list[tuple[int, int, Callable[[], object]]] = []
-        """A heap of callbacks with the versions for which they wait, and with their numbers, which keep their order."""
+        """A heap of (awaited resource version, sequence number, callback). The sequence number keeps
+        callbacks in order.
+        """
         self._number = 0
 
     def reached(self, resource_version: str | int) -> bool:
-        """Whether the cache has this resource version, for example that of an object that a write has
-        returned.
+        """Returns whether the cache has caught up to a resource version, such as one returned by a write.
 
-        Versions of one resource compare as integers.
+        The resource versions of a single resource are compared as integers.
         """
         return bool(self.resource_version) and int(self.resource_version) >= int(resource_version)
 
     def when_reached(self, resource_version: str | int, call: Callable[[], object]) -> None:
-        """Call ``call`` when the cache has this version, or now if it has. ``call`` must not raise.
+        """Calls ``call`` as soon as the cache has reached the resource version. ``call`` must not raise.
 
-        If the server's history starts again because its store was replaced, the version may never come, and
-        ``call`` is called then.
+        If the server's store is replaced and its resource versions start over, the version may never be
+        reached, so ``call`` is called at that point.
         """
         if self.reached(resource_version):
             call()
@@ -67,16 +67,16 @@ class Lister(Generic[T]):
         return None if objects is None else objects.get(name)
 
     def of_namespace(self, namespace: str) -> Mapping[str, T]:
-        """The live cache of a namespace, by name: valid until the caller awaits."""
+        """Returns a live view of a namespace's objects by name. It is only valid until the caller awaits."""
         return self._namespaces.get(namespace, {})
 
     def get_by_key(self, key: Key) -> T | None:
-        """The object with the key ``NAMESPACE/NAME``, or ``NAME`` if it is cluster-scoped."""
+        """Returns the object with the key ``NAMESPACE/NAME``, or ``NAME`` if it is cluster-scoped."""
         namespace, slash, name = key.partition("/")
         return self.get(namespace, name) if slash else self.get("", key)
 
     def list(self, selector: LabelMatcher | None = None, *, namespace: str | None = None) -> tuple[T, ...]:
-        """All objects, or those of one namespace, that match the selector."""
+        """Returns the objects that match the selector, optionally limited to one namespace."""
         if namespace is None:
             found = tuple(chain.from_iterable([objects.values() for objects in self._namespaces.values()]))
         else:
@@ -87,7 +87,7 @@ class Lister(Generic[T]):
         return tuple(obj for obj in found if matches(obj.metadata.labels))
 
     def by_index(self, index: str, value: str) -> tuple[T, ...]:
-        """The objects for which the index function returned ``value``. Raises KeyError for an unknown index."""
+        """Returns the objects that are indexed under ``value``. Raises KeyError for an unknown index."""
         bucket = self._indexes[index].get(value)
         return () if bucket is None else tuple(bucket.values())
 
@@ -96,11 +96,10 @@ class Lister(Generic[T]):
         return 0 if bucket is None else len(bucket)
 
     def index_values(self, index: str) -> tuple[str, ...]:
-        """All values of the index."""
         return tuple(self._indexes[index])
 
     def __iter__(self) -> Iterator[T]:
-        """Iterate over the live cache: the loop must not await."""
+        """Iterates over the live cache, so the caller must not await inside the loop."""
         for objects in self._namespaces.values():
             yield from objects.values()
 

@@ -1,7 +1,7 @@
-"""Detects changes of shared objects, for tests.
+"""Detects mutations of shared objects in tests.
 
-Semantics: client-go's ``cache.MutationDetector``. Objects are immutable by type, but their maps are
-dictionaries, which a faulty caller can change.
+Modelled on client-go's ``cache.MutationDetector``. API objects are frozen, but their maps are plain dicts,
+which a buggy caller can modify.
 """
 
 from hashlib import blake2b
@@ -13,7 +13,7 @@ DEFAULT_CAPACITY: Final = 100_000
 
 
 class CacheMutatedError(AssertionError):
-    """A shared object was changed. ``after`` is its JSON now."""
+    """A shared object was mutated. ``after`` is its JSON after the mutation."""
 
     def __init__(self, obj: Any, after: bytes) -> None:
         metadata = obj.metadata
@@ -26,9 +26,10 @@ class CacheMutatedError(AssertionError):
 
 
 class MutationDetector:
-    """Stores a digest of each object that enters a cache, and the object itself.
+    """Remembers each object that enters a cache, together with a digest of its content.
 
-    It holds at most ``capacity`` objects. The oldest one is verified and evicted when it is full.
+    The detector holds at most ``capacity`` objects. When it is full, the oldest object is verified and
+    evicted.
     """
 
     def __init__(self, capacity: int = DEFAULT_CAPACITY) -> None:
@@ -41,7 +42,9 @@ class MutationDetector:
         return len(self._seen)
 
     def observe(self, obj: Any) -> None:
-        """An object enters a cache; it can enter several. Raises CacheMutatedError."""
+        """Records an object that enters a cache, or verifies it if it is already known. Raises
+        CacheMutatedError.
+        """
         known = self._seen.get(id(obj))
         if known is not None:
             self._check(*known)

@@ -1,8 +1,8 @@
-"""Keeps a cache equal to the server's state: list, then watch from the list's version. A pure state machine.
+"""A pure state machine that keeps a cache in sync with the server by listing and then watching.
 
-Semantics: client-go's ``cache.Reflector``: list any state first, then at least the last version that was seen, or the
-latest state if that is refused; watch time-outs of 5 to 10 minutes; back-off from 0.8 to 30 s, which starts
-again after 2 minutes.
+Modelled on client-go's ``cache.Reflector``. The first list accepts any resource version. Later lists require
+at least the last version seen, or the latest state if the server rejects that version. Watches time out after
+5 to 10 minutes. The backoff grows from 0.8 to 30 s and resets after 2 minutes.
 
 Each method returns the next request. The caller sends it and reports the result with the next call:
 
@@ -29,12 +29,12 @@ MIN_WATCH_SECONDS: Final = 300
 BACKOFF: Final = Backoff(0.8, 30.0, factor=2.0, jitter=1.0)
 BACKOFF_FORGOTTEN_AFTER: Final = 120.0
 SHORT_WATCH_SECONDS: Final = 1.0
-"""A watch that closes sooner, without an event, counts as a fault and not as a time-out."""
+"""A watch that closes sooner than this without any event is treated as a failure instead of a timeout."""
 
 
 class ListObjects(Struct, frozen=True):
-    """Wait ``after`` seconds, then list a state that is at least as new as the version ("0": any state, "":
-    the latest).
+    """An instruction to wait ``after`` seconds and then list at ``resource_version`` or newer ("0" means any
+    version, "" the latest).
     """
 
     resource_version: str
@@ -42,7 +42,7 @@ class ListObjects(Struct, frozen=True):
 
 
 class WatchObjects(Struct, frozen=True):
-    """Wait ``after`` seconds, then watch from the version, with bookmarks."""
+    """An instruction to wait ``after`` seconds and then watch from ``resource_version``, with bookmarks."""
 
     resource_version: str
     timeout_seconds: int
@@ -53,20 +53,20 @@ Instruction = ListObjects | WatchObjects
 
 
 class Reflector(Generic[T]):
-    """The state of one cache. ``now`` is a monotonic reading in seconds. ``synced`` is True after the first
-    list.
+    """The list and watch state of one cache. ``now`` is monotonic time in seconds. ``synced`` is True after
+    the first list.
 
-    ``latest``: the first list must be the server's latest state, not any state from its cache.
+    If ``latest`` is True, the first list must return the server's latest state instead of a cached one.
     """
 
     def __init__(self, indexer: Indexer[T], chance: random.Random, *, latest: bool = False) -> None:
         self.indexer = indexer
         self.resource_version = ""
-        """The last version that was seen; a watch continues from here."""
+        """The last resource version seen, from which a watch resumes."""
         self.synced = False
         self._chance = chance
         self._latest = latest
-        """The next list must be the server's latest state."""
+        """Whether the next list must return the server's latest state."""
         self._attempts = 0
         self._backed_off = 0.0
         self._watching_since = 0.0
@@ -75,17 +75,19 @@ class Reflector(Generic[T]):
 
     @property
     def complete(self) -> bool:
-        """Whether the cache has exactly the state of ``resource_version``, so that a watch can continue from there."""
+        """Whether the cache exactly matches ``resource_version``, so that a watch can resume from that
+        version.
+        """
         return self._whole and self.resource_version != ""
 
     def start(self) -> ListObjects:
         return ListObjects(self._list_version())
 
     def listed(self, objects: Iterable[T], resource_version: str) -> Iterator[Change[T]]:
-        """A list has arrived: make it the cache's content, lazily (``Indexer.replace``). ``watch`` comes
+        """Lazily replaces the cache's content with a list result (see ``Indexer.replace``). Call ``watch``
         next.
 
-        If the caller stops before the end, ``start`` lists again, at least as new a state.
+        If the caller does not exhaust the iterator, ``start`` lists again at this resource version or newer.
         """
         self.resource_version = resource_version
         self._whole = False
@@ -96,11 +98,15 @@ class Reflector(Generic[T]):
         self.synced = True
 
     def watch(self, now: float) -> WatchObjects:
-        """Watch from the last version: after a list, and after the receiver has closed the stream."""
+        """Returns a watch from the last resource version. Call this after a list, or after the receiver has
+        closed the stream.
+        """
         return self._watch(now)
 
     def list_refused(self, error: errors.ApiError) -> Iterator[Change[T]]:
-        """The changes after a failed list: if the resource is not served, the cache counts as complete and empty."""
+        """Yields the changes after a failed list. If the resource is not served, the cache becomes empty and
+        counts as synced.
+        """
         if errors.is_not_found(error):
             yield from self.listed((), "")
 
@@ -122,13 +128,13 @@ class Reflector(Generic[T]):
         return changes
 
     def watch_failed(self, error: errors.ApiError, now: float) -> Instruction:
-        """The server did not accept the watch."""
+        """Returns the next request after the server has rejected a watch."""
         if errors.is_too_many_requests(error) or (isinstance(error, ConnectionFailedError) and error.refused):
             return self._watch(now, self._delay(error, now))
         return self._relist(error, now)
 
     def watch_closed(self, error: errors.ApiError | None, now: float) -> Instruction:
-        """The stream ended, by time-out (``None``) or by an error."""
+        """Returns the next request after a watch has ended. ``error`` is None if it timed out."""
         if error is None:
             if self._seen or now - self._watching_since >= SHORT_WATCH_SECONDS:
                 return self._watch(now)
@@ -140,7 +146,9 @@ class Reflector(Generic[T]):
         return self._relist(error, now)
 
     def _relist(self, error: errors.ApiError, now: float) -> ListObjects:
-        """The first new list after a compaction needs no delay, because the server is healthy."""
+        """Returns a new list request. The first relist after a compaction is not delayed, because the server
+        is healthy.
+        """
         delay = self._delay(error, now)
         first = errors.is_resource_version_too_old(error) and self._attempts == 1
         return ListObjects(self._list_version(), 0.0 if first else delay)
@@ -164,7 +172,7 @@ class Reflector(Generic[T]):
 
 
 def _version_unavailable(error: errors.ApiError) -> bool:
-    """The requested version is compacted, or the server has not reached it yet."""
+    """Returns whether the requested version has been compacted or is newer than the server's."""
     return errors.is_resource_version_too_old(error) or error.has_cause(
         errors.CAUSE_RESOURCE_VERSION_TOO_LARGE
     )

@@ -1,8 +1,8 @@
-"""The cache of an informer: objects by namespace and name, and by any number of indexes.
+"""An informer's cache, which stores objects by namespace and name and in any number of indexes.
 
-Semantics: client-go's ``cache.Indexer``, with one difference: a change is a pair of the old and the new
-object, and an object that was deleted and created again under the same name is a deletion and an addition,
-never an update.
+Modelled on client-go's ``cache.Indexer``, except that a change is a pair of the old and the new object. An
+object that was deleted and recreated under the same name is reported as a deletion and an addition, never as
+an update.
 """
 
 import heapq
@@ -20,16 +20,20 @@ from kube.client.keys import HasMetadata, Key, key_of, meta_namespace_key
 T = TypeVar("T", bound=HasMetadata)
 
 IndexFunction = Callable[[T], Iterable[str]]
-"""The values under which the index has an object; without a value, the object is not in the index."""
+"""Returns the values under which an object is indexed. An object without values is left out of the index."""
 
 Change = tuple[T | None, T | None]
-"""Old and new: ``(None, new)`` is an addition, ``(old, new)`` an update of the same uid, ``(old, None)`` a deletion."""
+"""A pair of the old and the new object: ``(None, new)`` is an addition, ``(old, new)`` an update with the
+same UID, and ``(old, None)`` a deletion.
+"""
 
 
 _LOG: Final = get_logger(__name__)
 _LARGE: Final = 500
 _MOST_INDEXES: Final = 12
-"""With so many, no further label gets one, because each slows down every change."""
+"""No more label indexes are added beyond this number of indexes, because every index slows down each
+change.
+"""
 
 
 def _label_of(key: str, obj: HasMetadata) -> tuple[str, ...]:
@@ -38,9 +42,9 @@ def _label_of(key: str, obj: HasMetadata) -> tuple[str, ...]:
 
 
 class Indexer(Lister[T]):
-    """The cache's interface for its only writer. Objects are not copied.
+    """The writable side of a cache, which has a single writer. Objects are not copied.
 
-    If an index function raises for an object, the cache has the object but that index does not.
+    If an index function raises for an object, the object is cached but left out of that index.
     """
 
     __slots__ = ("_failing", "_functions")
@@ -49,14 +53,14 @@ class Indexer(Lister[T]):
         super().__init__()
         self._functions: Mapping[str, IndexFunction[T]] = NO_ENTRIES
         self._failing: frozenset[str] = frozenset()
-        """The indexes whose function has raised. Only the first exception of each is logged."""
+        """The indexes whose function has raised. Only the first exception per index is logged."""
         for name, function in (index_functions or {}).items():
             self.add_index(name, function)
 
     def add_index(self, name: str, function: IndexFunction[T]) -> None:
-        """Add an index of all present and future objects. Adding the same function again changes nothing.
+        """Adds an index over all current and future objects. Adding the same function again has no effect.
 
-        Raises ValueError if another function has this name.
+        Raises ValueError if the name is already used by a different function.
         """
         require_sync("an index function", function)
         known = self._functions.get(name)
@@ -73,9 +77,11 @@ class Indexer(Lister[T]):
         self._indexes = {**self._indexes, name: buckets}
 
     def list(self, selector: LabelMatcher | None = None, *, namespace: str | None = None) -> tuple[T, ...]:
-        """A large namespace is searched by an index of a label, which is added when a selector first needs it.
+        """Lists the matching objects. Large namespaces are searched with a label index, which is created on
+        first use.
 
-        A PodDisruptionBudget lists its pods whenever one of them changes, and must not pay for its neighbours.
+        The disruption controller lists a PodDisruptionBudget's pods whenever one changes, so the cost must
+        not grow with unrelated pods.
         """
         if (
             not isinstance(selector, Selector)
@@ -96,7 +102,9 @@ class Indexer(Lister[T]):
         return tuple(obj for obj in min(buckets, key=len).values() if selector.matches(obj.metadata.labels))
 
     def put(self, obj: T) -> Sequence[Change[T]]:
-        """Add or update an object. Returns the changes: none if the cache already has this version."""
+        """Adds or updates an object. Returns the resulting changes, which are empty if this version is
+        already cached.
+        """
         metadata = obj.metadata
         objects = self._namespaces.get(metadata.namespace)
         if objects is None:
@@ -115,8 +123,8 @@ class Indexer(Lister[T]):
         return ((old, obj),)
 
     def remove(self, obj: T) -> Sequence[Change[T]]:
-        """Delete the object with this namespace and name; ``obj`` is its last state. Returns no change if it
-        is unknown.
+        """Removes an object, given its last state. Returns the resulting changes, which are empty if it was
+        not cached.
         """
         metadata = obj.metadata
         known = self._drop(metadata.namespace, metadata.name)
@@ -125,10 +133,10 @@ class Indexer(Lister[T]):
         return ((obj if known.metadata.uid == metadata.uid else known, None),)
 
     def replace(self, objects: Iterable[T]) -> Iterator[Change[T]]:
-        """Replace the whole content, deletions first.
+        """Replaces the cache's whole content, applying deletions first.
 
-        Lazy: each change is made when the caller asks for it. If the caller stops early, the next ``replace``
-        yields the rest.
+        Each change is applied lazily, as the caller iterates. If the caller stops early, the next ``replace``
+        yields the remaining changes.
         """
         incoming = {(obj.metadata.namespace, obj.metadata.name): obj for obj in objects}
         for obj in tuple(self):
@@ -143,7 +151,9 @@ class Indexer(Lister[T]):
             yield from self.put(obj)
 
     def advance(self, resource_version: str) -> None:
-        """The cache now has all changes up to this version."""
+        """Records that the cache is current up to this resource version, and runs the callbacks that wait for
+        it.
+        """
         before, self.resource_version = self.resource_version, resource_version
         if self._waiting:
             began_anew = not self.reached(before or "0")
@@ -151,7 +161,7 @@ class Indexer(Lister[T]):
             due = []
             while self._waiting and self._waiting[0][0] <= limit:
                 due.append(heapq.heappop(self._waiting)[2])
-            for call in due:  # these can add others
+            for call in due:  # a callback may register further callbacks
                 call()
 
     def _drop(self, namespace: str, name: str) -> T | None:
@@ -168,7 +178,7 @@ class Indexer(Lister[T]):
             for index, function in self._functions.items():
                 try:
                     self._leave(self._indexes[index], function(old), key)
-                except Exception:  # noqa: BLE001  # its old values are unknown
+                except Exception:  # noqa: BLE001  # the object's old index values are unknown
                     self._leave(self._indexes[index], tuple(self._indexes[index]), key)
         return old
 
@@ -180,7 +190,7 @@ class Indexer(Lister[T]):
                 values = tuple(function(new))
                 if old is not None and (before := tuple(function(old))) != values:
                     self._leave(buckets, (value for value in before if value not in values), key)
-            except Exception:  # noqa: BLE001  # the exception is logged if the new object causes it
+            except Exception:  # noqa: BLE001  # logged below if the new object caused it
                 self._leave(buckets, tuple(buckets), key)
                 values = self._values(index, function, new, key)
             for value in values:
@@ -193,7 +203,7 @@ class Indexer(Lister[T]):
     def _values(self, index: str, function: IndexFunction[T], obj: T, key: Key) -> tuple[str, ...]:
         try:
             return tuple(function(obj))
-        except Exception:  # noqa: BLE001  # the cache serves the object anyway
+        except Exception:  # noqa: BLE001  # the object is still cached
             if index not in self._failing:
                 self._failing |= {index}
                 _LOG.exception("index function failed", index=index, key=key)

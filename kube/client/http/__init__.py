@@ -1,1 +1,1 @@
-"""The transport over HTTPS."""
+"""The HTTPS transport."""

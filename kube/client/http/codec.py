@@ -1,6 +1,6 @@
-"""Encodes requests as HTTP, and decodes answers and watch streams. Pure.
+"""Encodes requests as HTTP, and decodes responses and watch streams, without any I/O.
 
-Source: the API concepts page, and the query parameters of ``meta/v1``'s options.
+Based on the Kubernetes API concepts page and the query parameters of the ``meta/v1`` option types.
 """
 
 from collections.abc import Iterator
@@ -32,9 +32,9 @@ METHODS: Final = {
 }
 
 TRACED_EVENTS: Final = "Kube-Actors-Traced-Events"
-"""A header with which a component asks for the traces of watch events. Kubernetes has no such thing."""
+"""A request header that asks for trace context on watch events. It is an extension to Kubernetes."""
 MAX_EVENT_BYTES: Final = 64 * 1024 * 1024
-"""The largest possible event: a stream that sends more without a line break is not a watch."""
+"""The maximum size of a watch event. A longer line means that the stream is not a valid watch."""
 
 _LIST: Final = ("list", "watch", "deletecollection")
 _WRITE: Final = ("create", "update", "patch")
@@ -53,7 +53,7 @@ _PARAMETERS: Final = {
     "fieldValidation": ("field_validation", _WRITE),
     "force": ("force", _WRITE),
 }
-"""The query parameters, with the field of ``Options`` that each comes from, and the verbs that have it."""
+"""Maps each query parameter to its ``Options`` field and the verbs that accept it."""
 
 
 class _ListBody(msgspec.Struct, frozen=True):
@@ -86,7 +86,7 @@ def encode_request(request: Request) -> HTTPRequest:
         complaints = path_segment_name(segment)
         if complaints:
             raise ValueError(f'invalid {what} "{segment}": {list(complaints)}')
-    # A new object's name is in its body; only a subresource is posted to a name.
+    # A new object's name is sent in the body. Only a subresource is posted to a path with a name.
     name = "" if request.verb == "create" and not request.subresource else request.name
     body, content_type = _body(request)
     return HTTPRequest(
@@ -105,7 +105,7 @@ def _body(request: Request) -> tuple[bytes, str]:
     if body is None and request.verb in ("delete", "deletecollection"):
         body = request.options.delete
         if body is not None:
-            # A server ignores the query's options when a DELETE has a body.
+            # The server ignores query options if a DELETE has a body.
             dry_run = ("All",) if request.options.dry_run else body.dry_run
             body = msgspec.structs.replace(body, kind="DeleteOptions", api_version="v1", dry_run=dry_run)
     return (b"", "") if body is None else (serializer.encode(body), JSON)
@@ -123,7 +123,7 @@ def query_of(request: Request) -> Iterator[tuple[str, str]]:
 
 
 def decode_answer(request: Request, data: bytes) -> Any:
-    """The object, list or Status of a successful answer. Raises ApiError if the answer cannot be decoded."""
+    """Decodes a successful response to an object, list or Status. Raises ApiError if it cannot be decoded."""
     resource = request.resource
     try:
         if request.verb == "list":
@@ -150,13 +150,15 @@ def _list(objects: Objects, data: bytes) -> ObjectList[Any]:
 
 
 def decode_error(request: Request, code: int, data: bytes, *, is_json: bool, retry_after: int) -> ApiError:
-    """The error of a failed answer: its Status, or if it has none, an error made from the code."""
+    """Returns the error for a failed response, built from its Status body or else from its HTTP status
+    code.
+    """
     if is_json:
         try:
             if serializer.peek(data).kind == "Status":
                 return errors.from_status(serializer.decode(Status, data))
         except serializer.DecodeError:
-            pass  # a body that is not valid JSON is reported as text below
+            pass  # an invalid JSON body is reported verbatim below
     text = data[:2048].decode("utf-8", "replace").strip()
     return errors.generic(
         code,
@@ -183,7 +185,7 @@ class EventReader:
         """The server's ERROR event, or the reason why the stream is unreadable. No event follows."""
 
     def feed(self, chunk: bytes) -> list[AnyWatchEvent]:
-        """The events before ``error`` or the end of the stream, in order."""
+        """Returns the events that this chunk completes, in order, up to the first error."""
         buffer = self._buffer
         buffer += chunk
         end = buffer.rfind(b"\n", self._scanned)

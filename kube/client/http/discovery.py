@@ -1,4 +1,6 @@
-"""Finds the kinds that a server has besides the built-in ones. Every user may read discovery, unlike definitions."""
+"""Uses API discovery to find the kinds that a server offers. Unlike CRDs, discovery is readable by every
+user.
+"""
 
 import asyncio
 
@@ -13,7 +15,8 @@ from kube.client.http.transport import HTTPTransport
 
 
 async def discover(transport: HTTPTransport, table: ResourceTable, *, built_in: bool = False) -> list[str]:
-    """Add the missing resources of either the built-in group versions or the others to the table.
+    """Adds missing resources to the table. ``built_in`` selects between the built-in group versions and all
+    others.
 
     Returns the errors of group versions that could not be read. Raises ApiError.
     """
@@ -23,12 +26,12 @@ async def discover(transport: HTTPTransport, table: ResourceTable, *, built_in: 
         path = f"/apis/{group}/{version}" if group else f"/api/{version}"
         try:
             found = serializer.decode(APIResourceList, await transport.get_raw(path))
-        except ApiError as error:  # one extension server that is down must not hide the other groups
+        except ApiError as error:  # an unavailable extension server must not hide other groups
             failures.append(f"{group}/{version} could not be read: {error}")
             return
         for row in remote_rows(group, version, found):
             if row.gvr not in table:
-                # The answers of all other subresources are read as objects of the row.
+                # Only Scale needs its own type. Other subresources are decoded as the parent resource.
                 scales = (each for each in row.subresources if each.kind == "Scale")
                 typed = tuple(replace(each, module="kube.api.types.autoscaling_v1") for each in scales)
                 table.add(replace(row, subresources=typed))

@@ -1,4 +1,4 @@
-"""Request headers with a client's credentials. A token file is read again from time to time."""
+"""Builds the request headers for a client's credentials. A token file is reloaded periodically."""
 
 import base64
 from pathlib import Path
@@ -12,7 +12,7 @@ from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig.connection import Connection
 
 TOKEN_FILE_SECONDS: Final = 60.0
-"""client-go's interval for reading the file again."""
+"""The interval for reloading the token file, as in client-go."""
 
 Headers = list[tuple[str, str]]
 
@@ -28,7 +28,9 @@ class Identity:
         self._impersonation = _impersonation(connection)
 
     def headers(self, plugins_token: str = "") -> Headers:
-        """``plugins_token`` is the token of an exec plugin. Raises KubeconfigError for a file without a token."""
+        """Returns the authentication headers. ``plugins_token`` comes from an exec plugin. Raises
+        KubeconfigError if the token file has no token.
+        """
         token = plugins_token or self._current_token()
         authorization = f"Bearer {token}" if token else self._login
         if not authorization:
@@ -43,7 +45,9 @@ class Identity:
         return self._token or self._given
 
     def _read(self, path: Path) -> str:
-        """The file's token; empty if the file has none and another token is known."""
+        """Returns the token in the file, or an empty string if the file is unusable but another token is
+        available.
+        """
         try:
             found = text.decode(path.read_bytes()).strip()
             why = _fault(found)
@@ -65,7 +69,7 @@ def _fault(token: str) -> str:
 
 
 def basic(user: str, password: str) -> str:
-    """The value of the header Authorization for a user name and password."""
+    """Returns the Authorization header value for HTTP basic authentication."""
     return f"Basic {base64.b64encode(f'{user}:{password}'.encode()).decode()}"
 
 

@@ -1,4 +1,4 @@
-"""client-go's metrics of the requests to other servers."""
+"""The ``rest_client_*`` metrics of client-go for outgoing requests."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -11,7 +11,7 @@ _SECONDS: Final = (0.005, 0.025, 0.1, 0.25, 0.5, 1.0, 2.0, 4.0, 8.0, 15.0, 30.0,
 
 
 class Attempt:
-    """A request to a server. ``code`` is the HTTP status of the answer, or ``<error>`` if no answer came."""
+    """An outgoing request. ``code`` is the HTTP status, or ``<error>`` if there was no response."""
 
     __slots__ = ("code",)
 
@@ -33,7 +33,7 @@ class RestMetrics:
 
     @contextmanager
     def measured(self, method: str, host: str) -> Iterator[Attempt]:
-        """Count a request, and the time until its answer begins."""
+        """Counts a request and measures the time until its response begins."""
         attempt, began = Attempt(), perf_counter()
         try:
             yield attempt

@@ -1,6 +1,8 @@
-"""Logs over HTTP, and commands and ports over WebSockets, whose messages begin with the number of a channel.
+"""Streams pod logs over HTTP, and exec and port-forward over WebSockets. Each WebSocket message starts with a
+channel number.
 
-Source of the semantics: k8s.io/cri-streaming/pkg/streaming, and k8s.io/client-go/tools/remotecommand for version 5.
+Modelled on k8s.io/cri-streaming/pkg/streaming, and on k8s.io/client-go/tools/remotecommand for protocol
+version 5.
 """
 
 import asyncio
@@ -22,14 +24,14 @@ if TYPE_CHECKING:
 
 _V4: Final = "v4.channel.k8s.io"
 _V5: Final = "v5.channel.k8s.io"
-"""Since Kubernetes 1.30. It adds a message that ends the input."""
+"""Available since Kubernetes 1.30. This version adds a message that closes stdin."""
 _END_OF_INPUT: Final = b"\xff\x00"
 _STDOUT, _STDERR, _STATUS = 1, 2, 3
 _DATA, _ERROR = 0, 1
 _PIECE: Final = 32 * 1024
 _LINGER_SECONDS: Final = 5.0
-"""The protocol can't tell a pod that its peer has ended the connection, or only stopped sending. So after that, the
-connection ends when the pod has been silent for this long.
+"""The protocol cannot signal a close or half-close to the pod. After the local peer stops sending, the
+connection is therefore closed once the pod has been silent for this long.
 """
 
 
@@ -57,7 +59,7 @@ class HTTPPodStreams:
         self, request: Request, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         socket = await self._transport.websocket(_encode(request), request, (_V4,))
-        skipped = {_DATA: 2, _ERROR: 2}  # each channel begins with the number of the port
+        skipped = {_DATA: 2, _ERROR: 2}  # each channel starts with the two-byte port number
         refusal, count = b"", 0
 
         async def send() -> None:
@@ -106,14 +108,16 @@ def _query(options: Any) -> Iterator[tuple[str, str]]:
 
 
 async def _send_input(socket: "ClientWebSocketResponse", data: bytes) -> None:
-    with suppress(OSError):  # the command need not read all of it
+    with suppress(OSError):  # the command may exit without reading all input
         for start in range(0, len(data), _PIECE):
             await socket.send_bytes(b"\x00" + data[start : start + _PIECE])
         await socket.send_bytes(_END_OF_INPUT)
 
 
 def _exit_code(data: bytes) -> int:
-    """The exit code in the Status at the end of a command. Raises ApiError if the command did not run to its end."""
+    """Returns the exit code from a command's final Status. Raises ApiError if the command did not
+    complete.
+    """
     try:
         status = serializer.decode(Status, data)
     except serializer.DecodeError:

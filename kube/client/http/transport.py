@@ -1,6 +1,4 @@
-"""The HTTP transport: TLS, credentials, retries and watch streams, over aiohttp, which is imported on first
-use.
-"""
+"""The HTTP transport, with TLS, credentials, retries and watch streams. It imports aiohttp on first use."""
 
 import asyncio
 import errno
@@ -49,12 +47,12 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 MAX_RETRIES: Final = 10
-"""As client-go."""
+"""The same limit as in client-go."""
 REQUEST_TIMEOUT: Final = 60.0
 CONNECT_TIMEOUT: Final = 30.0
 WATCH_TIMEOUT: Final = 1800
-"""The timeout of a watch that has none: the shortest that a server would choose. Without a known end, a dead
-connection could not be told from a quiet one.
+"""The default watch timeout, which is the shortest that a server would choose. Without a timeout, a dead
+connection would be indistinguishable from an idle one.
 """
 WATCH_GRACE: Final = 30.0
 """A watch is considered dead if it stays silent for this many seconds beyond its timeout."""
@@ -62,30 +60,30 @@ SOCKS_REFUSED: Final = 5
 """The error code of SOCKS5 proxies for a refused connection (RFC 1928, section 6)."""
 MAX_INFLATED: Final = 32 << 20
 MAX_RATIO: Final = 100
-"""A compressed response may grow to MAX_INFLATED bytes plus this multiple of its size. Beyond that, a read is sent again
-without compression, so that memory is only spent on bytes that the server has really sent.
+"""A compressed response may expand to MAX_INFLATED bytes plus this multiple of its compressed size. Beyond
+that, the read is retried without compression, so memory use is bounded by what the server actually sends.
 """
 USER_AGENT: Final = f"kube-actors/{VERSION}"
 _ENDLESS: Final = Request(verb="watch", resource=BUILTIN[0])
-"""Requests that are sent as this watch have no time limit."""
+"""A placeholder watch request, passed as ``watch_of`` to disable the timeout."""
 
 
 class Credentials(Protocol):
-    """Credentials that change while the transport is used."""
+    """A source of credentials that can change during the transport's lifetime."""
 
     async def credential(self) -> Credential:
-        """The same object until the credential changes. Raises KubeconfigError."""
+        """Returns the current credential, as the same object until it changes. Raises KubeconfigError."""
 
     def forget(self, refused: Credential) -> None:
-        """The server has answered 401 to this credential."""
+        """Invalidates a credential that the server has rejected with 401."""
 
 
 class HTTPTransport:
-    """Carries requests to a server under the identity of a kubeconfig's user.
+    """Sends requests to an API server as the user from a kubeconfig.
 
-    As by client-go, a request or watch that gets 429 with Retry-After is sent again after that time, up to 10 times. So is
-    a read that gets 5xx with Retry-After, or whose connection breaks. A write is not retried in those cases, because it may
-    have taken effect.
+    As in client-go, any request that gets a 429 with Retry-After is retried after that delay, up to 10 times.
+    Reads are also retried after a 5xx with Retry-After or a broken connection. Writes are not retried in
+    those two cases, because they may have taken effect.
     """
 
     def __init__(
@@ -97,9 +95,9 @@ class HTTPTransport:
         tracer: Tracer | None = None,
         metrics: Metrics | None = None,
     ) -> None:
-        """The first request opens the connection. ``credentials`` replace those of the connection. With
-        ``tracer``, requests name their traces, and the server names the trace of each watch event. Raises
-        KubeconfigError for an unusable server URL or exec plugin.
+        """Creates a transport that connects on its first request. ``credentials`` override the connection's
+        credentials. With ``tracer``, requests and watch events carry trace context. Raises KubeconfigError
+        for an unusable server URL or exec plugin.
         """
         self.tracer = tracer
         self._metrics = RestMetrics(metrics or Metrics())
@@ -120,7 +118,7 @@ class HTTPTransport:
         self._takes_gzip = not connection.disable_compression
         self._proxy = ""
         self._failures: tuple[type[Exception], ...] = (OSError, TimeoutError)
-        """The exceptions of the HTTP libraries if a server cannot be reached."""
+        """The exceptions that the HTTP libraries raise if a server is unreachable."""
         self._watches = TaskOwner("watches")
         self._is_closed = False
         self._streams: dict[_Stream, None] = {}
@@ -131,7 +129,9 @@ class HTTPTransport:
         return decode_answer(request, await self._retrying(self._fetch, request))
 
     async def get_raw(self, path: str, query: tuple[tuple[str, str], ...] = ()) -> bytes:
-        """The answer to a GET of any path: ``/version``, ``/readyz``, ``/metrics``. Raises ApiError."""
+        """Returns the response body for a GET of any path, such as ``/version``, ``/readyz`` or ``/metrics``.
+        Raises ApiError.
+        """
         response = await self._send(HTTPRequest("GET", path, query, b"", ""))
         async with response:
             data = await self._read(response)
@@ -141,14 +141,16 @@ class HTTPTransport:
             return data
 
     async def send_raw(self, outgoing: HTTPRequest) -> tuple[int, bytes]:
-        """The status and the body of an answer that may take any time. Raises ConnectionFailedError."""
+        """Sends a request without a timeout, and returns the status and body. Raises
+        ConnectionFailedError.
+        """
         async with await self._send(outgoing, watch_of=_ENDLESS) as response:
             return response.status, await self._read(response)
 
     async def watch(self, request: Request, sink: WatchSink) -> "_Stream":
         """See ``Transport.watch``. Raises ApiError."""
         if self._is_closed:
-            await asyncio.sleep(0)  # a loop that retries at once must not block other tasks
+            await asyncio.sleep(0)  # a tight retry loop must not starve other tasks
             raise ClientClosedError
         if not request.options.timeout_seconds:
             request = replace(request, options=replace(request.options, timeout_seconds=WATCH_TIMEOUT))
@@ -159,7 +161,7 @@ class HTTPTransport:
         return stream
 
     async def stream(self, outgoing: HTTPRequest, request: Request) -> AsyncGenerator[bytes, None]:
-        """The body of an answer in pieces, which may take any time. Raises ApiError."""
+        """Yields the response body in chunks, without an overall timeout. Raises ApiError."""
         async with await self._send(outgoing, watch_of=request) as response:
             if not 200 <= response.status < 300:
                 raise await self._error(request, response)
@@ -169,7 +171,7 @@ class HTTPTransport:
     async def websocket(
         self, outgoing: HTTPRequest, request: Request, protocols: Sequence[str]
     ) -> "aiohttp.ClientWebSocketResponse":
-        """Raises ApiError."""
+        """Opens a WebSocket. Raises ApiError."""
         credential = await self._credential()
         connections, url, route = self._route(credential, outgoing)
         headers = self._headers(credential, "", request)
@@ -183,7 +185,9 @@ class HTTPTransport:
             raise self._unreachable(error) from error
 
     async def aclose(self) -> None:
-        """End every watch, call ``closed`` of their sinks, and close the connections. No watch can follow."""
+        """Stops every watch, calls ``closed`` on each sink, and closes the connections. No watch can be
+        started afterwards.
+        """
         self._is_closed = True
         for stream in tuple(self._streams):
             stream.cancel()
@@ -237,8 +241,8 @@ class HTTPTransport:
         raise error
 
     async def _send(self, outgoing: HTTPRequest, watch_of: Request | None = None) -> "aiohttp.ClientResponse":
-        """The response, whose body is not read yet. After a 401, the exec plugin is asked once for a new
-        credential.
+        """Returns the response with its body unread. After a 401, retries once with a new credential from the
+        exec plugin.
         """
         credential = await self._credential()
         response = await self._send_as(credential, outgoing, watch_of)
@@ -270,8 +274,8 @@ class HTTPTransport:
     def _route(
         self, credential: Credential | None, outgoing: HTTPRequest
     ) -> "tuple[Connections, yarl.URL, dict[str, Any]]":
-        """The connections, the URL, and the arguments for the proxy and TLS."""
-        import yarl  # noqa: PLC0415  # with aiohttp, the import takes 0.2 s
+        """Returns the connection pool, the URL, and the proxy and TLS arguments for a request."""
+        import yarl  # noqa: PLC0415  # importing yarl and aiohttp takes 0.2 s
 
         if self._connections is None:
             self._connections = self._open()
@@ -287,7 +291,9 @@ class HTTPTransport:
         return self._connections, yarl.URL(url, encoded=True), route
 
     def _open(self) -> "Connections":
-        """Choose the proxy that the kubeconfig or the environment names. Raises KubeconfigError."""
+        """Creates the connection pool, and selects the proxy from the kubeconfig or environment. Raises
+        KubeconfigError.
+        """
         from kube.base.outgoing.connections import FAILURES, Connections  # noqa: PLC0415  # imports aiohttp
 
         self._failures = FAILURES
@@ -313,7 +319,9 @@ class HTTPTransport:
             raise self._unreachable(error) from error
 
     async def _check_upgrade(self, response: "aiohttp.ClientResponse") -> None:
-        """Keeps the server's reason for refusing a WebSocket, which aiohttp's own error lacks."""
+        """Raises an error with the server's reason for rejecting a WebSocket upgrade, which aiohttp's own
+        error omits.
+        """
         if response.status >= 400 and "Upgrade" in response.request_info.headers:
             async with response:
                 raise _UpgradeRefusedError(response.status, await self._read(response))
@@ -344,7 +352,7 @@ class HTTPTransport:
         )
 
     def _timeout(self, watch_of: Request | None) -> "aiohttp.ClientTimeout":
-        import aiohttp  # noqa: PLC0415  # loaded by now
+        import aiohttp  # noqa: PLC0415  # already imported at this point
 
         if watch_of is None:
             return aiohttp.ClientTimeout(total=REQUEST_TIMEOUT, sock_connect=CONNECT_TIMEOUT)
@@ -359,7 +367,7 @@ class HTTPTransport:
 
     def _headers(self, credential: Credential | None, content_type: str, watch_of: Request | None) -> Headers:
         headers = [*self._headers_of_all]
-        # A gzipped watch has many members, and older versions of aiohttp decode only the first.
+        # A gzipped watch consists of many gzip members, and older aiohttp versions decode only the first.
         if watch_of is not None or not self._takes_gzip:
             headers.append(("Accept-Encoding", "identity"))
         if self.tracer is not None:
@@ -369,7 +377,7 @@ class HTTPTransport:
         return headers + self._identity.headers(credential.token if credential is not None else "")
 
     def _tls_context(self, credential: Credential | None) -> ssl.SSLContext:
-        """All connections share one context until the plugin returns another certificate."""
+        """Returns the TLS context, which all connections share until the plugin returns a new certificate."""
         if self._tls is None or self._tls_of is not credential:
             pair = (
                 (credential.client_certificate_data, credential.client_key_data) if credential else ("", "")
@@ -414,8 +422,10 @@ class _Stream:
             self.sink.closed(error)
 
     async def _pump(self) -> tuple[bool, ApiError | None]:
-        """Whether the stream ended on the server's side, and its error. False if the receiver closed it."""
-        import aiohttp  # noqa: PLC0415  # loaded by now
+        """Delivers events until the stream ends. Returns whether the server, rather than the sink, ended it,
+        and any error.
+        """
+        import aiohttp  # noqa: PLC0415  # already imported at this point
 
         reader = EventReader(self._objects, self._transport.tracer)
         try:
@@ -437,8 +447,8 @@ class _RetryAfterError(Exception):
 
 
 def _is_broken(error: BaseException) -> bool:
-    """Whether an established connection was closed or reset before the response was complete."""
-    import aiohttp  # noqa: PLC0415  # loaded by now
+    """Returns whether an established connection was closed or reset before the response was complete."""
+    import aiohttp  # noqa: PLC0415  # already imported at this point
 
     if isinstance(error, aiohttp.ClientOSError) and not isinstance(error, aiohttp.ClientConnectorError):
         return error.errno in (errno.ECONNRESET, errno.EPIPE)
@@ -454,12 +464,14 @@ class _UpgradeRefusedError(Exception):
 
 
 def _warnings(headers: Iterable[str]) -> list[str]:
-    """The texts in header fields of the form ``299 - "text"``. A proxy may have joined several with commas."""
+    """Returns the messages from Warning headers of the form ``299 - "text"``. A proxy may have joined several
+    with commas.
+    """
     texts = re.findall(r'299 \S+ "((?:[^"\\]|\\.)*)"', ",".join(headers))
     return [re.sub(r"\\(.)", r"\1", text) for text in texts]
 
 
 def _retry_after(headers: Mapping[str, str]) -> int | None:
-    """The header's value in seconds, unless it is missing or a date."""
+    """Returns the Retry-After header in seconds, or None if it is missing or a date."""
     text = headers.get("Retry-After", "").strip()
     return int(text) if text.isascii() and text.isdecimal() else None

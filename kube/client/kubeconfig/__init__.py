@@ -1,4 +1,4 @@
-"""Kubeconfig files: reading, writing, and the connection that their entries describe."""
+"""Reads and writes kubeconfig files, and builds connections from their entries."""
 
 from typing import TYPE_CHECKING
 

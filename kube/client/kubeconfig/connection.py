@@ -1,4 +1,4 @@
-"""The entries of a kubeconfig, and the connection that a transport makes of them."""
+"""Kubeconfig entries, and the connection settings that are built from them."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -15,7 +15,7 @@ from kube.client.errors import EntryError, KubeconfigError
 S = TypeVar("S", bound=Struct)
 
 EXEC_EXTENSION: Final = "client.authentication.k8s.io/exec"
-"""The cluster's extension that exec plugins are given."""
+"""The name of the cluster extension that is passed to exec plugins."""
 
 
 class ExecEnv(Struct, frozen=True):
@@ -75,21 +75,25 @@ class Context(Struct, frozen=True):
 
 
 class Connection(Struct, frozen=True):
-    """How to reach one API server as one user. Certificates and keys are PEM; ``repr`` shows no secrets."""
+    """The settings for connecting to one API server as one user. Certificates and keys are PEM. ``repr``
+    shows no secrets.
+    """
 
     server: str
     namespace: str = "default"
     ca: bytes = b""
-    """PEM. Empty: the certificates that the system trusts."""
+    """The CA bundle as PEM. If it is empty, the system's trust store is used."""
     insecure: bool = False
     tls_server_name: str = ""
     proxy_url: str = ""
-    """Empty: the environment (``HTTPS_PROXY``, ``HTTP_PROXY``, ``NO_PROXY``) decides."""
+    """If this is empty, the proxy comes from ``HTTPS_PROXY``, ``HTTP_PROXY`` and ``NO_PROXY``."""
     client_certificate: bytes = b""
     client_key: bytes = b""
     token: str = ""
     token_file: str = ""
-    """Read again every minute. It takes precedence over ``token``, which is used while the file cannot be read."""
+    """This file is reloaded every minute. It takes precedence over ``token``, which is used while the file is
+    unreadable.
+    """
     username: str = ""
     password: str = ""
     impersonate_user: str = ""
@@ -103,7 +107,7 @@ class Connection(Struct, frozen=True):
 
     @property
     def has_credentials(self) -> bool:
-        """Whether there are credentials, so that the ``exec`` plugin is not needed."""
+        """Whether static credentials are set, in which case the ``exec`` plugin is not needed."""
         return bool(self.token or self.token_file or self.username or self.client_certificate)
 
     def __repr__(self) -> str:
@@ -111,7 +115,7 @@ class Connection(Struct, frozen=True):
 
 
 def typed(kind: type[S], entry: Mapping[str, Any], what: str) -> S:
-    """One entry of a kubeconfig. Raises KubeconfigError."""
+    """Converts a kubeconfig entry to the given type. Raises KubeconfigError."""
     present = {
         name: "".join(value.split()) if name.endswith("-data") and isinstance(value, str) else value
         for name, value in entry.items()
@@ -132,8 +136,8 @@ def _remedy(problem: str, entry: Mapping[str, Any]) -> str:
 
 
 def connect(context: Context, cluster: Cluster, user: User) -> Connection:
-    """The connection, with the content of the files that the entries name. Raises one EntryError for all
-    problems, with the place of the first.
+    """Builds the connection, reading the files that the entries refer to. Raises a single EntryError that
+    lists all problems and is located at the first.
     """
     in_cluster, in_user = ("clusters", context.cluster), ("users", context.user)
     problems = {
@@ -191,8 +195,8 @@ def _at(*place: str) -> Iterator[None]:
 
 
 def server_url(server: str) -> str:
-    """The server's URL as client-go understands it: without a scheme it is HTTP; query, fragment and final
-    slashes are removed.
+    """Normalizes a server URL as client-go does. The scheme defaults to HTTP, and the query, fragment and
+    trailing slashes are removed.
 
     Raises KubeconfigError.
     """
@@ -208,7 +212,7 @@ def server_url(server: str) -> str:
 
 
 def _cluster_problems(name: str, cluster: Cluster) -> Iterator[tuple[str, str]]:
-    """Yield each field with a problem, and the problem."""
+    """Yields a (field name, error message) pair for each invalid field of the cluster entry."""
     if not cluster.server:
         yield "server", f'no server found for cluster "{name}"'
     if cluster.insecure_skip_tls_verify and (

@@ -1,6 +1,6 @@
-"""Credentials that a program prints: the exec plugins of kubeconfig files.
+"""Kubeconfig exec plugins, which are external programs that print credentials.
 
-Source: the client.authentication.k8s.io/v1 API. The messages are those of client-go's
+Implements the client.authentication.k8s.io/v1 API. The error messages match client-go's
 ``plugin/pkg/client/auth/exec``.
 """
 
@@ -43,7 +43,7 @@ class _Answer(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class ExecPlugin:
-    """Runs the program if there is no valid credential. Concurrent callers share one run."""
+    """Runs an exec plugin whenever there is no valid credential. Concurrent callers share a single run."""
 
     def __init__(self, connection: Connection, config: ExecConfig, clock: Clock) -> None:
         if config.api_version not in API_VERSIONS:
@@ -55,7 +55,7 @@ class ExecPlugin:
         self._lock = asyncio.Lock()
 
     async def credential(self) -> Credential:
-        """Raises ExecError."""
+        """Returns the cached credential, running the plugin if it is missing or expired. Raises ExecError."""
         async with self._lock:
             current = self._credential
             if current is None or self._expired(current):
@@ -63,7 +63,7 @@ class ExecPlugin:
             return current
 
     def forget(self, refused: Credential) -> None:
-        """The server has refused this credential: run the program again for the next request."""
+        """Discards a credential that the server rejected, so that the next request runs the plugin again."""
         if self._credential is refused:
             self._credential = None
 
@@ -99,7 +99,7 @@ class ExecPlugin:
         return self._read(output)
 
     def _info(self, *, interactive: bool) -> Mapping[str, object]:
-        """The content of the plugin's variable ``KUBERNETES_EXEC_INFO``."""
+        """Returns the content of the plugin's ``KUBERNETES_EXEC_INFO`` environment variable."""
         spec: dict[str, object] = {"interactive": interactive}
         if self._config.provide_cluster_info:
             connection = self._connection
@@ -138,7 +138,7 @@ class ExecPlugin:
 
 
 def _parse(output: bytes) -> object:
-    """As for client-go, the output is JSON or YAML, and a field that is null is absent."""
+    """Parses the plugin's output as JSON or YAML. As in client-go, null fields are treated as absent."""
     try:
         tree = msgspec.json.decode(output)
     except msgspec.DecodeError:

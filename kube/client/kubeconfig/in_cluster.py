@@ -1,6 +1,6 @@
-"""The kubeconfig of a program in a pod: it uses the service account that Kubernetes mounts.
+"""The in-cluster configuration, which uses the ServiceAccount that is mounted into a pod.
 
-Source: client-go's ``rest.InClusterConfig`` and ``clientcmd``.
+Modelled on client-go's ``rest.InClusterConfig`` and ``clientcmd``.
 """
 
 from collections.abc import Mapping
@@ -12,8 +12,8 @@ NAME: Final = "in-cluster"
 
 
 def entries(environ: Mapping[str, str]) -> tuple[dict[str, Any], ...] | None:
-    """The entries for cluster, user and context; None outside of a pod. The token stays a file, because the
-    kubelet renews it.
+    """Returns the cluster, user and context entries, or None outside a pod. The token is referenced by path,
+    because the kubelet rotates it.
     """
     host, port = environ.get("KUBERNETES_SERVICE_HOST"), environ.get("KUBERNETES_SERVICE_PORT")
     token = ACCOUNT / "token"
@@ -27,7 +27,7 @@ def entries(environ: Mapping[str, str]) -> tuple[dict[str, Any], ...] | None:
 
 
 def _namespace(environ: Mapping[str, str]) -> str:
-    """The namespace from the variable ``POD_NAMESPACE``, or the service account's."""
+    """Returns ``$POD_NAMESPACE`` if it is set, and otherwise the ServiceAccount's namespace."""
     try:
         return environ.get("POD_NAMESPACE") or (ACCOUNT / "namespace").read_text(encoding="utf-8").strip()
     except OSError:

@@ -1,8 +1,8 @@
-"""Kubeconfig files: the addresses of API servers, and credentials for them.
+"""Loads and edits kubeconfig files, which hold API server addresses and credentials.
 
-Semantics: client-go's ``tools/clientcmd``. The files in ``$KUBECONFIG`` are merged, and the first definition
-of a name counts. Without that variable it is ``~/.kube/config``, and without that file, in a pod, the service
-account. Relative paths are relative to their file. Unknown fields are kept when a file is written.
+Modelled on client-go's ``tools/clientcmd``. The files in ``$KUBECONFIG`` are merged, and the first entry with
+a given name wins. The fallbacks are ``~/.kube/config`` and then, inside a pod, the ServiceAccount. Relative
+paths are resolved against the file's directory. Unknown fields are preserved when a file is written.
 """
 
 import contextlib
@@ -43,8 +43,8 @@ _TYPES: Final[Mapping[str, type[Struct]]] = {"cluster": Cluster, "user": User, "
 
 
 class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts can't be hashed
-    """Clusters, users and contexts by name, with the content that they have in the file; paths are absolute
-    after loading.
+    """The clusters, users and contexts of a kubeconfig, by name. Entries are kept as they appear in the file,
+    except that loading makes paths absolute.
     """
 
     clusters: Entries = field(default_factory=dict)
@@ -52,7 +52,7 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
     contexts: Entries = field(default_factory=dict)
     current_context: str = ""
     files: tuple[Path, ...] = ()
-    """The files that it was loaded from, for the places of mistakes. They don't count in comparisons."""
+    """The source files, used to add locations to error messages. They are ignored in comparisons."""
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Kubeconfig) and astuple(self)[:-1] == astuple(other)[:-1]
@@ -64,7 +64,9 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
         return f"Kubeconfig(contexts={list(self.contexts)}, current_context={self.current_context!r})"
 
     def merged_with(self, other: "Kubeconfig") -> "Kubeconfig":
-        """Add the entries of another kubeconfig. Entries of the same name are not mixed: this one's count."""
+        """Returns the union with another kubeconfig. If both have an entry with the same name, the entry from
+        ``self`` wins as a whole.
+        """
         return Kubeconfig(
             {**other.clusters, **self.clusters},
             {**other.users, **self.users},
@@ -74,8 +76,8 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
         )
 
     def connection(self, context: str | None = None) -> Connection:
-        """The connection of a context, by default the current one. Reads the files that it names. Raises
-        KubeconfigError.
+        """Returns the connection for a context, by default the current one. Reads the files that it refers
+        to. Raises KubeconfigError.
 
         A context without a user is anonymous.
         """
@@ -99,7 +101,9 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
             ) from None
 
     def checked_connection(self, context: str | None = None) -> Connection:
-        """Like ``connection``, but also refuse unusable certificates and keys, while their lines are still known."""
+        """Like ``connection``, but also rejects unusable certificates and keys, reporting their line in the
+        file.
+        """
         made = self.connection(context)
         entry = self.contexts[context or self.current_context]
         load_key = partial(pem.load_chain, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), made.client_certificate)
@@ -118,7 +122,7 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
         return made
 
     def is_empty(self) -> bool:
-        """Whether it has no cluster, user, context or current context."""
+        """Returns whether the kubeconfig has no cluster, user, context or current context."""
         return not (self.clusters or self.users or self.contexts or self.current_context)
 
     def _connect(self, name: str) -> Connection:
@@ -139,7 +143,7 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
         return connect(chosen, cluster, typed(User, self.users.get(chosen.user, {}), f"user {chosen.user!r}"))
 
     def to_tree(self) -> Tree:
-        """The content of the file."""
+        """Returns the kubeconfig as a dict in the layout of the file."""
         return {
             "apiVersion": "v1",
             "kind": "Config",
@@ -161,7 +165,9 @@ def for_cluster(
     user: str = "",
     namespace: str = "",
 ) -> Kubeconfig:
-    """A kubeconfig with one cluster, one user (by default ``NAME-admin``) and the current context ``NAME``."""
+    """Builds a kubeconfig with one cluster, one user (by default ``NAME-admin``) and the current context
+    ``NAME``.
+    """
     user = user or f"{name}-admin"
     credentials: Tree = {}
     if client_certificate:
@@ -175,7 +181,7 @@ def for_cluster(
 
 
 def default_paths(environ: Mapping[str, str] | None = None) -> tuple[Path, ...]:
-    """The files in ``$KUBECONFIG``, or else ``~/.kube/config``."""
+    """Returns the files in ``$KUBECONFIG``, or else ``~/.kube/config``."""
     environ = os.environ if environ is None else environ
     listed = environ.get("KUBECONFIG", "")
     if listed:
@@ -187,10 +193,10 @@ def default_paths(environ: Mapping[str, str] | None = None) -> tuple[Path, ...]:
 def load(
     path: str | os.PathLike[str] | None = None, *, environ: Mapping[str, str] | None = None
 ) -> Kubeconfig:
-    """Load a file, which must exist, or else the files that :func:`default_paths` returns, of which one must
-    exist outside of a pod.
+    """Loads the given file, or else the files from :func:`default_paths`. Outside a pod, at least one file
+    must exist.
 
-    In a pod without a kubeconfig, its service account is the only context. Raises KubeconfigError.
+    In a pod without a kubeconfig, the only context is the pod's ServiceAccount. Raises KubeconfigError.
     """
     if path is not None:
         return _load_file(Path(path))
@@ -213,12 +219,12 @@ def load(
 
 
 def write(path: str | os.PathLike[str], config: Kubeconfig) -> None:
-    """Write a new file atomically. Only its owner can read it. Raises KubeconfigError."""
+    """Writes a new file atomically, readable only by its owner. Raises KubeconfigError."""
     write_tree(Path(path), config.to_tree())
 
 
 def merge_into(path: str | os.PathLike[str], config: Kubeconfig, *, make_current: bool = True) -> None:
-    """Add the entries to a file, which is created if necessary; they replace entries of the same names.
+    """Adds the entries to a file, replacing entries with the same names. The file is created if necessary.
 
     Raises KubeconfigError.
     """
@@ -241,7 +247,9 @@ def merge_into(path: str | os.PathLike[str], config: Kubeconfig, *, make_current
 
 
 def remove_from(path: Path, name: str) -> None:
-    """Remove the cluster, user and context with this name from a file, if it has them. Raises KubeconfigError."""
+    """Removes the cluster, user and context with this name from a file, if present. Raises
+    KubeconfigError.
+    """
     if not path.exists():
         return
     with locked(path):
@@ -258,7 +266,9 @@ def remove_from(path: Path, name: str) -> None:
 
 
 class _ValueFaultError(Exception):
-    """The arguments are what is wrong, and then the keys and indexes that lead to the value."""
+    """An invalid kubeconfig value. The arguments are the message, followed by the keys and indexes of the
+    value's path.
+    """
 
 
 def _load_file(path: Path) -> Kubeconfig:
@@ -282,7 +292,9 @@ def _parse(tree: Tree, path: Path) -> Kubeconfig:
 
 
 def _located(files: tuple[Path, ...], at: tuple[str, ...], why: str) -> str:
-    """Add the file, line and field for ``EntryError.at``. Of several files, the first that has the entry counts."""
+    """Prefixes the message with the file, line and field for ``EntryError.at``. The first file that has the
+    entry is used.
+    """
     for path in files if at else ():
         with contextlib.suppress(KubeconfigError, OSError):  # the file may have changed since it was loaded
             section, steps = _read(path)[0].get(at[0]), cast("config_files.Path", at)
@@ -295,7 +307,9 @@ def _located(files: tuple[Path, ...], at: tuple[str, ...], why: str) -> str:
 
 
 def _read(path: Path, *, alone: bool = False) -> tuple[Tree, Kubeconfig]:
-    """``alone``: refuse a file with further documents, which kubectl would ignore."""
+    """Reads a kubeconfig file. With ``alone``, additional documents, which kubectl would ignore, are an
+    error.
+    """
     try:
         data = path.read_bytes()
     except FileNotFoundError:
@@ -352,10 +366,10 @@ def _entries(tree: Tree, section: str, kind: str, path: Path) -> dict[str, Tree]
 
 
 def _absolute(entry: Tree, kind: str, folder: Path) -> Tree:
-    base = os.path.abspath(folder)  # noqa: PTH100  # pathlib has nothing that leaves links as they are and takes out ".."
+    base = os.path.abspath(folder)  # noqa: PTH100  # pathlib cannot normalize ".." without resolving symlinks
 
     def resolved(value: str) -> str:
-        return os.path.normpath(os.path.join(base, value))  # noqa: PTH118  # as above
+        return os.path.normpath(os.path.join(base, value))  # noqa: PTH118  # pathlib would resolve symlinks
 
     entry = {**entry, **{name: resolved(entry[name]) for name in _PATHS[kind] if entry.get(name)}}
     plugin = entry.get("exec")

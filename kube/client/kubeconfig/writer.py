@@ -1,4 +1,4 @@
-"""Writes kubeconfig files so that other programs can change them at the same time and read them alike."""
+"""Writes kubeconfig files with locking, in a form that other programs parse identically."""
 
 import contextlib
 import os
@@ -12,18 +12,18 @@ from kube.base.private_files import write_private
 from kube.client.errors import KubeconfigError
 
 _AMBIGUOUS: Final = re.compile(r"[-+.0-9].*|[yYnN=]")
-"""Text that go-yaml reads as a number or a boolean, and PyYAML does not."""
+"""Matches strings that go-yaml reads as a number or boolean but PyYAML does not."""
 LOCK_SECONDS: Final = 10.0
 """How long to wait for another process that is changing the file."""
 _RETRY_SECONDS: Final = 0.02
 
 
 def write_tree(path: Path, tree: Mapping[str, Any]) -> None:
-    """Write the file atomically. Only its owner can read it. Raises KubeconfigError."""
-    import yaml  # noqa: PLC0415  # 10 ms that a program that writes none must not pay
+    """Writes the dict as YAML, atomically and readable only by the owner. Raises KubeconfigError."""
+    import yaml  # noqa: PLC0415  # the import takes 10 ms and is rarely needed
 
     class Dumper(yaml.SafeDumper):
-        """Quotes text that another reader could take for something else."""
+        """Quotes strings that another YAML parser could read as a different type."""
 
         def represent_text(self, text: str) -> yaml.Node:
             style = "'" if _AMBIGUOUS.fullmatch(text) else None
@@ -34,7 +34,7 @@ def write_tree(path: Path, tree: Mapping[str, Any]) -> None:
 
 
 def write_text(path: Path, text: str) -> None:
-    """Write the file atomically. Only its owner can read it. Raises KubeconfigError."""
+    """Writes the file atomically, readable only by its owner. Raises KubeconfigError."""
     try:
         path.resolve().parent.mkdir(parents=True, exist_ok=True)
         write_private(path, text.encode())
@@ -44,7 +44,8 @@ def write_text(path: Path, text: str) -> None:
 
 @contextlib.contextmanager
 def locked(path: Path) -> Iterator[None]:
-    """The lock of kubectl: a second file, which only one process can create. Blocks while another process has it.
+    """Holds the same lock as kubectl, an exclusively created ``.lock`` file. Blocks while another process
+    holds it.
 
     Raises KubeconfigError.
     """

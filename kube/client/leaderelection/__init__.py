@@ -1,4 +1,4 @@
-"""Leader election by Leases."""
+"""Leader election based on Leases."""
 
 from typing import TYPE_CHECKING
 

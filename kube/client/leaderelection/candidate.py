@@ -1,8 +1,8 @@
-"""The pure half of leader election: the state of one candidate for a Lease, and its decisions.
+"""The state and decisions of one leader election candidate, without any I/O.
 
-Semantics: client-go's ``tools/leaderelection`` over a ``coordination.k8s.io/v1`` Lease. Timestamps in the
-Lease are never compared with a clock: a candidate measures with its own clock how long ago it saw the Lease
-change.
+Modelled on client-go's ``tools/leaderelection`` with a ``coordination.k8s.io/v1`` Lease. Timestamps in the
+Lease are never compared with a clock. Instead, a candidate uses its own clock to measure how long ago it saw
+the Lease change.
 """
 
 import math
@@ -18,9 +18,9 @@ JITTER: Final = 1.2
 
 
 class ElectionConfig(Struct, frozen=True):
-    """Times in seconds. A candidate takes over a Lease that was not renewed for ``lease_duration``. A leader
-    renews it every ``retry_period``, and stops when ``renew_deadline`` has passed since its last successful
-    renewal began, which is before another can start.
+    """Leader election timings, in seconds. A candidate takes over a Lease that was not renewed for
+    ``lease_duration``. The leader renews it every ``retry_period``. It stops leading ``renew_deadline`` after
+    the start of its last successful renewal, which is before another candidate can take over.
     """
 
     lease_duration: float = 15.0
@@ -38,25 +38,27 @@ class ElectionConfig(Struct, frozen=True):
 
 
 class Candidate:
-    """``now`` is wall time and is written to the Lease; ``elapsed`` is a monotonic reading and is used for
-    decisions.
+    """One candidate's view of the Lease. ``now`` arguments are wall-clock times that are written to the
+    Lease. ``elapsed`` arguments are monotonic times that drive decisions.
     """
 
     def __init__(self, identity: str, config: ElectionConfig, predecessors: Container[str] = ()) -> None:
-        """``predecessors``: identities of processes that have ended; their Lease may be taken immediately."""
+        """``predecessors`` are the identities of exited processes, whose Lease may be taken over
+        immediately.
+        """
         if not identity:
             raise ValueError("Lock identity is empty")
         self.identity = identity
         self.lease: Lease | None = None
         self.leads_until = 0.0
-        """No other candidate can have the Lease before this ``elapsed``."""
+        """The monotonic time before which no other candidate can acquire the Lease."""
         self._config = config
         self._predecessors = predecessors
         self._seen_at = 0.0
 
     @property
     def leader(self) -> str:
-        """The holder of the Lease when it was last seen; empty when there was none."""
+        """The last observed holder of the Lease, or an empty string."""
         return (self.lease.spec.holder_identity or "") if self.lease is not None else ""
 
     @property
@@ -65,16 +67,16 @@ class Candidate:
 
     @property
     def runs_out_at(self) -> float:
-        """The ``elapsed`` at which the Lease expires unless it is renewed."""
+        """The monotonic time at which the Lease expires unless it is renewed."""
         duration = (self.lease.spec.lease_duration_seconds or 0) if self.lease is not None else 0
         return self._seen_at + duration
 
     def holds(self, elapsed: float) -> bool:
-        """Whether the Lease has not expired, as far as this candidate knows."""
+        """Returns whether the Lease is still valid, as far as this candidate knows."""
         return self.runs_out_at > elapsed
 
     def read(self, lease: Lease, elapsed: float) -> None:
-        """The Lease was read. If it has changed, its duration starts now."""
+        """Records a Lease that was read from the server. If it has changed, its duration restarts now."""
         if self.lease is None or self.lease.spec != lease.spec:
             self._seen_at = elapsed
         self.lease = lease
@@ -82,8 +84,8 @@ class Candidate:
             self.leads_until = 0.0
 
     def wrote(self, lease: Lease, began: float) -> None:
-        """The Lease was written by a request that began at ``began``. Its duration starts there, because
-        other candidates cannot have seen it earlier.
+        """Records a successful write of the Lease. Its duration counts from ``began``, the start of the
+        request, because no other candidate can have seen it earlier.
         """
         self.lease = lease
         self._seen_at = began
@@ -96,8 +98,8 @@ class Candidate:
         )
 
     def claim(self, now: float) -> LeaseSpec:
-        """The spec that claims or renews the Lease. A renewal keeps the acquire time; a new holder adds one
-        transition.
+        """Returns the spec that acquires or renews the Lease. A renewal keeps the acquire time, and a
+        takeover increments the transition count.
         """
         moment = micro_from_seconds(now)
         seen = self.lease.spec if self.lease is not None else None
@@ -115,7 +117,7 @@ class Candidate:
         )
 
     def resignation(self, now: float) -> LeaseSpec:
-        """The spec that releases the Lease, so that another candidate can take it immediately."""
+        """Returns the spec that releases the Lease, so that another candidate can acquire it immediately."""
         moment = micro_from_seconds(now)
         seen = self.lease.spec if self.lease is not None else LeaseSpec()
         return LeaseSpec(

@@ -1,9 +1,8 @@
 """Leader election: at most one of the candidates for a Lease holds it.
 
-Semantics: client-go's ``tools/leaderelection``, with two differences: candidates watch the Lease instead of
-reading it every few seconds, and a leader that has lost it can be elected again. ``LeaderTransport`` blocks
-the writes of a component as soon as another candidate could lead, even if its process was stopped for
-some time.
+Modelled on client-go's ``tools/leaderelection``, with two differences. Candidates watch the Lease instead of
+polling it, and a leader that has lost the Lease can be elected again. ``LeaderTransport`` blocks a
+component's writes as soon as another candidate could be the leader, even if the process was suspended.
 """
 
 import asyncio
@@ -28,7 +27,7 @@ from kube.client.leaderelection.candidate import JITTER, Candidate, ElectionConf
 from kube.client.typed import TypedClient
 
 RELEASE_SECONDS: Final = 1.0
-"""How many seconds a leader tries to release the Lease when it stops. After that the Lease expires."""
+"""How long a stopping leader tries to release the Lease before leaving it to expire."""
 LOST: Final = "the lease for leader election is lost"
 _READS: Final = frozenset(("get", "list"))
 
@@ -51,9 +50,9 @@ class LeaderElector:
         predecessors: Container[str] = (),
         elapsed: Callable[[], float] | None = None,
     ) -> None:
-        """``predecessors``: identities of processes that have ended, so that their Lease need not expire
-        first. ``elapsed``: a monotonic reading that goes on while the process is stopped; by default the
-        clock's.
+        """``predecessors`` are the identities of exited processes, whose Lease can be taken before it
+        expires. ``elapsed`` returns a monotonic time that keeps advancing while the process is suspended, and
+        defaults to ``clock.monotonic``.
         """
         self._config = config if config is not None else ElectionConfig()
         self._candidate = Candidate(identity, self._config, predecessors)
@@ -74,18 +73,18 @@ class LeaderElector:
 
     @property
     def key(self) -> str:
-        """Namespace and name of the Lease."""
+        """The ``namespace/name`` of the Lease."""
         return f"{self._namespace}/{self._name}"
 
     @property
     def revision(self) -> int:
-        """The revision of the Lease when it was last seen or written; 0 before."""
+        """The last observed resource version of the Lease, or 0 if it has not been seen yet."""
         lease = self._candidate.lease
         return int(lease.metadata.resource_version) if lease is not None else 0
 
     @property
     def leader(self) -> str:
-        """The identity of the last leader seen; empty if there was none."""
+        """The identity of the last observed leader, or an empty string."""
         return self._candidate.leader
 
     @property
@@ -94,22 +93,23 @@ class LeaderElector:
 
     @property
     def may_act(self) -> bool:
-        """Whether no other candidate can be the leader yet."""
+        """Whether this candidate is certain to be the only leader right now."""
         return self._elapsed() < self._candidate.leads_until
 
     async def until_leading(self) -> None:
-        while not self.may_act:  # usually the waiting component is cancelled
+        while not self.may_act:  # usually ends by cancellation
             await self._clock.sleep(self._config.retry_period)
 
     def deposed(self) -> None:
-        """Record that another candidate holds the Lease, without waiting for the next renewal to fail."""
+        """Records that another candidate holds the Lease, without waiting for the next renewal to fail."""
         self._candidate.leads_until = 0.0
 
     async def run(self, lead: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Wait until elected, then run ``lead`` until it ends or the Lease is lost. Cancel this to stop
-        leading.
+        """Waits until elected, then runs ``lead`` until it returns or the Lease is lost. Cancel the call to
+        stop leading.
 
-        ``lead`` has ended before the Lease is released and before this returns. Its exceptions are raised.
+        ``lead`` always finishes before the Lease is released and before this method returns. Its exceptions
+        are propagated.
         """
         async with TaskOwner(f"election {self._name}", on_error=lambda *_: None) as tasks:
             timers = Timers(self._clock, tasks)
@@ -136,7 +136,7 @@ class LeaderElector:
                 await self._clock.sleep(self._config.retry_period * (1 + self._chance.random() * JITTER))
 
     async def _vacancy(self, timers: Timers, tasks: TaskOwner) -> bool:
-        """Wait until another candidate's Lease may be taken. False if the watch broke before that."""
+        """Waits until another candidate's Lease can be taken over. Returns False if the watch broke first."""
         if self._candidate.may_take(self._elapsed()):
             return False  # the attempt failed for another reason
         follower = _Follower(self._candidate, self._elapsed, timers)
@@ -162,7 +162,9 @@ class LeaderElector:
             follower.closed(error)
 
     async def _renew(self, timers: Timers, tasks: TaskOwner) -> None:
-        """Renew the Lease. Returns when another candidate has it, or when it could not be renewed in time."""
+        """Keeps renewing the Lease. Returns when another candidate holds it or a renewal misses the
+        deadline.
+        """
         candidate, retry = self._candidate, self._config.retry_period
         pause = retry
         while True:
@@ -178,7 +180,7 @@ class LeaderElector:
             pause = min(retry, left)
 
     async def _try(self, timers: Timers, tasks: TaskOwner, seconds: float) -> bool:
-        """Try once to acquire or renew the Lease. Gives up after ``seconds``."""
+        """Makes one attempt to acquire or renew the Lease, with a timeout of ``seconds``."""
         attempt = tasks.start(self._acquire_or_renew(), name="try")
         timer = timers.after(seconds, attempt.cancel)
         try:
@@ -198,7 +200,7 @@ class LeaderElector:
             except ApiError as error:
                 if not is_not_found(error):
                     raise
-                # The Lease was deleted. Its holder creates it again at the next renewal.
+                # The Lease was deleted. Its holder recreates it at the next renewal.
                 return candidate.may_take(self._elapsed()) and await self._create()
             candidate.read(lease, self._elapsed())
             return candidate.may_take(self._elapsed()) and await self._claim()
@@ -217,7 +219,9 @@ class LeaderElector:
         return True
 
     async def _claim(self) -> bool:
-        """Claim the Lease. False if it has changed since it was last seen."""
+        """Updates the Lease with this candidate as its holder. Returns False on failure, such as a
+        conflict.
+        """
         try:
             await self._write(self._candidate.claim(self._clock.now()))
         except ApiError as error:
@@ -226,7 +230,7 @@ class LeaderElector:
         return True
 
     async def _write(self, spec: LeaseSpec) -> None:
-        """Raises ApiError: a conflict if the Lease has changed since it was last seen."""
+        """Updates the Lease. Raises ApiError (Conflict) if it has changed since it was last seen."""
         seen, began = self._candidate.lease, self._elapsed()
         assert seen is not None
         self._candidate.wrote(await self._client.update(replace(seen, spec=spec)), began)
@@ -247,7 +251,7 @@ class LeaderElector:
     async def _release(self) -> None:
         candidate = self._candidate
         try:
-            # A renewal that was cancelled may have been stored, so the version that was last seen may be old.
+            # A cancelled renewal may still have been stored, so the last seen version may be stale.
             candidate.read(
                 await self._client.get(Lease, self._name, namespace=self._namespace), self._elapsed()
             )
@@ -272,8 +276,8 @@ class LeaderElector:
 
 
 class _Follower:
-    """Follows the Lease of another candidate. ``vacant`` becomes True when it may be taken, and False if the
-    watch breaks.
+    """Watches a Lease that another candidate holds. ``vacant`` resolves to True when the Lease can be taken,
+    or False if the watch breaks.
     """
 
     def __init__(self, candidate: Candidate, elapsed: Callable[[], float], timers: Timers) -> None:
@@ -285,9 +289,7 @@ class _Follower:
         self._arm()
 
     def _arm(self) -> None:
-        """Set a timer for the expiry that is known now. Renewals, which come every few seconds, do not change
-        the timer.
-        """
+        """Sets a timer for the currently known expiry. The frequent renewals do not reset the timer."""
         left = self._candidate.runs_out_at - self._elapsed()
         self._timer = self._timers.after(max(left, 0.001), self._look)
 
@@ -304,7 +306,8 @@ class _Follower:
 
     def deliver(self, events: Sequence[AnyWatchEvent]) -> bool:
         for event in events:
-            # A deleted Lease stays valid: its holder notices the deletion only at the next renewal.
+            # A deleted Lease is still honoured, because its holder only notices the deletion at the next
+            # renewal.
             if event.type not in (BOOKMARK, DELETED):
                 self._candidate.read(event.object, self._elapsed())
         if self._candidate.may_take(self._elapsed()):
@@ -312,7 +315,7 @@ class _Follower:
         return not self.vacant.done()
 
     def closed(self, error: ApiError | None) -> None:
-        """After a time-out, the next attempt reads the Lease immediately."""
+        """Ends the wait. After a watch timeout, the Lease is read again immediately."""
         self._end(vacant=error is None)
 
     def _end(self, *, vacant: bool) -> None:
@@ -326,11 +329,11 @@ class _Follower:
 
 
 class LeaderTransport:
-    """The transport of a component that acts only while it leads.
+    """A transport for a component that may write only while it is the leader.
 
-    A write waits while another candidate may lead. This happens after a process was stopped for some time:
-    its component is then cancelled, and the waiting write with it. ``kube.apiserver.coordination.fenced_store`` refuses
-    writes that had already been sent, if the API server is in the same process.
+    Writes block while another candidate could be the leader. This happens after the process was suspended,
+    and the component is then cancelled along with the blocked write. If the API server is in the same
+    process, ``kube.apiserver.coordination.fenced_store`` also rejects writes that were already sent.
     """
 
     def __init__(self, transport: Transport, elector: LeaderElector) -> None:
@@ -338,7 +341,7 @@ class LeaderTransport:
         self._elector = elector
 
     def over(self, transport: Transport) -> "LeaderTransport":
-        """Another transport that writes only while the same elector leads."""
+        """Wraps another transport so that it is fenced by the same elector."""
         return LeaderTransport(transport, self._elector)
 
     async def call(self, request: Request) -> Any:
@@ -367,13 +370,15 @@ class LeaderTransport:
 _ACTING: ContextVar[tuple["asyncio.Task[Any] | None", LeaderElector] | None] = ContextVar(
     "acting", default=None
 )
-"""The task that writes, and its elector. Tasks that are started during a write inherit this
-variable, so readers compare the task.
+"""The task that is currently writing, and its elector. Tasks started during a write inherit this context
+variable, so readers must compare the task.
 """
 
 
 def acting_leader() -> LeaderElector | None:
-    """The elector of the current task's component; None if the component needs no election."""
+    """Returns the elector of the component that is writing in the current task, or None if it does not use
+    leader election.
+    """
     acting = _ACTING.get()
     return acting[1] if acting is not None and acting[0] is asyncio.current_task() else None
 
@@ -384,7 +389,7 @@ async def _end(task: "asyncio.Task[Any]") -> None:
 
 
 async def _completed(task: "asyncio.Task[None]") -> None:
-    """Wait until a task has ended. A cancellation during the wait takes effect afterwards."""
+    """Waits for a task to finish, deferring any cancellation of the caller until then."""
     cancelled = False
     while not task.done():
         try:

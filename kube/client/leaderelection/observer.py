@@ -10,8 +10,8 @@ from kube.client.typed import TypedClient
 
 
 class LeaseObserver:
-    """Reads Leases of one namespace every few seconds. Like a candidate, it measures with its own clock since
-    when they have not changed.
+    """Polls the Leases in one namespace. Like a candidate, it uses its own clock to measure how long a Lease
+    has been unchanged.
     """
 
     def __init__(
@@ -30,9 +30,10 @@ class LeaseObserver:
         self._config = config
 
     async def until(self, name: str, *, held: bool, meanwhile: Callable[[], None] = lambda: None) -> None:
-        """Wait until a Lease is held, or free, and call ``meanwhile`` after each check before that.
+        """Waits until a Lease is held or free, depending on ``held``. Calls ``meanwhile`` after each
+        unsuccessful check.
 
-        While the API server cannot be reached, the last answer counts.
+        While the API server is unreachable, the last observed Lease is used.
         """
         seen = Candidate("observer", self._config)
         while await self._is_held(name, seen) != held:
@@ -48,6 +49,6 @@ class LeaseObserver:
         return not seen.may_take(self._elapsed())
 
     async def names(self, prefix: str) -> list[str]:
-        """Raises ApiError."""
+        """Returns the names of the Leases that start with ``prefix``. Raises ApiError."""
         found = await self._client.list(Lease, namespace=self._namespace)
         return [name for lease in found.items if (name := lease.metadata.name).startswith(prefix)]

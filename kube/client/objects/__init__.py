@@ -1,1 +1,1 @@
-"""Objects as programs have them: dicts, texts and files. ``Client`` converts them here, and passes on typed objects."""
+"""Converts the dicts, strings and files that programs pass to ``Client`` into typed objects."""

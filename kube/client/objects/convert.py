@@ -1,4 +1,4 @@
-"""Converts between typed objects and their JSON as dicts or YAML. Pure."""
+"""Converts typed objects to and from dicts and YAML, without any I/O."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, cast
@@ -21,8 +21,8 @@ _ANY_FIELDS: Final = JSONSchemaProps(x_kubernetes_preserve_unknown_fields=True)
 
 
 def to_dict(obj: Struct) -> dict[str, Any]:
-    """An object as the API sends it, in plain dicts and lists with Kubernetes' names. The result of ``Client.list``
-    becomes a ``List``. Raises ApiError (400) for a field of the wrong type.
+    """Returns an object in its wire format, as plain dicts and lists with Kubernetes field names. The result
+    of ``Client.list`` becomes a ``List``. Raises ApiError (400) for a field of the wrong type.
     """
     if isinstance(cast("object", obj), str | bytes | int):
         raise TypeError(f"pass an object such as a Pod, or a list of them, not {type(obj).__name__}")
@@ -35,10 +35,10 @@ def to_dict(obj: Struct) -> dict[str, Any]:
 
 
 def to_yaml(obj: Struct | Iterable[Struct]) -> str:
-    """A document for each object. As in ``kubectl get -o yaml``, the managed fields are left out."""
+    """Returns one YAML document per object. As in ``kubectl get -o yaml``, managed fields are omitted."""
     from kube.apimachinery.yaml import writer  # noqa: PLC0415  # PyYAML takes 20 ms to import
 
-    if hasattr(obj, "keys"):  # a dict is one object, and not a list of its keys
+    if hasattr(obj, "keys"):  # treat a dict as one object, not as an iterable of keys
         return to_yaml([cast("Any", obj)])
     trees = [to_dict(each) for each in (obj if isinstance(obj, Iterable) else (obj,))]
     for tree in trees:
@@ -47,10 +47,11 @@ def to_yaml(obj: Struct | Iterable[Struct]) -> str:
 
 
 def from_dict(data: Mapping[str, Any], kind: type[T] | None = None) -> T:
-    """The typed object for a dict with Kubernetes' names. With ``kind``, the dict needs no ``apiVersion`` and ``kind``.
+    """Converts a dict with Kubernetes field names to a typed object. If ``kind`` is given, the dict may omit
+    ``apiVersion`` and ``kind``.
 
-    Raises ApiError (400), which names the path of an unknown field or a wrong value, and LookupError for an unknown kind
-    in a built-in group.
+    Raises ApiError (400) with the path of an unknown field or invalid value, and LookupError for an unknown
+    kind in a built-in group.
     """
     if not hasattr(data, "keys"):
         raise TypeError(f"pass a dict, not {type(data).__name__}: Client.apply takes texts, paths and lists")
@@ -68,7 +69,7 @@ def from_dict(data: Mapping[str, Any], kind: type[T] | None = None) -> T:
 
 
 def type_of(data: Mapping[str, Any]) -> tuple[str, str]:
-    """The apiVersion and kind. Raises ApiError (400)."""
+    """Returns the apiVersion and kind. Raises ApiError (400) if either is missing."""
     api_version, kind = data.get("apiVersion"), data.get("kind")
     if not (isinstance(api_version, str) and isinstance(kind, str) and api_version and kind):
         raise bad_request("apiVersion or kind not set")
@@ -76,7 +77,7 @@ def type_of(data: Mapping[str, Any]) -> tuple[str, str]:
 
 
 def decode(data: Mapping[str, Any], objects: Objects) -> Any:
-    """Raises ApiError (400) for unknown fields and wrong values."""
+    """Decodes a dict strictly. Raises ApiError (400) for unknown fields and invalid values."""
     try:
         decoded = objects.decode_strict(serializer.encode(data), serializer.STRICT, encoded=True)
         if not decoded.problems:
@@ -84,14 +85,15 @@ def decode(data: Mapping[str, Any], objects: Objects) -> Any:
         why = serializer.strict_failure(decoded.problems)
     except (TypeError, serializer.DecodeError) as error:
         why = str(error)
-    if isinstance(objects, CustomObjects):  # only their metadata has a type
+    if isinstance(objects, CustomObjects):  # only the metadata of a custom resource is typed
         data = {name: data[name] for name in ("kind", "metadata") if name in data}
     raise refusal(data, objects.type) or bad_request(why)
 
 
 def configuration(obj: Any) -> dict[str, Any]:
-    """What a server-side apply sends for a typed object: the fields that were given. The encoder also writes some that
-    were not, such as ``selector: null``, and the apply would take those from their owners.
+    """Returns the server-side apply configuration for a typed object, which has only the fields that were
+    set. The normal encoder also writes unset fields such as ``selector: null``, which an apply would take
+    over from their managers.
     """
     return {"apiVersion": obj.api_version, "kind": obj.kind, **_given(obj)}
 

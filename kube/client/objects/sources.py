@@ -1,6 +1,7 @@
-"""The objects in whatever a program passes to ``apply``: dicts, typed objects, texts, files, folders, and lists of these.
+"""Reads objects from any argument of ``apply``: dicts, typed objects, strings, files, directories, and lists
+of these.
 
-Source of the semantics: the resource builder of k8s.io/cli-runtime.
+Modelled on the resource builder in k8s.io/cli-runtime.
 """
 
 import inspect
@@ -22,14 +23,16 @@ from kube.client.mistakes import refusal, warn_of_base64
 from kube.client.objects import convert
 
 FIRST: Final = (("v1", "Namespace"), ("apiextensions.k8s.io/v1", "CustomResourceDefinition"))
-"""The kinds that other objects need."""
+"""The kinds that are applied first, because other objects depend on them."""
 _SUFFIXES: Final = (".json", ".yaml", ".yml")
 _CONTENT: Final = re.compile(r"\n|: |^\s*(?:[{\[#]|---|$)")
-"""What a manifest has, and a path does not."""
+"""Distinguishes the content of a manifest from a file path."""
 
 
 class Place(NamedTuple):
-    """Where an object is in the text ``name``. ``steps`` lead to an item of a list."""
+    """The location of an object in the manifest called ``name``. ``steps`` is the path to an item within a
+    list.
+    """
 
     name: str
     document: Document
@@ -37,7 +40,7 @@ class Place(NamedTuple):
 
 
 class Item(NamedTuple):
-    """An object with Kubernetes' names. One that comes from a text has a ``place``."""
+    """An object as a dict with Kubernetes field names. ``place`` is set if it was parsed from a manifest."""
 
     tree: Mapping[str, Any]
     place: Place | None = None
@@ -49,14 +52,16 @@ class Item(NamedTuple):
             return convert.type_of(self.tree)
 
     def decode(self, resources: ResourceTable) -> Any:
-        """The typed object. Raises ApiError (400)."""
+        """Returns the typed object. Raises ApiError (400)."""
         with _decoding(self.place):
-            if self.place:  # the remedies for a text are not those for Python values
+            if self.place:  # manifests get different error hints than Python values
                 return manifest.decode(serializer.encode(self.tree), resources)[0]
             return convert.decode(self.tree, row_of_object(resources, *self.type).objects)
 
     def decode_leniently(self, resources: ResourceTable) -> tuple[Any, ApiError | None]:
-        """The typed object without its unknown fields, and the error that ``decode`` raises for those."""
+        """Returns the typed object with unknown fields dropped, and the error that ``decode`` would raise for
+        them.
+        """
         try:
             return self.decode(resources), None
         except ApiError as error:
@@ -71,7 +76,9 @@ class Item(NamedTuple):
 
 
 def read(source: Any, name: str = "the manifest") -> Iterator[Item]:
-    """Errors call a text ``name``. Raises ApiError (400), OSError and TypeError."""
+    """Yields the objects in a source. ``name`` identifies the source in error messages. Raises ApiError
+    (400), OSError or TypeError.
+    """
     if isinstance(source, os.PathLike) or (isinstance(source, str) and not _CONTENT.search(source)):
         for file in _files(Path(source).expanduser()):
             yield from _of_text(file.read_bytes(), str(file))
@@ -79,7 +86,7 @@ def read(source: Any, name: str = "the manifest") -> Iterator[Item]:
         yield from _of_text(source, name)
     elif isinstance(source, bytearray | memoryview):
         yield from _of_text(bytes(source), name)
-    elif callable(getattr(source, "read", None)):  # a NamedTemporaryFile is no IOBase
+    elif callable(getattr(source, "read", None)):  # NamedTemporaryFile is not an IOBase
         yield from _of_file(source, str(getattr(source, "name", name)))
     elif isinstance(source, Item):
         yield source
@@ -113,7 +120,9 @@ def _of_file(file: Any, name: str) -> Iterator[Item]:
 
 
 def _files(path: Path) -> list[Path]:
-    """As for kubectl, the folders in a folder are not read."""
+    """Returns the file itself, or the manifest files in a directory. As in kubectl, subdirectories are
+    skipped.
+    """
     if not path.is_dir():
         return [path]
     files = sorted(each for each in path.iterdir() if each.suffix in _SUFFIXES and each.is_file())
@@ -136,7 +145,9 @@ def _of_text(text: str | bytes, name: str) -> Iterator[Item]:
 
 
 def _of_tree(tree: Any, place: Place | None) -> Iterator[Item]:
-    """The object, or the items of a list. Those of a ``ConfigMapList`` need not name their kind."""
+    """Yields the object, or the items of a list. The items of a typed list such as ``ConfigMapList`` may omit
+    their kind.
+    """
     with _decoding(place):
         if not isinstance(tree, Mapping):
             raise bad_request(
@@ -154,7 +165,7 @@ def _of_tree(tree: Any, place: Place | None) -> Iterator[Item]:
 
 @contextmanager
 def _decoding(place: Place | None) -> Iterator[None]:
-    """Errors in the block become ApiError (400), with the place in the text."""
+    """Converts errors in the block to ApiError (400) with the location in the manifest."""
     try:
         yield
     except (ApiError, LookupError, ValueError) as error:

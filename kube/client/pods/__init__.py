@@ -1,1 +1,1 @@
-"""What ``Client`` needs for the logs, commands and ports of pods, whichever transport carries them."""
+"""Transport-independent support for pod logs, exec and port forwarding in ``Client``."""

@@ -1,4 +1,4 @@
-"""The streams of pods as the client needs them, and a port of this host that leads to a port of a pod."""
+"""The client's interface to pod streams, and forwarding of a local port to a pod."""
 
 import asyncio
 import codecs
@@ -17,18 +17,20 @@ from kube.client.interface import Request
 
 
 class PodStreams(Protocol):
-    """The body of each request is the options of its subresource. All methods raise ApiError."""
+    """Opens log, exec and port-forward streams. Each request's body holds the subresource's options. All
+    methods raise ApiError.
+    """
 
     def logs(self, request: Request) -> AsyncGenerator[bytes, None]:
-        """The log in pieces."""
+        """Yields the log in chunks."""
 
     async def exec(self, request: Request, stdin: bytes) -> tuple[int, bytes, bytes]:
-        """The exit code, standard output and standard error of a command."""
+        """Runs a command, and returns its exit code, stdout and stderr."""
 
     async def forward(
         self, request: Request, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
-        """Carry one connection to a port of the pod, until it ends. Raises OSError too."""
+        """Forwards one connection to a pod's port until it closes. May also raise OSError."""
 
 
 async def run(
@@ -45,7 +47,7 @@ async def run(
 
 
 async def lines(pieces: AsyncGenerator[bytes, None]) -> AsyncGenerator[str, None]:
-    """The lines without their line breaks, wherever the pieces end."""
+    """Splits a stream of byte chunks into lines without line breaks."""
     decode, rest = codecs.getincrementaldecoder("utf-8")("replace").decode, ""
     async with aclosing(pieces):
         async for piece in pieces:
@@ -58,10 +60,10 @@ async def lines(pieces: AsyncGenerator[bytes, None]) -> AsyncGenerator[str, None
 
 @asynccontextmanager
 async def listening(streams: PodStreams, request: Request, port: int) -> AsyncIterator[int]:
-    """Forward the connections to a port of the loopback address, whose number the block gets.
+    """Forwards connections from a loopback port to the pod. Yields the local port number.
 
-    A connection that can't be forwarded is closed, and its peer can't be told why. So the reason is logged, and added to
-    an exception that leaves the block.
+    A connection that cannot be forwarded is closed, with no way to report the reason to the peer. The reason
+    is therefore logged, and added as a note to any exception raised in the block.
     """
     failure = ""
 

@@ -1,6 +1,7 @@
-"""The pod, container and port that kubectl would choose for ``deployment/web`` or ``service/web``. Pure.
+"""Chooses the same pod, container and port as kubectl for a target such as ``deployment/web`` or
+``service/web``.
 
-Source of the semantics: ``polymorphichelpers`` and ``cmd/portforward`` of k8s.io/kubectl.
+Modelled on ``polymorphichelpers`` and ``cmd/portforward`` in k8s.io/kubectl.
 """
 
 from collections.abc import Mapping
@@ -19,7 +20,9 @@ _DEFAULT_CONTAINER: Final = "kubectl.kubernetes.io/default-container"
 
 
 async def request(client: TypedClient, obj: Any, subresource: str, wish: Any) -> Request:
-    """``wish`` is the port for ``portforward``, and otherwise the options. Raises ApiError."""
+    """Builds the request for a pod subresource. ``wish`` is the port for ``portforward``, and the options
+    object otherwise. Raises ApiError.
+    """
     pod = await _pod_of(client, obj)
     if subresource != "portforward":
         default = pod.metadata.annotations.get(_DEFAULT_CONTAINER) or pod.spec.containers[0].name
@@ -39,7 +42,9 @@ async def request(client: TypedClient, obj: Any, subresource: str, wish: Any) ->
 
 
 async def _pod_of(client: TypedClient, obj: Any) -> Pod:
-    """The object if it is a pod, or else one of those that it selects, a ready one if possible. Raises ApiError."""
+    """Returns the object if it is a pod, and otherwise one of the pods it selects, preferring a ready one.
+    Raises ApiError.
+    """
     if isinstance(obj, Pod):
         return obj
     what = f"{obj.kind} {obj.metadata.name}"
@@ -54,8 +59,10 @@ async def _pod_of(client: TypedClient, obj: Any) -> Pod:
 
 
 def _port_of(obj: Any, pod: Pod, port: int | str) -> int:
-    """The number in the pod for a number or name, which for a Service is that of one of its own ports. Raises ApiError."""
-    if isinstance(port, str) and port.isdecimal():  # the name of a port has a letter
+    """Resolves a port number or name to a container port number. For a Service, ``port`` refers to a Service
+    port. Raises ApiError.
+    """
+    if isinstance(port, str) and port.isdecimal():  # port names always contain a letter
         port = int(port)
     if isinstance(port, int) and not 0 < port < 1 << 16:
         raise bad_request(f"a port is between 1 and 65535, not {port}")

@@ -1,3 +1,3 @@
-"""The controllers of certificate signing requests: they approve those of kubelets, sign approved ones, and delete old
-ones.
+"""The CertificateSigningRequest controllers, which approve kubelet requests, sign approved requests and
+delete old ones.
 """

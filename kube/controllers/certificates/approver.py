@@ -1,4 +1,4 @@
-"""Approves the client certificates of kubelets if their users have the right to get one
+"""Approves kubelet client certificates if the requester is authorized
 (pkg/controller/certificates/approver).
 """
 
@@ -21,7 +21,7 @@ _ANY: Final = "Auto approving kubelet client certificate after SubjectAccessRevi
 
 
 class Approver(ABC):
-    """One key is a request. Each subclass approves those for one signer."""
+    """The base class of controllers that approve the CSRs for one signer. Work queue keys are CSR names."""
 
     name: ClassVar[str]
     workers = 1
@@ -35,8 +35,8 @@ class Approver(ABC):
         return (Watch(CertificateSigningRequest, own_key),)
 
     async def reconcile(self, key: str) -> Result:
-        """Raises ValueError for a request that can't be read, and NotYetError for a user without the right, who may still
-        get it.
+        """Raises ValueError for a malformed CSR. Raises NotYetError if the requester is not authorized,
+        because the permission may be granted later.
         """
         found = self._requests.get("", key)
         if found is None or found.status.certificate or found.spec.signer_name != self.signer:
@@ -54,10 +54,10 @@ class Approver(ABC):
 
     @abstractmethod
     async def _approval(self, found: CertificateSigningRequest, asked: CertificateRequest) -> str:
-        """The message with which the request is approved, or "" if the administrator has to decide."""
+        """Returns the approval message, or "" to leave the decision to an administrator."""
 
     async def _may(self, request: CertificateSigningRequest, what: ResourceAttributes) -> bool:
-        """Whether the user who made the request has a right."""
+        """Returns whether the CSR's requester is authorized for the given attributes."""
         spec = request.spec
         review = SubjectAccessReview(
             spec=SubjectAccessReviewSpec(

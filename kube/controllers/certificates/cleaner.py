@@ -15,8 +15,8 @@ DAY: Final = 24 * HOUR
 
 
 def ends_at(request: CertificateSigningRequest) -> float:
-    """Returns the time of the deletion: a day after the last change for a request that waits, and an hour for others,
-    or when the certificate expires.
+    """Returns when to delete a CSR. That is a day after the last change if it is pending or unsigned, an hour
+    after it otherwise, and no later than the certificate's expiry.
     """
     created = request.metadata.creation_timestamp
     times = [to_seconds(created) + DAY] if created is not None and not request.status.conditions else []
@@ -30,7 +30,7 @@ def ends_at(request: CertificateSigningRequest) -> float:
 
 
 def _expires_at(certificate: bytes) -> float:
-    """Returns infinity if the certificate can't be read."""
+    """Returns the certificate's expiry time, or infinity if it cannot be parsed."""
     try:
         return load_pem_x509_certificate(certificate).not_valid_after_utc.timestamp()
     except ValueError:
@@ -38,7 +38,7 @@ def _expires_at(certificate: bytes) -> float:
 
 
 class CSRCleanerController:
-    """One key is a request."""
+    """Deletes old CSRs. Work queue keys are CSR names."""
 
     name = "csrcleaner"
     workers = 1

@@ -1,5 +1,5 @@
-"""The requests that the signers of Kubernetes accept. Source of the semantics: pkg/apis/certificates/helpers.go, and
-the page "Certificates and Certificate Signing Requests".
+"""The validation rules of the built-in Kubernetes signers. Based on pkg/apis/certificates/helpers.go and the
+page "Certificates and Certificate Signing Requests".
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -31,7 +31,7 @@ def is_approved(status: CertificateSigningRequestStatus) -> bool:
 
 
 def kubelet_client_fault(request: CertificateRequest, usages: Sequence[str]) -> str:
-    """The reason to refuse the certificate with which a kubelet uses the API; empty if there is none."""
+    """Returns the reason to reject a request for a kubelet client certificate, or an empty string."""
     return _first(
         {
             _NOT_NODES: request.organizations != _NODES,
@@ -46,7 +46,7 @@ def kubelet_client_fault(request: CertificateRequest, usages: Sequence[str]) -> 
 
 
 def kubelet_serving_fault(request: CertificateRequest, usages: Sequence[str]) -> str:
-    """The same for the certificate with which a kubelet serves its own API."""
+    """Returns the reason to reject a request for a kubelet serving certificate, or an empty string."""
     return _first(
         {
             _NOT_NODES: request.organizations != _NODES,
@@ -60,14 +60,16 @@ def kubelet_serving_fault(request: CertificateRequest, usages: Sequence[str]) ->
 
 
 def _usages_fault(usages: Sequence[str], purpose: str) -> dict[str, object]:
-    """The key encipherment is only for RSA keys."""
+    """Maps the error message for wrong usages to whether it applies. Key encipherment is optional, because
+    only RSA keys need it.
+    """
     required = {"digital signature", "key encipherment", purpose}
     fits = set(usages) in (required, required - {"key encipherment"})
     return {f"usages did not match [{' '.join(sorted(required))}]": not fits}
 
 
 def _first(faults: Mapping[str, object]) -> str:
-    """The first message whose value is true."""
+    """Returns the first message whose condition is true, or an empty string."""
     return next((fault for fault, is_so in faults.items() if is_so), "")
 
 
@@ -84,4 +86,4 @@ SIGNERS: Final[Mapping[str, Callable[[CertificateRequest, Sequence[str]], str]]]
     KUBELET_SERVING: kubelet_serving_fault,
     LEGACY: lambda *_: "",
 }
-"""By the name of each signer, a function that returns the reason to refuse a request."""
+"""Maps each signer name to a function that returns the reason to reject a request."""

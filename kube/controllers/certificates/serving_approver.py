@@ -1,5 +1,5 @@
-"""Approves the serving certificates of kubelets, with which the API server recognizes them. Upstream leaves this to the
-administrator, or to an additional controller like this one.
+"""Approves the serving certificates that authenticate kubelets to the API server. Upstream leaves this to an
+administrator or an add-on controller.
 """
 
 from typing import Final
@@ -20,7 +20,7 @@ _MESSAGE: Final = "Auto approving kubelet serving certificate for the addresses 
 
 
 class KubeletServingApprover(Approver):
-    """A request is approved if the node itself asks, or a user who may approve it, and if all names in it are
+    """Approves a CSR if it comes from the node itself or from an authorized approver, and all its SANs are
     addresses in the Node's status.
     """
 
@@ -34,7 +34,9 @@ class KubeletServingApprover(Approver):
         return _MESSAGE if is_allowed else ""
 
     async def _has_addresses(self, asked: CertificateRequest) -> bool:
-        """The Node is read from the API server, because it is often as new as the request."""
+        """Returns whether the Node has all requested addresses. It bypasses the cache, because the Node is
+        often as new as the CSR.
+        """
         with ignoring(is_not_found):
             node = await self._client.get(Node, asked.common_name.removeprefix(_NODE))
             return {*asked.dns_names, *asked.addresses} <= {each.address for each in node.status.addresses}

@@ -1,4 +1,4 @@
-"""Signs approved requests with the cluster's certificate authority (pkg/controller/certificates/signer)."""
+"""Signs approved CSRs with the cluster CA (pkg/controller/certificates/signer)."""
 
 from collections.abc import Callable, Sequence
 from typing import Any, Final
@@ -16,13 +16,13 @@ MAX_SECONDS: Final = 365 * 86400
 MIN_SECONDS: Final = 600
 
 Sign = Callable[[CertificateRequest, Sequence[str], int, float], bytes]
-"""Makes the certificate, PEM, for usages, with a lifetime in seconds, at a time. Raises ValueError for a usage that
-does not exist.
+"""Signs a request, given the usages, the lifetime in seconds and the current time. Returns the PEM
+certificate, or raises ValueError for an unknown usage.
 """
 
 
 class CSRSigningController:
-    """One key is a request. Without ``sign`` requests stay as they are."""
+    """Signs approved CSRs, and does nothing if ``sign`` is None. Work queue keys are CSR names."""
 
     name = "csrsigning"
     workers = 1
@@ -37,7 +37,7 @@ class CSRSigningController:
         return (Watch(CertificateSigningRequest, own_key),)
 
     async def reconcile(self, key: str) -> Result:
-        """Raises ValueError for a request that can't be read."""
+        """Raises ValueError for a malformed CSR."""
         found = self._requests.get("", key)
         if found is None or self._sign is None or found.status.certificate or not is_approved(found.status):
             return Result()

@@ -1,3 +1,3 @@
-"""The cron job controller: it starts jobs at their times. ``schedule`` computes the times, and ``controller`` does the
-writes.
+"""The CronJob controller, which starts Jobs on a schedule. ``schedule`` computes the times, and
+``controller`` performs the writes.
 """

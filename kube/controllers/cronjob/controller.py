@@ -1,4 +1,6 @@
-"""Starts the jobs of cron jobs, and deletes old ones. Semantics: pkg/controller/cronjob/cronjob_controllerv2.go."""
+"""Starts the Jobs of CronJobs, and deletes old Jobs. Modelled on
+pkg/controller/cronjob/cronjob_controllerv2.go.
+"""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
@@ -30,7 +32,7 @@ def _start_order(job: Job) -> tuple[bool, str, str]:
 
 
 class CronJobController:
-    """One key is ``namespace/name`` of a cron job."""
+    """Reconciles CronJobs. Work queue keys are ``namespace/name``."""
 
     name = "cronjob"
     workers = 5
@@ -47,7 +49,9 @@ class CronJobController:
         return (Watch(CronJob, self._keys), Watch(Job, jobs, INDEXES))
 
     def _keys(self, old: CronJob | None, new: CronJob | None) -> Iterable[str]:
-        """A changed schedule counts from now on, not since the last job."""
+        """Returns the keys to enqueue for a CronJob change. A changed schedule is only enqueued for its next
+        start time.
+        """
         keys = own_key(old, new)
         if old is None or new is None:
             return keys
@@ -92,10 +96,10 @@ class CronJobController:
             raise failure
         return Result(left)
 
-    # Jobs that are there
+    # Existing jobs
 
     async def _clean_up(self, cron_job: CronJob, jobs: Sequence[Job], progress: Progress) -> None:
-        """Delete finished jobs beyond the limits, oldest first."""
+        """Deletes finished Jobs beyond the history limits, oldest first."""
         spec = cron_job.spec
         for type_, limit in (
             (COMPLETE, spec.successful_jobs_history_limit),
@@ -116,7 +120,7 @@ class CronJobController:
         return True
 
     async def _count(self, cron_job: CronJob, jobs: Sequence[Job], progress: Progress) -> None:
-        """Take jobs that have ended or are gone off the list of active ones. Raises ApiError."""
+        """Removes finished and missing Jobs from the active list. Raises ApiError."""
         for job in jobs:
             name, uid = job.metadata.name, job.metadata.uid
             condition = true_condition(job, COMPLETE, FAILED)
@@ -138,7 +142,7 @@ class CronJobController:
                 del progress.active[uid]
 
     async def _job(self, reference: ObjectReference) -> Job | None:
-        if not reference.name:  # a user has written the status
+        if not reference.name:  # possible if a user edited the status
             return None
         with ignoring(is_not_found):
             return await self._client.get(Job, reference.name, namespace=reference.namespace)
@@ -147,7 +151,7 @@ class CronJobController:
     # New jobs
 
     async def _start(self, cron_job: CronJob, progress: Progress) -> float | None:
-        """Start a job if one is due. Returns the seconds until the next one."""
+        """Starts a Job if one is due. Returns the seconds until the next scheduled time."""
         spec = cron_job.spec
         if cron_job.metadata.deletion_timestamp is not None:
             return None
@@ -172,7 +176,7 @@ class CronJobController:
         return wait(cron_job, schedule, now)
 
     def _schedule(self, cron_job: CronJob) -> Schedule | None:
-        """Returns None if the cron job is suspended or has no valid schedule."""
+        """Returns the parsed schedule, or None if the CronJob is suspended or its schedule is invalid."""
         spec = cron_job.spec
         if spec.time_zone is not None:
             try:
@@ -197,7 +201,9 @@ class CronJobController:
             return None
 
     async def _is_started(self, cron_job: CronJob, due: datetime, missed: int, progress: Progress) -> bool:
-        """Start the job for this time, unless a policy or a deadline forbids it. Raises ApiError."""
+        """Starts the Job for ``due`` unless the concurrency policy or deadline forbids it, and returns
+        whether it did. Raises ApiError.
+        """
         spec, now = cron_job.spec, self._now()
         if missed > MANY:
             text = "too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew"
@@ -224,7 +230,7 @@ class CronJobController:
         return await self._create(cron_job, name, due, progress)
 
     async def _create(self, cron_job: CronJob, name: str, due: datetime, progress: Progress) -> bool:
-        """Whether the job is new to the status. Raises ApiError."""
+        """Creates the Job, and returns whether it was newly added to the active list. Raises ApiError."""
         wanted = _new_job(cron_job, name, due)
         try:
             job = await self._client.create(wanted)

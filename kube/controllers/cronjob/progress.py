@@ -1,4 +1,4 @@
-"""What a cron job's status says about its jobs, while the cron job is reconciled."""
+"""A mutable copy of a CronJob's status, used during one reconcile."""
 
 from collections.abc import Iterable
 from datetime import datetime
@@ -13,11 +13,11 @@ from kube.client.events import reference_to
 from kube.controllers.job.conditions import is_finished
 
 SCHEDULED_AT: Final = "batch.kubernetes.io/cronjob-scheduled-timestamp"
-"""The annotation of a started job with its time."""
+"""The annotation that holds a Job's scheduled time."""
 
 
 class Progress(Struct):
-    """``active`` has the references to running jobs by uid."""
+    """A mutable CronJob status. ``active`` maps the UID of each running Job to its reference."""
 
     active: dict[str, ObjectReference]
     last_schedule: Time | None
@@ -36,8 +36,8 @@ class Progress(Struct):
         )
 
     def recall(self, jobs: Iterable[Job], now: datetime) -> None:
-        """Take over what the jobs say about their start. The status lacks it if the write after a start has failed, and the
-        job could be started again, or another one beside it.
+        """Recovers start times from the Jobs' annotations. If the status update after a start failed, the Job
+        could otherwise be started twice, or another Job could run concurrently.
         """
         known = self.last_schedule or ""
         for job in jobs:
@@ -49,7 +49,9 @@ class Progress(Struct):
 
 
 def _started(job: Job, now: datetime) -> Time | None:
-    """The time for which the job was started. None if a user has created it, or if the clock was set back since."""
+    """Returns the Job's scheduled time, or None if a user created the Job or the clock has since been set
+    back.
+    """
     try:
         due = datetime.fromisoformat(job.metadata.annotations.get(SCHEDULED_AT, ""))
     except ValueError:

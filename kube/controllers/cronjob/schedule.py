@@ -1,4 +1,4 @@
-"""The times at which a cron job is due. Semantics: pkg/controller/cronjob/utils.go."""
+"""Computes the times at which a CronJob is due. Modelled on pkg/controller/cronjob/utils.go."""
 
 from datetime import UTC, datetime, timedelta
 from typing import Final
@@ -10,15 +10,17 @@ from kube.api.types.batch_v1 import CronJob
 from kube.apimachinery.time import Time, to_seconds
 
 MANY: Final = 100
-"""A cron job that has missed more times than this gets a warning."""
+"""A CronJob that has missed more start times than this gets a warning event."""
 DELTA: Final = 0.1
-"""Seconds after a scheduled time at which the controller looks, so that the clock has surely reached it."""
+"""The controller wakes up this many seconds after a scheduled time, to be sure that the clock has reached
+it.
+"""
 TOO_CLOSE: Final = "time difference between two schedules is less than 1 second"
 
 
 class Recent(Struct, frozen=True):
-    """``earliest`` is the time from which on the schedule counts, ``time`` the latest scheduled one since, and
-    ``missed`` the estimated number of all.
+    """``earliest`` is the start of the period considered, ``time`` is the latest scheduled time in it, and
+    ``missed`` estimates how many scheduled times it contains.
     """
 
     earliest: datetime
@@ -28,7 +30,7 @@ class Recent(Struct, frozen=True):
 
 _FIRST: Final = datetime(2, 1, 1, tzinfo=UTC)
 _LAST: Final = datetime(9990, 1, 1, tzinfo=UTC)
-"""Python has no years outside of 1 to 9999, so computations must keep a distance from these."""
+"""Times are clamped to this range, because datetime only supports the years 1 to 9999."""
 
 
 def moment(time: Time | float) -> datetime:
@@ -37,21 +39,22 @@ def moment(time: Time | float) -> datetime:
 
 
 def has_own_zone(cron_job: CronJob) -> bool:
-    """Whether the schedule itself names a time zone, which works but is not supported."""
+    """Returns whether the schedule string names a time zone, which works but is officially unsupported."""
     return "TZ" in cron_job.spec.schedule
 
 
 def schedule_of(cron_job: CronJob) -> Schedule:
-    """Raises CronError."""
+    """Parses the CronJob's schedule in its time zone. Raises CronError."""
     spec = cron_job.spec
     zone = UTC if spec.time_zone is None or has_own_zone(cron_job) else location(spec.time_zone)
     return parse(spec.schedule, zone)
 
 
 def most_recent(cron_job: CronJob, schedule: Schedule, now: datetime, *, with_deadline: bool) -> Recent:
-    """The latest time since the last job. ``with_deadline`` leaves out times for which it is too late.
+    """Finds the latest scheduled time since the last Job. ``with_deadline`` excludes times that are past the
+    starting deadline.
 
-    Raises CronError for a schedule without times.
+    Raises CronError for a schedule that never fires.
     """
     metadata, spec = cron_job.metadata, cron_job.spec
     earliest = moment(cron_job.status.last_schedule_time or metadata.creation_timestamp or now.timestamp())

@@ -1,4 +1,4 @@
-"""The daemon set controller: one pod on each node that should have one. ``placement`` chooses the nodes and
-binds a pod to one, ``plan`` decides which pods are created and deleted, ``status`` counts, and ``controller``
-does the writes.
+"""The DaemonSet controller, which runs one pod on each eligible node. ``placement`` selects the nodes and
+pins pods to them, ``plan`` decides which pods to create and delete, ``status`` computes the status, and
+``controller`` performs the writes.
 """

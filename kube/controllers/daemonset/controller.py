@@ -1,4 +1,6 @@
-"""Keeps a daemon set's pods on its nodes. Semantics: DaemonSetsController of pkg/controller/daemon."""
+"""Keeps a DaemonSet's pods running on their nodes. Modelled on DaemonSetsController in
+pkg/controller/daemon.
+"""
 
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
@@ -30,11 +32,11 @@ from kube.controllers.framework.pod_control import BURST, PodControl, pod_from_t
 from kube.controllers.framework.replacement import Replacements, soonest
 
 FAILED_BACKOFF: Final = Backoff(initial=1.0, cap=900.0)
-"""The pause between two deletions of failed pods on one node, where a kubelet may reject every new pod."""
+"""The backoff between deletions of failed pods on one node, whose kubelet may be rejecting every new pod."""
 
 
 class DaemonSetController:
-    """One key is ``namespace/name`` of a daemon set."""
+    """Reconciles DaemonSets. Work queue keys are ``namespace/name``."""
 
     name = "daemonset"
     workers = 2
@@ -62,7 +64,7 @@ class DaemonSetController:
         )
 
     def _node_keys(self, old: Node | None, new: Node | None) -> Iterable[str]:
-        """The sets that should begin or stop to have a pod on the node. A heartbeat changes nothing."""
+        """Returns the DaemonSets for which the node's eligibility has changed. Heartbeats are ignored."""
         if old is not None and new is not None and _same_for_daemons(old, new):
             return ()
         none = (False, False)
@@ -95,7 +97,7 @@ class DaemonSetController:
         return Result(await self._sync(key, daemon_set))
 
     async def _sync(self, key: str, daemon_set: DaemonSet) -> float | None:
-        """Returns the seconds until the set is requeued."""
+        """Syncs one DaemonSet, and returns the seconds until it is requeued."""
         current, surplus, old = await self._history.of(daemon_set)
         await self._replace_duplicates(daemon_set, current, surplus)
         pods = await self._refs.claim(daemon_set, selector_of(daemon_set), self._pods, Pod)
@@ -125,7 +127,9 @@ class DaemonSetController:
     # Pods
 
     def _limit_failed(self, key: str, daemon_set: DaemonSet, plan: Plan) -> float | None:
-        """Plan the deletion of ended pods, with growing pauses. Returns the seconds until the set is requeued."""
+        """Adds terminated pods to the plan's deletions, with backoff for failed pods. Returns the seconds
+        until the DaemonSet is requeued.
+        """
         wait: float | None = None
         for pod in plan.ended:
             node = pod.spec.node_name
@@ -145,7 +149,7 @@ class DaemonSetController:
         return wait
 
     async def _carry_out(self, view: View, plan: Plan) -> Exception | None:
-        """Returns the first error."""
+        """Creates and deletes the planned pods, and returns the first error."""
         create = [self._new_pod(view, node) for node in plan.create[:BURST]]
         made = await self._control.create(view.daemon_set, create)
         gone = await self._control.delete(view.daemon_set, plan.delete[:BURST])
@@ -167,7 +171,9 @@ class DaemonSetController:
     async def _replace_duplicates(
         self, daemon_set: DaemonSet, kept: ControllerRevision, surplus: Sequence[ControllerRevision]
     ) -> None:
-        """Give the pods of equal revisions the label of the revision that is kept."""
+        """Relabels the pods of duplicate revisions with the kept revision's hash, and deletes the
+        duplicates.
+        """
         if not surplus:
             return
         label = kept.metadata.labels.get(history.HASH_LABEL, "")

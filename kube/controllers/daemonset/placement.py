@@ -1,6 +1,6 @@
-"""Which nodes get a pod of a daemon set, and how that pod is tied to its node. Semantics:
-NodeShouldRunDaemonPod of pkg/controller/daemon; pkg/controller/daemon/util; the API page "DaemonSet" (taints
-and tolerations that are added).
+"""Decides which nodes run a DaemonSet's pod, and pins each pod to its node. Modelled on
+NodeShouldRunDaemonPod in pkg/controller/daemon, on pkg/controller/daemon/util, and on the default tolerations
+in the "DaemonSet" documentation.
 """
 
 from collections.abc import Iterable
@@ -35,7 +35,7 @@ TOLERATIONS: Final = tuple(
         (taint_helpers.UNSCHEDULABLE, NO_SCHEDULE),
     )
 )
-"""The tolerations of all daemon pods, which run even where no other pod may."""
+"""The tolerations added to every daemon pod, so that it runs even on nodes that reject other pods."""
 
 HOST_NETWORK_TOLERATION: Final = Toleration(
     key=taint_helpers.NETWORK_UNAVAILABLE, operator="Exists", effect=NO_SCHEDULE
@@ -43,7 +43,7 @@ HOST_NETWORK_TOLERATION: Final = Toleration(
 
 
 def tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
-    """The tolerations of the template and those of all daemon pods."""
+    """Returns the template's tolerations plus the default daemon tolerations."""
     found = spec.tolerations
     for each in (*TOLERATIONS, *((HOST_NETWORK_TOLERATION,) if spec.host_network else ())):
         found = add_toleration(found, each)
@@ -51,7 +51,9 @@ def tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
 
 
 def should_run(daemon_set: DaemonSet, node: Node) -> tuple[bool, bool]:
-    """Whether the node should get a pod, and whether a pod that is there may stay."""
+    """Returns whether the node should get a daemon pod, and whether an existing pod may keep running
+    there.
+    """
     spec = daemon_set.spec.template.spec
     if spec.node_name not in ("", node.metadata.name) or not matches_node(spec, node):
         return False, False
@@ -65,7 +67,7 @@ def should_run(daemon_set: DaemonSet, node: Node) -> tuple[bool, bool]:
 
 
 def bound_to(spec: PodSpec, node_name: str) -> PodSpec:
-    """The spec with a required node affinity for this node only, instead of the one of the template."""
+    """Returns the spec with its required node affinity replaced by one that matches only this node."""
     term = NodeSelectorTerm(
         match_fields=(NodeSelectorRequirement(key=NAME_FIELD, operator="In", values=(node_name,)),)
     )
@@ -78,7 +80,7 @@ def bound_to(spec: PodSpec, node_name: str) -> PodSpec:
 
 
 def target_node(pod: Pod) -> str:
-    """The node that the pod is on or is tied to; empty for none."""
+    """Returns the node that the pod is bound or pinned to, or an empty string."""
     if pod.spec.node_name:
         return pod.spec.node_name
     affinity = pod.spec.affinity.node_affinity if pod.spec.affinity is not None else None
@@ -91,7 +93,7 @@ def target_node(pod: Pod) -> str:
 
 
 def pods_by_node(pods: Iterable[Pod]) -> dict[str, list[Pod]]:
-    """Pods that have ended and are being deleted are left out."""
+    """Groups pods by target node, skipping terminated pods that are being deleted."""
     found: dict[str, list[Pod]] = {}
     for pod in pods:
         ended = pod.status.phase in ("Succeeded", "Failed")

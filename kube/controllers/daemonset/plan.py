@@ -1,5 +1,5 @@
-"""Which daemon pods are created and deleted, both to have one on each node and to roll out a new template.
-Semantics: podsShouldBeOnNode and rollingUpdate of pkg/controller/daemon; KEP-1591 (surge).
+"""Plans which daemon pods to create and delete, both for node coverage and for rolling updates. Modelled on
+podsShouldBeOnNode and rollingUpdate in pkg/controller/daemon, and on KEP-1591 (surge).
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -16,14 +16,16 @@ from kube.controllers.framework.ownership import by_age
 from kube.controllers.framework.scaled import scaled_value
 
 TEMPLATE_GENERATION: Final = "deprecated.daemonset.template.generation"
-"""An annotation of the daemon set."""
+"""The DaemonSet annotation that holds the template generation."""
 GENERATION_LABEL: Final = "pod-template-generation"
 
 ON_DELETE: Final = "OnDelete"
 
 
 class Plan(Struct):
-    """``create`` are names of nodes; ``ended`` are pods to delete because they have ended."""
+    """``create`` lists the nodes that need a pod. ``ended`` lists terminated pods, which are to be
+    deleted.
+    """
 
     create: list[str] = field(default_factory=list)
     delete: list[Pod] = field(default_factory=list)
@@ -31,7 +33,7 @@ class Plan(Struct):
 
 
 class View(Struct, frozen=True):
-    """The input of the plan and of the status. ``hash`` is that of the current revision."""
+    """The state from which the plan and the status are computed. ``hash`` is the current revision's hash."""
 
     daemon_set: DaemonSet
     nodes: Mapping[str, Node]
@@ -54,12 +56,14 @@ class View(Struct, frozen=True):
 
 
 def oldest_first(pods: Iterable[Pod]) -> list[Pod]:
-    """The pods that have a node first, then by age."""
+    """Sorts scheduled pods first, and then by age."""
     return sorted(pods, key=lambda pod: (not pod.spec.node_name, *by_age(pod)))
 
 
 def budget(daemon_set: DaemonSet, desired: int) -> tuple[int, int]:
-    """Surge and unavailability in pods, rounded up; if both are 0, one pod may be unavailable."""
+    """Returns maxSurge and maxUnavailable as pod counts, rounded up. If both are 0, maxUnavailable becomes
+    1.
+    """
     rolling = daemon_set.spec.update_strategy.rolling_update
     surge = 0 if rolling is None or rolling.max_surge is None else rolling.max_surge
     unavailable = 1 if rolling is None or rolling.max_unavailable is None else rolling.max_unavailable
@@ -78,7 +82,7 @@ def _surges(daemon_set: DaemonSet) -> bool:
 
 
 def manage(view: View) -> Plan:
-    """Put one pod on every node that should have one, and none elsewhere."""
+    """Plans one pod on every eligible node, and the removal of pods from other nodes."""
     plan = Plan()
     for name, node in view.nodes.items():
         run, stay = should_run(view.daemon_set, node)
@@ -93,7 +97,7 @@ def manage(view: View) -> Plan:
             plan.delete.extend(pod for pod in pods if pod.metadata.deletion_timestamp is None)
     for name, pods in view.pods.items():
         if name not in view.nodes:
-            # No kubelet or garbage collector deletes pods that were never scheduled.
+            # The pod garbage collector does not delete unscheduled pods, so they must be deleted here.
             plan.delete.extend(pod for pod in pods if not pod.spec.node_name)
     return plan
 
@@ -103,7 +107,9 @@ def _is_leaving(pod: Pod) -> bool:
 
 
 def _prune(view: View, pods: Sequence[Pod], plan: Plan) -> None:
-    """Delete ended pods and keep the oldest running one; with surge, keep the oldest of each template."""
+    """Plans the deletion of terminated and duplicate pods on one node. The oldest running pod is kept, or
+    with surge the oldest old and the oldest updated pod.
+    """
     running: list[Pod] = []
     for pod in pods:
         if pod.metadata.deletion_timestamp is not None:
@@ -123,7 +129,7 @@ def _prune(view: View, pods: Sequence[Pod], plan: Plan) -> None:
 
 
 def _new_and_old(view: View, pods: Sequence[Pod]) -> tuple[Pod | None, Pod | None] | None:
-    """The pods of the new and the old template; None if there are several of one."""
+    """Returns a node's updated pod and old pod, or None if there is more than one of either."""
     live = [pod for pod in pods if pod.metadata.deletion_timestamp is None]
     new = [pod for pod in live if view.is_updated(pod)]
     old = [pod for pod in live if not view.is_updated(pod)]
@@ -140,7 +146,7 @@ def rolling_update(view: View) -> Plan:
 
 
 def _replace(view: View, pods: Mapping[str, Sequence[Pod]], allowed: int) -> Plan:
-    """Delete old pods, first those that are not available; ``manage`` then creates the new ones."""
+    """Plans the deletion of old pods, unavailable ones first. ``manage`` creates their replacements later."""
     plan = Plan()
     candidates: list[Pod] = []
     missing = 0
@@ -160,7 +166,7 @@ def _replace(view: View, pods: Mapping[str, Sequence[Pod]], allowed: int) -> Pla
 
 
 def _surge(view: View, pods: Mapping[str, Sequence[Pod]], allowed: int, desired: int) -> Plan:
-    """Create new pods beside the old ones, and delete an old one when the new one of its node is available."""
+    """Plans new pods alongside the old ones, and deletes each old pod once its replacement is available."""
     plan = Plan()
     candidates: list[str] = []
     leaving: list[Pod] = []

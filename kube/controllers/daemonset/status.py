@@ -1,4 +1,4 @@
-"""The status of a daemon set. Semantics: updateDaemonSetStatus of pkg/controller/daemon."""
+"""Computes a DaemonSet's status. Modelled on updateDaemonSetStatus in pkg/controller/daemon."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""The deployment controller: one replica set for each revision, and replicas that move from the old to the
-new one. ``arithmetic`` computes surge and unavailability, ``revisions`` finds and annotates replica sets,
-``rollout`` decides which one is scaled next, ``progress`` makes the status, and ``sync`` does the writes.
+"""The Deployment controller, which keeps one ReplicaSet per revision and moves replicas from old to new.
+``arithmetic`` computes surge and unavailability, ``revisions`` finds and annotates ReplicaSets, ``rollout``
+decides which to scale next, ``progress`` computes the status, and ``sync`` performs the writes.
 """

@@ -1,4 +1,4 @@
-"""How many pods a rollout may add and take away (pkg/controller/deployment/util/deployment_util.go)."""
+"""Computes how many pods a rollout may add and remove (pkg/controller/deployment/util/deployment_util.go)."""
 
 from collections.abc import Iterable
 from math import floor
@@ -20,7 +20,6 @@ def replicas_of(obj: Deployment | ReplicaSet) -> int:
 
 
 def total(sets: Iterable[ReplicaSet]) -> int:
-    """The replicas that the specs ask for."""
     return sum(map(replicas_of, sets))
 
 
@@ -33,7 +32,9 @@ def available(sets: Iterable[ReplicaSet]) -> int:
 
 
 def lasting(sets: Iterable[ReplicaSet]) -> int:
-    """The available replicas that remain when each set has reached the size in its spec."""
+    """Returns the number of replicas that will still be available once each ReplicaSet has scaled to its
+    spec.
+    """
     return sum(min(replicas_of(each), each.status.available_replicas) for each in sets)
 
 
@@ -42,7 +43,9 @@ def is_rolling(deployment: Deployment) -> bool:
 
 
 def fenceposts(deployment: Deployment) -> tuple[int, int]:
-    """Surge and unavailability of a rolling update in pods, rounded up and down; never both 0."""
+    """Returns maxSurge (rounded up) and maxUnavailable (rounded down) as pod counts. They are never both
+    0.
+    """
     rolling = deployment.spec.strategy.rolling_update
     surge = DEFAULT_SHARE if rolling is None or rolling.max_surge is None else rolling.max_surge
     unavailable = (
@@ -70,7 +73,9 @@ def max_total(deployment: Deployment) -> int:
 
 
 def new_set_size(deployment: Deployment, sets: Iterable[ReplicaSet], current: int) -> int:
-    """The size that the newest set, which has ``current`` replicas, may grow to beside the other ``sets``."""
+    """Returns the size that the new ReplicaSet may grow to from ``current``, given the total replicas in
+    ``sets``.
+    """
     replicas = replicas_of(deployment)
     if not is_rolling(deployment):
         return replicas
@@ -84,7 +89,9 @@ def annotated(replica_set: ReplicaSet, name: str) -> int | None:
 
 
 def proportion(deployment: Deployment, replica_set: ReplicaSet, to_add: int, added: int) -> int:
-    """The part of ``to_add`` for one set, after ``added`` have been given to others."""
+    """Returns one ReplicaSet's share of ``to_add``, given that ``added`` replicas are already assigned to
+    others.
+    """
     replicas = replicas_of(replica_set)
     if replicas == 0 or to_add in (0, added):
         return 0

@@ -1,4 +1,4 @@
-"""Finds the replica sets of a deployment and passes them to ``sync`` (pkg/controller/deployment)."""
+"""Finds a Deployment's ReplicaSets and passes them to ``sync`` (pkg/controller/deployment)."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any
@@ -25,7 +25,7 @@ from kube.controllers.framework.ownership import (
 
 
 class DeploymentController:
-    """One key is ``namespace/name`` of a deployment."""
+    """Reconciles Deployments. Work queue keys are ``namespace/name``."""
 
     name = "deployment"
     workers = 5
@@ -46,7 +46,9 @@ class DeploymentController:
         )
 
     def _pod_keys(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
-        """Recreate waits until old pods have ended, which a replica set with 0 replicas does not show."""
+        """Requeues a Recreate Deployment when one of its pods terminates, because a ReplicaSet with 0
+        replicas does not report that.
+        """
         if old is None or (new is not None and not (is_pod_terminal(new) and not is_pod_terminal(old))):
             return ()
         owner = owner_of(old, "ReplicaSet", "apps", self._sets)

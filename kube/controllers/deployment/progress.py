@@ -1,4 +1,4 @@
-"""The status of a deployment (progress.go and sync.go of pkg/controller/deployment)."""
+"""Computes a Deployment's status (progress.go and sync.go in pkg/controller/deployment)."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -45,7 +45,9 @@ def new_condition(type_: str, status: str, reason: str, message: str, now: float
 
 
 def with_condition(conditions: Conditions, condition: DeploymentCondition) -> Conditions:
-    """Add the condition as the last one. Nothing changes if there is one with the same status and reason."""
+    """Returns the conditions with this condition appended, unless one with the same type, status and reason
+    exists.
+    """
     old = find_condition(conditions, condition.type)
     if old is not None and old.status == condition.status:
         if old.reason == condition.reason:
@@ -55,7 +57,9 @@ def with_condition(conditions: Conditions, condition: DeploymentCondition) -> Co
 
 
 def paused_conditions(deployment: Deployment, now: float) -> Conditions:
-    """The conditions after the deployment was paused or resumed. While it is paused, no deadline runs."""
+    """Returns the conditions after the Deployment was paused or resumed. The progress deadline does not run
+    while it is paused.
+    """
     conditions = deployment.status.conditions
     if not has_deadline(deployment):
         return conditions
@@ -75,7 +79,9 @@ def paused_conditions(deployment: Deployment, now: float) -> Conditions:
 def calculate_status(
     deployment: Deployment, sets: Sequence[ReplicaSet], new: ReplicaSet | None, now: float
 ) -> DeploymentStatus:
-    """The counts and the condition Available. Progressing stays as it was."""
+    """Computes the replica counts and the Available condition. The Progressing condition is left
+    unchanged.
+    """
     there = available(sets)
     terminating = [each.status.terminating_replicas for each in sets]
     if there >= replicas_of(deployment) - max_unavailable(deployment):
@@ -114,7 +120,7 @@ def is_complete(deployment: Deployment, status: DeploymentStatus) -> bool:
 
 
 def is_progressing(deployment: Deployment, status: DeploymentStatus) -> bool:
-    """Whether more replicas are updated, ready or available than before, or fewer are old."""
+    """Returns whether more replicas are updated, ready or available than before, or fewer are old."""
     before = deployment.status
     return (
         status.updated_replicas > before.updated_replicas
@@ -138,7 +144,7 @@ def has_timed_out(deployment: Deployment, status: DeploymentStatus, now: float) 
 def rollout_status(
     deployment: Deployment, sets: Sequence[ReplicaSet], new: ReplicaSet | None, now: float
 ) -> DeploymentStatus:
-    """The status during and after a rollout, including Progressing."""
+    """Computes the status during and after a rollout, including the Progressing condition."""
     status = calculate_status(deployment, sets, new, now)
     conditions = status.conditions
     if not has_deadline(deployment):
@@ -171,7 +177,8 @@ def _progress(
         moving = new_condition(PROGRESSING, "True", UPDATED, f"{of} is progressing.", now)
         if current is not None and current.status == "True":
             moving = replace(moving, last_transition_time=current.last_transition_time)
-        # Renew the condition even if its reason stays, because the deadline counts from the update time.
+        # Replace the condition even if its reason is unchanged, because the deadline counts from
+        # lastUpdateTime.
         return (*remove_condition(conditions, PROGRESSING), moving)
     if has_timed_out(deployment, status, now):
         late = new_condition(PROGRESSING, "False", TIMED_OUT, f"{of} has timed out progressing.", now)
@@ -180,7 +187,7 @@ def _progress(
 
 
 def _replica_failure(sets: Sequence[ReplicaSet], new: ReplicaSet | None) -> DeploymentCondition | None:
-    """The ReplicaFailure of the newest set, or else of any set."""
+    """Returns the ReplicaFailure condition of the new ReplicaSet, or else of any other ReplicaSet."""
     for each in (*([] if new is None else [new]), *sets):
         found = find_condition(each.status.conditions, REPLICA_FAILURE)
         if found is not None:
@@ -196,7 +203,7 @@ def _replica_failure(sets: Sequence[ReplicaSet], new: ReplicaSet | None) -> Depl
 
 
 def seconds_until_stuck(deployment: Deployment, status: DeploymentStatus, now: float) -> float | None:
-    """The seconds until the deadline; None if there is none."""
+    """Returns the seconds until the progress deadline, or None if no deadline is running."""
     current = find_condition(status.conditions, PROGRESSING)
     if not has_deadline(deployment) or current is None:
         return None

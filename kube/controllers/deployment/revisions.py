@@ -1,4 +1,6 @@
-"""The replica sets of a deployment and their annotations (deployment_util.go of pkg/controller/deployment)."""
+"""Finds, builds and annotates a Deployment's ReplicaSets (deployment_util.go in
+pkg/controller/deployment).
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
@@ -16,13 +18,12 @@ HASH_LABEL: Final = "pod-template-hash"
 REVISION: Final = "deployment.kubernetes.io/revision"
 REVISION_HISTORY: Final = "deployment.kubernetes.io/revision-history"
 HISTORY_CHARS: Final = 2000
-"""The longest value of the annotation with former revisions."""
+"""The maximum length of the revision-history annotation."""
 
 LONGEST_NAME: Final = 253
-"""The maximum length of an object's name."""
 
 UNLIMITED: Final = 2**31 - 1
-"""A limit of this size means that there is none."""
+"""The sentinel value for "no limit"."""
 
 NOT_COPIED: Final = frozenset(
     {
@@ -34,7 +35,7 @@ NOT_COPIED: Final = frozenset(
         "deprecated.deployment.rollback.to",
     }
 )
-"""Annotations of the deployment that its replica sets do not get."""
+"""The Deployment annotations that are not copied to its ReplicaSets."""
 
 
 def without_hash(template: PodTemplateSpec) -> PodTemplateSpec:
@@ -46,7 +47,7 @@ def without_hash(template: PodTemplateSpec) -> PodTemplateSpec:
 
 
 def same_template(one: PodTemplateSpec, other: PodTemplateSpec) -> bool:
-    """Whether they are equal except for the label with their hash."""
+    """Returns whether two templates are equal, ignoring the pod-template-hash label."""
     return without_hash(one) == without_hash(other)
 
 
@@ -71,7 +72,7 @@ def active(sets: Iterable[ReplicaSet]) -> list[ReplicaSet]:
 
 
 def revision_of(obj: ReplicaSet | Deployment) -> int:
-    """0 if there is no revision, or if it is not a number."""
+    """Returns the revision annotation, or 0 if it is missing or not a number."""
     text = obj.metadata.annotations.get(REVISION, "")
     return int(text) if text.isdecimal() else 0
 
@@ -88,7 +89,7 @@ def size_annotations(deployment: Deployment) -> dict[str, str]:
 
 
 def sized(replica_set: ReplicaSet, size: int, deployment: Deployment) -> ReplicaSet:
-    """The set with this many replicas, and with the deployment's size in its annotations."""
+    """Returns the ReplicaSet with ``size`` replicas, and with the Deployment's size in its annotations."""
     wanted = size_annotations(deployment)
     annotations = replica_set.metadata.annotations
     if replica_set.spec.replicas == size and wanted.items() <= annotations.items():
@@ -103,8 +104,8 @@ def sized(replica_set: ReplicaSet, size: int, deployment: Deployment) -> Replica
 def annotations_of_new(
     deployment: Deployment, known: Mapping[str, str], revision: int, *, exists: bool
 ) -> dict[str, str]:
-    """The annotations of the newest set, given those that it has. An old set that becomes the newest gets the
-    newest revision, and keeps its former ones in its history.
+    """Returns the annotations for the new ReplicaSet, starting from ``known``. After a rollback, the
+    ReplicaSet gets the latest revision, and its previous revision moves to the history annotation.
     """
     own = deployment.metadata.annotations
     found = {**known, **{name: value for name, value in own.items() if name not in NOT_COPIED}}
@@ -128,7 +129,7 @@ def _history(history: str, revision: str) -> str:
 
 
 def with_revision(deployment: Deployment, replica_set: ReplicaSet, revision: int) -> ReplicaSet:
-    """The newest set with the annotations and ``minReadySeconds`` that it should have."""
+    """Returns the new ReplicaSet with up-to-date annotations and ``minReadySeconds``."""
     known = replica_set.metadata.annotations
     annotations = annotations_of_new(deployment, known, revision, exists=True)
     seconds = deployment.spec.min_ready_seconds
@@ -142,7 +143,7 @@ def with_revision(deployment: Deployment, replica_set: ReplicaSet, revision: int
 
 
 def new_replica_set(deployment: Deployment, revision: int, size: int) -> ReplicaSet:
-    """The replica set of the deployment's template. Its name ends in the hash of the template."""
+    """Builds the ReplicaSet for the Deployment's template. Its name ends with the template hash."""
     spec = deployment.spec
     name = template_hash(spec.template, deployment.status.collision_count)
     meta = spec.template.metadata
@@ -166,7 +167,7 @@ def new_replica_set(deployment: Deployment, revision: int, size: int) -> Replica
 
 
 def history_to_delete(deployment: Deployment, old: Sequence[ReplicaSet]) -> list[ReplicaSet]:
-    """The old sets beyond the history limit, without those that have pods or unseen changes."""
+    """Returns the old ReplicaSets beyond the history limit, except those with pods or unobserved changes."""
     limit = deployment.spec.revision_history_limit
     if limit is None or limit == UNLIMITED:
         return []

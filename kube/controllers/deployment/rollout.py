@@ -1,4 +1,6 @@
-"""Which replica set is scaled next (rolling.go, recreate.go and sync.go of pkg/controller/deployment)."""
+"""Decides which ReplicaSet to scale next (rolling.go, recreate.go and sync.go in
+pkg/controller/deployment).
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -24,14 +26,16 @@ from kube.controllers.deployment.revisions import active, by_age
 
 
 class Scale(Struct, frozen=True):
-    """Scale the set of this name to ``replicas``."""
+    """An instruction to scale the named ReplicaSet to ``replicas``."""
 
     name: str
     replicas: int
 
 
 def is_scaling_event(deployment: Deployment, sets: Iterable[ReplicaSet]) -> bool:
-    """Whether the deployment's size has changed since it was written into the annotations of the sets."""
+    """Returns whether the Deployment's replica count differs from the count recorded in its ReplicaSets'
+    annotations.
+    """
     for each in active(sets):
         desired = annotated(each, DESIRED_REPLICAS)
         if desired is not None and desired != replicas_of(deployment):
@@ -40,7 +44,9 @@ def is_scaling_event(deployment: Deployment, sets: Iterable[ReplicaSet]) -> bool
 
 
 def is_saturated(deployment: Deployment, new: ReplicaSet | None) -> bool:
-    """Whether all replicas of the newest set are available, and it has the size that the deployment asks for."""
+    """Returns whether the new ReplicaSet has the Deployment's full size and all its replicas are
+    available.
+    """
     if new is None:
         return False
     wanted = replicas_of(deployment)
@@ -52,9 +58,9 @@ def is_saturated(deployment: Deployment, new: ReplicaSet | None) -> bool:
 
 
 def scale(deployment: Deployment, new: ReplicaSet | None, old: Sequence[ReplicaSet]) -> list[Scale]:
-    """Give the deployment's size to the only active set, or divide it among several in proportion. Sets that
-    keep their size are included so that their annotations are written. With an old size in its annotation,
-    each reconcile would see another scaling event, and the rollout would stop.
+    """Scales the only active ReplicaSet to the Deployment's size, or scales several proportionally. Unchanged
+    ReplicaSets are included so that their size annotations get updated. A stale annotation would look like a
+    new scaling event on every reconcile and stall the rollout.
     """
     single = _active_or_latest(new, old)
     wanted = replicas_of(deployment)
@@ -80,7 +86,9 @@ def _active_or_latest(new: ReplicaSet | None, old: Sequence[ReplicaSet]) -> Repl
 
 
 def _proportionally(deployment: Deployment, sets: list[ReplicaSet]) -> list[Scale]:
-    """The largest set takes the rest. Among equals, the newer one grows and the older one shrinks."""
+    """Scales the ReplicaSets proportionally, giving the remainder to the largest. On a tie, newer ReplicaSets
+    grow first and older ones shrink first.
+    """
     allowed = max_total(deployment) if replicas_of(deployment) > 0 else 0
     to_add = allowed - total(sets)
     ordered = by_age(sets)
@@ -100,7 +108,7 @@ def _proportionally(deployment: Deployment, sets: list[ReplicaSet]) -> list[Scal
 
 
 def grow_new(deployment: Deployment, new: ReplicaSet, old: Sequence[ReplicaSet]) -> list[Scale]:
-    """The next size of the newest set in a rolling update; empty if it needs no change."""
+    """Returns the next scaling step for the new ReplicaSet in a rolling update, or an empty list."""
     wanted, current = replicas_of(deployment), replicas_of(new)
     if current == wanted:
         return []
@@ -109,7 +117,9 @@ def grow_new(deployment: Deployment, new: ReplicaSet, old: Sequence[ReplicaSet])
 
 
 def shrink_old(deployment: Deployment, new: ReplicaSet, old: Sequence[ReplicaSet]) -> list[Scale]:
-    """The next sizes of the old sets in a rolling update. Replicas that are not available go first."""
+    """Returns the next scaling steps for the old ReplicaSets in a rolling update. Unavailable replicas are
+    removed first.
+    """
     old = active(old)
     if not old:
         return []
@@ -152,12 +162,12 @@ def _surplus(old: Iterable[ReplicaSet], surplus: int) -> list[Scale]:
 
 
 def stop_old(old: Iterable[ReplicaSet]) -> list[Scale]:
-    """The first step of the strategy Recreate."""
+    """Scales all old ReplicaSets to zero, as the first step of the Recreate strategy."""
     return [Scale(each.metadata.name, 0) for each in active(old)]
 
 
 def old_pods_running(old: Sequence[ReplicaSet], pods: Iterable[Pod]) -> bool:
-    """Whether Recreate has to wait for ``pods``, which are those of the old sets."""
+    """Returns whether the Recreate strategy must still wait for ``pods``, the pods of the old ReplicaSets."""
     if actual(old) > 0:
         return True
     return any(pod.status.phase not in ("Failed", "Succeeded") for pod in pods)

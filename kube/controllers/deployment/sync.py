@@ -1,4 +1,4 @@
-"""One reconcile of one deployment: it holds the state and does the writes."""
+"""The state and the writes of a single Deployment reconcile."""
 
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
@@ -23,11 +23,15 @@ SCALING: Final = "ScalingReplicaSet"
 
 
 class TemplateCollisionError(NotYetError):
-    """The name of the new replica set is taken by another template; the next reconcile uses another name."""
+    """The new ReplicaSet's name is taken by one with a different template. The next reconcile picks another
+    name.
+    """
 
 
 class DeploymentSync:
-    """``sets`` are the deployment's replica sets; ``pods_of`` gives the pods of one."""
+    """Reconciles one Deployment. ``sets`` are its ReplicaSets, and ``pods_of`` returns the pods of a
+    ReplicaSet.
+    """
 
     def __init__(
         self,
@@ -43,7 +47,7 @@ class DeploymentSync:
         self._sets = {each.metadata.name: each for each in sets}
 
     async def run(self) -> float | None:
-        """Returns the seconds until the deployment is requeued, if it has a progress deadline."""
+        """Returns the seconds until the Deployment is requeued, if it has a progress deadline."""
         if self._deployment.metadata.deletion_timestamp is not None:
             await self._status_only(revisions.find_new(self._deployment, self._sets.values()))
             return None
@@ -56,10 +60,12 @@ class DeploymentSync:
             return await self._roll()
         return await self._recreate()
 
-    # The strategies
+    # Strategies
 
     async def _sync_size(self) -> None:
-        """Scale without a rollout: while the deployment is paused, or when only its size has changed."""
+        """Scales without rolling out, which happens while the Deployment is paused or when only its size has
+        changed.
+        """
         new, old = await self._find()
         await self._scale(rollout.scale(self._deployment, new, old))
         if self._deployment.spec.paused:
@@ -104,7 +110,7 @@ class DeploymentSync:
         if status != self._deployment.status:
             await self._write(status=status)
 
-    # The replica sets
+    # ReplicaSet operations
 
     def _all(self) -> list[ReplicaSet]:
         return list(self._sets.values())
@@ -113,7 +119,9 @@ class DeploymentSync:
         return revisions.others(self._sets.values(), new)
 
     async def _find(self) -> tuple[ReplicaSet | None, list[ReplicaSet]]:
-        """The newest set with its annotations written, or None, and the other sets."""
+        """Returns the new ReplicaSet (or None) and the old ones, after updating the new one's revision
+        annotations.
+        """
         new = revisions.find_new(self._deployment, self._sets.values())
         old = self._old(new)
         if new is not None:
@@ -121,7 +129,6 @@ class DeploymentSync:
         return new, old
 
     async def _new_set(self) -> ReplicaSet:
-        """The newest set, which is created if it does not exist."""
         new, old = await self._find()
         return await self._create(old) if new is None else new
 
@@ -159,7 +166,9 @@ class DeploymentSync:
         return created
 
     async def _not_created(self, wanted: ReplicaSet, error: ApiError) -> ReplicaSet:
-        """The existing set of this name if it has this owner and template. Otherwise, raises an error."""
+        """Handles a failed create. Returns the existing ReplicaSet if it has the same owner and template, and
+        raises otherwise.
+        """
         deployment, name = self._deployment, wanted.metadata.name
         if is_already_exists(error):
             found = await self._client.get(ReplicaSet, name, namespace=deployment.metadata.namespace)
@@ -178,7 +187,7 @@ class DeploymentSync:
         raise error
 
     async def _scale(self, steps: Iterable[Scale]) -> bool:
-        """Write the new sizes. Returns whether one has changed."""
+        """Applies the scaling steps, and returns whether any size changed."""
         changed = False
         for step in steps:
             before = self._sets[step.name]
@@ -204,7 +213,7 @@ class DeploymentSync:
         for each in revisions.history_to_delete(self._deployment, self._old(new)):
             await delete(self._client, each)
 
-    # The deployment
+    # Deployment status updates
 
     async def _write_paused(self) -> None:
         status = self._deployment.status
@@ -219,7 +228,7 @@ class DeploymentSync:
         condition: DeploymentCondition | None = None,
         revision: int = 0,
     ) -> None:
-        """Write a status, one more condition or the annotation of the revision, if they are new."""
+        """Writes the given status, condition and revision annotation, unless nothing would change."""
         deployment = self._deployment
         status = deployment.status if status is None else status
         if condition is not None:

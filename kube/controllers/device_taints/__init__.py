@@ -1,3 +1,3 @@
-"""The controller device-taint-eviction: ``eviction`` finds the time at which a pod must leave its devices, ``progress`` is
-the condition of a DeviceTaintRule, and ``controller`` does the writes.
+"""The device-taint-eviction controller. ``eviction`` computes when a pod must be evicted, ``progress`` builds
+a DeviceTaintRule's condition, and ``controller`` performs the writes.
 """

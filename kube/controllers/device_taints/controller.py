@@ -1,6 +1,6 @@
-"""Evicts pods from devices with a NoExecute taint that their claims do not tolerate.
+"""Evicts pods whose devices have a NoExecute taint that their ResourceClaims do not tolerate.
 
-Semantics: pkg/controller/devicetainteviction; KEP-5055.
+Modelled on pkg/controller/devicetainteviction and KEP-5055.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -25,9 +25,9 @@ from kube.controllers.framework.metrics import Meter
 from kube.controllers.nodelifecycle.pods import evict
 
 STATUS_PERIOD: Final = 10.0
-"""The least seconds between two changes of a rule's condition."""
+"""The minimum number of seconds between updates of a rule's condition."""
 BY_POOL: Final = "device-taint-eviction/pool"
-"""Finds slices, and claims with devices, by ``driver/pool``."""
+"""An index of ResourceSlices and allocated ResourceClaims by ``driver/pool``."""
 
 
 def _pool_key(obj: ResourceSlice) -> tuple[str, ...]:
@@ -39,7 +39,7 @@ def _has_taint(obj: ResourceSlice) -> bool:
 
 
 class DeviceTaintEvictionController:
-    """One key is ``namespace/name`` of a pod, or the name of a DeviceTaintRule."""
+    """Work queue keys are either a pod's ``namespace/name`` or a DeviceTaintRule's name."""
 
     name = "device-taint-eviction"
     workers = 8
@@ -53,9 +53,9 @@ class DeviceTaintEvictionController:
         self._slices: Lister[ResourceSlice] = lister(ResourceSlice)
         self._rules: Lister[DeviceTaintRule] = lister(DeviceTaintRule)
         self._evicted: dict[str, int] = {}
-        """How many pods were evicted because of each rule, by its name."""
+        """The number of evicted pods, by DeviceTaintRule name."""
         self._marked: set[str] = set()
-        """The keys of the pods that must go later, because they tolerate a taint for some time."""
+        """The keys of pods that will be evicted when their toleration expires."""
         self._meter = Meter(environment.metrics, "device_taint_eviction_controller")
 
     def watches(self) -> Sequence[Watch[Any]]:
@@ -67,7 +67,7 @@ class DeviceTaintEvictionController:
         )
 
     def _pod_keys(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
-        """A pod that was just bound. The taint may be older than the binding."""
+        """Enqueues a pod that was just bound, because its device may already be tainted."""
         if new is None or not new.spec.node_name or (old is not None and old.spec.node_name):
             return ()
         return own_key(old, new) if device_claim_keys(new) else ()
@@ -88,7 +88,9 @@ class DeviceTaintEvictionController:
         return [key for claim in claims for key in self._users(claim)]
 
     def _rule_keys(self, old: DeviceTaintRule | None, new: DeviceTaintRule | None) -> Iterable[str]:
-        """The rule's own key comes first, so that its status says what will happen."""
+        """Returns the rule's key before those of the affected pods, so that its status shows the pending
+        evictions.
+        """
         if old is not None and new is not None and old.spec == new.spec:
             return ()
         rule = old if new is None else new
@@ -121,7 +123,7 @@ class DeviceTaintEvictionController:
         return Result()
 
     def _reasons(self, pod: Pod, rules: Iterable[DeviceTaintRule]) -> Iterator[Reason]:
-        """Why the pod must leave its devices."""
+        """Yields the taints that require the pod to be evicted."""
         for key in device_claim_keys(pod) if pod.spec.node_name else ():
             claim = self._claims.get_by_key(key)
             if claim is not None and is_reserved_for(claim, pod):
@@ -137,7 +139,7 @@ class DeviceTaintEvictionController:
         why = "Device Taint manager: deleting due to NoExecute taint"
         await evict(self._client, pod, "DeletionByDeviceTaintManager", why, self._environment.now())
 
-    # The status of rules
+    # DeviceTaintRule status
 
     async def _sync_rule(self, name: str) -> Result:
         rule = self._rules.get("", name)

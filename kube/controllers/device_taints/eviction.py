@@ -1,4 +1,6 @@
-"""When a pod must leave its devices because of their taints. Semantics: pkg/controller/devicetainteviction."""
+"""Computes when a pod must be evicted because of device taints. Modelled on
+pkg/controller/devicetainteviction.
+"""
 
 from collections.abc import Iterable, Iterator
 
@@ -18,7 +20,9 @@ EVICTS = "NoExecute"
 
 
 class Reason(Struct, frozen=True):
-    """A taint that a pod tolerates until ``time``, in seconds since the epoch, and its rule if it has one."""
+    """A taint that a pod tolerates until ``time`` (seconds since the epoch), and the DeviceTaintRule that
+    applied it, if any.
+    """
 
     time: float
     rule: DeviceTaintRule | None
@@ -41,7 +45,9 @@ def latest(slices: Iterable[ResourceSlice]) -> list[ResourceSlice]:
 def reasons(
     result: DeviceRequestAllocationResult, slices: Iterable[ResourceSlice], rules: Iterable[DeviceTaintRule]
 ) -> Iterator[Reason]:
-    """``slices`` are those of the device's pool."""
+    """Yields the NoExecute taints of an allocated device that are not tolerated forever. ``slices`` are the
+    ResourceSlices of its pool.
+    """
     own = (
         (None, taint)
         for each in latest(slices)
@@ -60,7 +66,7 @@ def reasons(
 
 
 def _tolerated_until(result: DeviceRequestAllocationResult, taint: DeviceTaint) -> float | None:
-    """Returns None for a taint that is tolerated for ever."""
+    """Returns the time at which the toleration expires, or None if the taint is tolerated forever."""
     found = [each for each in result.tolerations if each.effect == EVICTS and tolerates(each, taint)]
     if any(each.toleration_seconds is None for each in found):
         return None

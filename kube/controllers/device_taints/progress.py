@@ -1,4 +1,6 @@
-"""The condition EvictionInProgress of a DeviceTaintRule. Semantics: pkg/controller/devicetainteviction."""
+"""Builds the EvictionInProgress condition of a DeviceTaintRule. Modelled on
+pkg/controller/devicetainteviction.
+"""
 
 from collections.abc import Sequence
 
@@ -14,7 +16,7 @@ IN_PROGRESS = "EvictionInProgress"
 
 class Numbers(Struct, frozen=True):
     pending: Sequence[Pod]
-    """The pods that must leave their devices, or would have to if the rule had an effect."""
+    """The pods that must be evicted, or that would be if the rule's effect were NoExecute."""
     evicted: int
     published: int = 0
     allocated: int = 0
@@ -25,7 +27,7 @@ def _count(number: int, one: str, many: str) -> str:
 
 
 def condition(rule: DeviceTaintRule, numbers: Numbers) -> Condition:
-    """Without its time."""
+    """Builds the EvictionInProgress condition, without lastTransitionTime."""
     namespaces = len({pod.metadata.namespace for pod in numbers.pending})
     where = _count(namespaces, "namespace", "different namespaces")
     found = Condition(type=IN_PROGRESS, status="False", observed_generation=rule.metadata.generation)

@@ -1,3 +1,4 @@
-"""The disruption controller: how many pods of a budget may be evicted. ``scale`` finds out how many pods there should
-be, ``budget`` computes the status, and ``controller`` does the writes.
+"""The disruption controller, which computes how many pods each PodDisruptionBudget allows to be evicted.
+``scale`` finds the expected pod count, ``budget`` computes the status, and ``controller`` performs the
+writes.
 """

@@ -1,4 +1,4 @@
-"""The status of a PodDisruptionBudget. Semantics: pkg/controller/disruption; KEP-85."""
+"""Computes a PodDisruptionBudget's status. Modelled on pkg/controller/disruption and KEP-85."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
@@ -15,13 +15,13 @@ from kube.apimachinery.time import Time, from_seconds, to_seconds
 from kube.controllers.framework.scaled import scaled_value
 
 DELETION_TIMEOUT: Final = 120.0
-"""Seconds after which an evicted pod that was not deleted counts again."""
+"""The seconds after which an evicted pod that was never deleted counts as healthy again."""
 DISRUPTION_ALLOWED: Final = "DisruptionAllowed"
 
 
 class Disrupted(Struct, frozen=True):
-    """The evicted pods that are still there, by name. ``wait`` has the seconds until the first of them counts again,
-    and ``late`` are the pods that do so now.
+    """``pods`` maps evicted pods that still exist to their eviction time. ``wait`` is the seconds until the
+    first entry times out, and ``late`` holds the pods that already have.
     """
 
     pods: Mapping[str, Time | None]
@@ -30,12 +30,12 @@ class Disrupted(Struct, frozen=True):
 
 
 def needs_scale(budget: PodDisruptionBudget) -> bool:
-    """Whether the budget depends on how many pods there should be."""
+    """Returns whether the PodDisruptionBudget depends on the expected pod count."""
     return budget.spec.max_unavailable is not None or isinstance(budget.spec.min_available, str)
 
 
 def desired_healthy(budget: PodDisruptionBudget, expected: int) -> int:
-    """Percentages are rounded up. ``expected`` is the number of pods that there should be."""
+    """Returns the required number of healthy pods out of ``expected``. Percentages are rounded up."""
     spec = budget.spec
     if spec.max_unavailable is not None:
         return max(0, expected - scaled_value(spec.max_unavailable, expected, round_up=True))
@@ -92,7 +92,7 @@ def new_status(
 
 
 def failed_status(budget: PodDisruptionBudget, error: Exception, now: float) -> PodDisruptionBudgetStatus:
-    """Nothing may be evicted while the right numbers are unknown."""
+    """Returns a status that allows no disruptions, for use when the real counts are unknown."""
     status = budget.status
     condition = Condition(
         type=DISRUPTION_ALLOWED,
@@ -106,7 +106,7 @@ def failed_status(budget: PodDisruptionBudget, error: Exception, now: float) -> 
 
 
 def go_text(selector: LabelSelector | None) -> str:
-    """The selector as Go prints it in upstream's messages."""
+    """Formats the selector as Go prints it in upstream's messages."""
     if selector is None:
         return "nil"
     labels = "".join(f"{key}: {value}," for key, value in sorted(selector.match_labels.items()))

@@ -1,6 +1,6 @@
 """Computes how many pods may be evicted, for the status of each PodDisruptionBudget.
 
-Semantics: pkg/controller/disruption.
+Modelled on pkg/controller/disruption.
 """
 
 from collections.abc import Iterable, Sequence
@@ -30,12 +30,14 @@ from kube.controllers.framework.interface import (
 from kube.controllers.framework.pacing import Pacing
 
 STALE: Final = "~"
-"""The first character of the key of a pod that was to be disrupted and is still there."""
+"""The work queue key prefix for pods whose DisruptionTarget condition may become stale."""
 STALE_SECONDS: Final = 120.0
 
 
 class DisruptionController:
-    """One key is ``namespace/name`` of a budget, or ``~namespace/name`` of a pod."""
+    """Work queue keys are either a PodDisruptionBudget's ``namespace/name`` or a pod's
+    ``~namespace/name``.
+    """
 
     name = "disruption"
     workers = 1
@@ -79,7 +81,7 @@ class DisruptionController:
         ]
 
     def _say_many(self, pod: Pod, first: PodDisruptionBudget) -> None:
-        """Such a pod can't be evicted."""
+        """Warns that the pod matches several PodDisruptionBudgets, which makes it impossible to evict."""
         metadata = pod.metadata
         message = (
             f'Pod "{metadata.namespace}"/"{metadata.name}" matches multiple PodDisruptionBudgets.  '
@@ -106,10 +108,12 @@ class DisruptionController:
         except ApiError as error:
             if not is_conflict(error):
                 await self._write(budget, failed_status(budget, error, self._now()))
-            raise  # upstream tries again only when a pod or the budget changes, or hours later
+            raise  # upstream retries only when a pod or the PDB changes, or hours later
 
     async def _sync(self, budget: PodDisruptionBudget) -> float | None:
-        """Returns the seconds until the key is requeued. Raises ApiError, NoScaleError, SelectorError, InvalidObjectError."""
+        """Updates the status, and returns the seconds until the next requeue. Raises ApiError, NoScaleError,
+        SelectorError or InvalidObjectError.
+        """
         now, say = self._now(), self._recorder.event
         try:
             selector = from_label_selector(budget.spec.selector)
@@ -124,14 +128,14 @@ class DisruptionController:
             expected = await self._expected(budget, pods)
         evicted = disrupted(budget, pods, now)
         for pod in evicted.late:
-            namespace = budget.metadata.namespace  # upstream names it twice
+            namespace = budget.metadata.namespace  # upstream's message repeats the namespace
             message = f"Pod was expected by PDB {namespace}/{namespace} to be deleted but it wasn't"
             say(pod, WARNING, "NotDeleted", message)
         await self._write(budget, new_status(budget, pods, expected, evicted.pods, now))
         return evicted.wait
 
     async def _expected(self, budget: PodDisruptionBudget, pods: Sequence[Pod]) -> int:
-        """Raises ApiError, NoScaleError."""
+        """Returns the expected pod count. Raises ApiError or NoScaleError."""
         try:
             expected, unmanaged = await self._scale.of(pods)
         except (ApiError, NoScaleError) as error:
@@ -153,7 +157,9 @@ class DisruptionController:
             await self._client.update_status(replace(budget, status=status))
 
     async def _clear(self, pod: Pod | None) -> float | None:
-        """Reset the condition if nothing has deleted the pod. Returns the seconds until the key is requeued."""
+        """Resets a stale DisruptionTarget condition if the pod was never deleted. Returns the seconds until
+        the key is requeued.
+        """
         since = None if pod is None else _disrupted_since(pod)
         if pod is None or since is None:
             return None
@@ -169,8 +175,8 @@ class DisruptionController:
 
 
 def _disrupted_since(pod: Pod) -> float | None:
-    """Returns the time at which the pod was marked for a disruption. Returns None for other pods, and for pods that
-    have ended or are being deleted.
+    """Returns the time at which the pod was marked as a disruption target, or None if it is unmarked,
+    terminated or being deleted.
     """
     condition = find_condition(pod.status.conditions, DISRUPTION_TARGET)
     if condition is None or condition.status != "True" or condition.reason == "TerminationByKubelet":

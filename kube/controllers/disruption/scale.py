@@ -1,4 +1,6 @@
-"""Adds up the replicas of the owners of some pods. Semantics: getExpectedScale of pkg/controller/disruption."""
+"""Sums the replicas of the controllers that own a set of pods. Modelled on getExpectedScale in
+pkg/controller/disruption.
+"""
 
 from collections.abc import Iterable
 from typing import Any, Final
@@ -21,7 +23,7 @@ OWNERS: Final[dict[tuple[str, str], type[Any]]] = {
 
 
 class NoScaleError(Exception):
-    """The number of pods that there should be is unknown."""
+    """The expected pod count cannot be determined."""
 
 
 class ExpectedScale:
@@ -30,7 +32,9 @@ class ExpectedScale:
         self._owners: dict[type[Any], Lister[Any]] = {kind: listers.lister(kind) for kind in OWNERS.values()}
 
     async def of(self, pods: Iterable[Pod]) -> tuple[int, bool]:
-        """The replicas of all owners, and whether a pod has no owner. Raises ApiError, NoScaleError."""
+        """Returns the total replicas of the pods' controllers, and whether any pod is unmanaged. Raises
+        ApiError or NoScaleError.
+        """
         scales: dict[str, int] = {}
         seen: set[str] = set()
         unmanaged = False
@@ -47,7 +51,9 @@ class ExpectedScale:
         return sum(scales.values()), unmanaged
 
     async def _scale(self, reference: OwnerReference, namespace: str) -> tuple[str, int] | None:
-        """The uid and the scale of an owner; for a ReplicaSet of a Deployment, those of the Deployment."""
+        """Returns an owner's UID and replica count. For a ReplicaSet that belongs to a Deployment, the
+        Deployment is used.
+        """
         group = reference.api_version.rpartition("/")[0]
         kind = OWNERS.get((group, reference.kind))
         if kind is None:
@@ -61,7 +67,7 @@ class ExpectedScale:
         return reference.uid, owner.spec.replicas or 0
 
     async def _scale_of_other(self, reference: OwnerReference, namespace: str) -> tuple[str, int] | None:
-        """Asks the subresource ``scale``, which custom resources can have."""
+        """Reads the owner's ``scale`` subresource, which also works for custom resources."""
         row = self._client.resources.by_api_version(reference.api_version, reference.kind)
         if row is None:
             raise NoScaleError(f'no matches for kind "{reference.kind}" in version "{reference.api_version}"')

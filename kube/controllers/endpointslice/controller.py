@@ -1,4 +1,4 @@
-"""Keeps the EndpointSlices of services with a selector. Semantics: pkg/controller/endpointslice."""
+"""Maintains the EndpointSlices of Services with a selector. Modelled on pkg/controller/endpointslice."""
 
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
@@ -34,36 +34,38 @@ from kube.controllers.framework.pod_control import is_namespace_terminating
 
 BY_SERVICE: Final = "endpointslice/service"
 NODE_RETRY: Final = 1.0
-"""Seconds until a service is requeued if the node of one of its pods was unknown."""
+"""The seconds until a Service is requeued if the node of one of its pods is unknown."""
 
 
 _service_keys: Final = partial(service_keys, CONTROLLER)
 
 
 class _Made(Struct, frozen=True):
-    """The endpoints of a pod, and the objects that they were made of."""
+    """A pod's cached endpoints, and the objects that they were built from."""
 
     pod: Pod
     node: Node | None
     ports: Ports
     endpoints: tuple[tuple[str, Endpoint], ...]
-    """Each with its address type."""
+    """Pairs of address type and endpoint."""
 
 
 class _State(Struct):
-    """The state of one service between two syncs."""
+    """The state that is kept for one Service between syncs."""
 
     service: Service | None = None
     made: dict[str, _Made] = field(default_factory=dict)
     written: dict[str, str] = field(default_factory=dict)
-    """By name, the versions of own writes that the cache has not shown yet."""
+    """Maps each slice name to the resource version of this controller's write that has not reached the cache
+    yet.
+    """
 
     def endpoints(self) -> dict[str, tuple[Any, ...]]:
         return {name: (made.ports, made.endpoints) for name, made in self.made.items()}
 
 
 class EndpointSliceController:
-    """One key is ``namespace/name`` of a service."""
+    """Reconciles EndpointSlices. Work queue keys are the Service's ``namespace/name``."""
 
     name = "endpointslice"
     workers = 5
@@ -89,7 +91,7 @@ class EndpointSliceController:
         )
 
     def _slice_changed(self, old: EndpointSlice | None, new: EndpointSlice | None) -> Iterable[str]:
-        """Sync the service if another writer has changed one of its slices."""
+        """Enqueues the Service if another writer has changed one of its slices."""
         states = self._states
         return [
             key for key in _service_keys(old, new) if key not in states or not _is_own(states[key], old, new)
@@ -168,9 +170,9 @@ class EndpointSliceController:
         return Result(NODE_RETRY if lacks_node else None)
 
     def _make_endpoints(self, service: Service, pods: Sequence[Pod], state: _State) -> bool:
-        """Bring ``state.made`` up to date; only new and changed pods cost time.
+        """Updates ``state.made``, rebuilding the endpoints only for new and changed pods.
 
-        Returns whether a pod was left out because its node is unknown.
+        Returns whether a pod was skipped because its node is unknown.
         """
         known = state.made if state.service is service else {}
         families = address_types(service)
@@ -204,7 +206,7 @@ class EndpointSliceController:
         self._meter.inc("changes", "delete")
 
     async def _store(self, state: _State, operation: str, slice_: EndpointSlice) -> None:
-        """``operation`` is ``create`` or ``update``."""
+        """Writes a slice. ``operation`` is ``create`` or ``update``."""
         metadata = (await getattr(self._client, operation)(slice_)).metadata
         self._meter.inc("changes", operation)
         if not self._slices.reached(metadata.resource_version):
@@ -223,7 +225,7 @@ class EndpointSliceController:
 
 
 def _is_own(state: _State, old: EndpointSlice | None, new: EndpointSlice | None) -> bool:
-    """Whether the change is an own write, which is then forgotten."""
+    """Returns whether the change is this controller's own write, and stops tracking that write."""
     obj = old if new is None else new
     assert obj is not None
     version = state.written.get(obj.metadata.name)

@@ -1,5 +1,5 @@
-"""Makes an endpoint of a pod. Semantics: staging/src/k8s.io/endpointslice/utils.go; KEP-1672 (terminating
-endpoints), KEP-4444 and KEP-3015 (traffic distribution).
+"""Converts a pod to an endpoint. Modelled on staging/src/k8s.io/endpointslice/utils.go, KEP-1672 (terminating
+endpoints), and KEP-4444 and KEP-3015 (traffic distribution).
 """
 
 from collections.abc import Sequence
@@ -22,13 +22,13 @@ from kube.controllers.endpointslice.membership import hostname_of
 IPV4: Final = "IPv4"
 IPV6: Final = "IPv6"
 CLOSE: Final = ("PreferClose", "PreferSameZone", "PreferSameNode")
-"""Values of ``trafficDistribution``."""
+"""The ``trafficDistribution`` values that produce topology hints."""
 
 Ports = tuple[EndpointPort, ...]
 
 
 def address_types(service: Service) -> tuple[str, ...]:
-    """IPv4, IPv6 or both, the primary one first."""
+    """Returns the Service's IP families, with the primary family first."""
     if service.spec.ip_families:
         return service.spec.ip_families
     address = service.spec.cluster_ip
@@ -38,7 +38,7 @@ def address_types(service: Service) -> tuple[str, ...]:
 
 
 def endpoint_ports(service: Service, pod: Pod) -> Ports:
-    """The service's ports with their numbers in the pod, without named ports that the pod lacks."""
+    """Resolves the Service's ports to the pod's port numbers, skipping named ports that the pod lacks."""
     found = []
     for port in service.spec.ports:
         number = find_port(pod, port.target_port, port.protocol)
@@ -86,7 +86,7 @@ def _hints(service: Service, zone: str | None, node_name: str) -> EndpointHints 
 
 
 def ports_key(ports: Sequence[EndpointPort]) -> Ports:
-    """Equal for the same ports in any order."""
+    """Returns a key for a list of ports that does not depend on their order."""
     return tuple(
         sorted(
             ports,

@@ -1,5 +1,5 @@
-"""Finds the services of a pod and the pods of a service by indexes, without going through the whole
-namespace. Semantics: staging/src/k8s.io/endpointslice/util/controller_utils.go.
+"""Matches pods with Services using indexes instead of scanning the namespace. Modelled on
+staging/src/k8s.io/endpointslice/util/controller_utils.go.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -13,9 +13,9 @@ from kube.controllers.framework.interface import Watch
 BY_LABEL: Final = "service/label"
 BY_SELECTOR: Final = "service/selector"
 SYNC_SECONDS: Final = 0.05
-"""The shortest delay between two syncs of a service. Changes during the delay are handled together."""
+"""The minimum delay between two syncs of a Service. Changes during the delay are batched."""
 POD_SECONDS: Final = 0.0005
-"""The additional delay for each pod: a service of 1,000 pods is synced at most twice a second."""
+"""The additional delay per pod, so that a Service with 1,000 pods is synced at most twice a second."""
 MOST_SECONDS: Final = 1.0
 
 
@@ -29,7 +29,7 @@ def _labels_of(pod: Pod) -> Iterable[str]:
 
 
 def _first_of_selector(service: Service) -> Iterable[str]:
-    """One pair of the selector, which every matching pod has among its labels."""
+    """Indexes a Service by one key-value pair of its selector, which every matching pod must have."""
     selector = service.spec.selector
     if not selector:
         return ()
@@ -48,7 +48,7 @@ def services_of(services: Lister[Service], pod: Pod) -> list[str]:
 
 
 def pods_of(pods: Lister[Pod], service: Service) -> Sequence[Pod]:
-    """The pods that the service selects, in a stable order."""
+    """Returns the pods that the Service selects, in a stable order."""
     namespace, selector = service.metadata.namespace, service.spec.selector
     values = [f"{namespace}/{key}={value}" for key, value in selector.items()]
     if not values:
@@ -62,7 +62,7 @@ def pods_of(pods: Lister[Pod], service: Service) -> Sequence[Pod]:
 
 
 def endpoint_changed(old: Pod, new: Pod) -> bool:
-    """Whether an update of a pod, other than of its labels, changes the endpoints of its services."""
+    """Returns whether a pod update affects its endpoints, ignoring label changes."""
     return (
         (old.metadata.deletion_timestamp is None) != (new.metadata.deletion_timestamp is None)
         or is_pod_ready(old) != is_pod_ready(new)
@@ -73,7 +73,7 @@ def endpoint_changed(old: Pod, new: Pod) -> bool:
 
 
 def affected(services: Lister[Service], old: Pod | None, new: Pod | None) -> Iterable[str]:
-    """The keys of the services whose endpoints a change of a pod may change."""
+    """Returns the keys of the Services whose endpoints may be affected by a pod change."""
     if new is None or old is None:
         pod = old if new is None else new
         assert pod is not None
@@ -92,7 +92,7 @@ def pod_watch(services: Lister[Service]) -> Watch[Any]:
 
 
 def has_endpoints(service: Service) -> bool:
-    """Whether the controllers make endpoints for the service; users make those of the others."""
+    """Returns whether the Service's endpoints are managed by controllers rather than by users."""
     return service.spec.type != "ExternalName" and bool(service.spec.selector)
 
 
@@ -103,15 +103,15 @@ def should_pod_be_in_endpoints(pod: Pod, *, include_terminating: bool) -> bool:
 
 
 def hostname_of(pod: Pod, service: Service) -> str:
-    """The DNS name of the pod below that of the service; empty for most pods."""
+    """Returns the pod's hostname if its subdomain is this Service, and otherwise an empty string."""
     spec = pod.spec
     return spec.hostname if spec.hostname and spec.subdomain == service.metadata.name else ""
 
 
 class TriggerTimes:
-    """The time of the first change that a sync handles, for the annotation
-    ``endpoints.kubernetes.io/last-change-trigger-time``. A change counts until ``written`` is called.
-    Semantics: TriggerTimeTracker of staging/src/k8s.io/endpointslice/util.
+    """Computes the ``endpoints.kubernetes.io/last-change-trigger-time`` annotation, which is the time of the
+    earliest change in a sync. A change stays pending until ``written`` is called. Modelled on
+    TriggerTimeTracker in staging/src/k8s.io/endpointslice/util.
     """
 
     def __init__(self) -> None:
@@ -119,7 +119,9 @@ class TriggerTimes:
         self._latest: dict[str, Mapping[str, str]] = {}
 
     def compute(self, key: str, service: Service, pods: Iterable[Pod]) -> str:
-        """The time for the annotation; empty if no change since the last write has one."""
+        """Returns the annotation value, or an empty string if no change since the last write has a
+        timestamp.
+        """
         before = self._pods.get(key)
         times = self._latest[key] = {}
         changed = []
@@ -134,7 +136,7 @@ class TriggerTimes:
         return min(changed, default="")
 
     def written(self, key: str) -> None:
-        """The endpoints of the last ``compute`` have been written."""
+        """Records that the endpoints from the last ``compute`` call have been written."""
         self._pods[key] = self._latest.pop(key)
 
     def forget(self, key: str) -> None:

@@ -1,6 +1,6 @@
-"""Packs the endpoints of a service into slices with few writes. A slice that must be written anyway is filled
-first. The rest goes into one existing slice with enough room, or into new ones. Slices are never rebalanced.
-Semantics: Reconciler of staging/src/k8s.io/endpointslice/reconciler.go; KEP-752.
+"""Packs a Service's endpoints into slices with as few writes as possible. Slices that must be updated anyway
+are filled first. Remaining endpoints go into one existing slice with enough room, or into new slices. Slices
+are never rebalanced. Modelled on staging/src/k8s.io/endpointslice/reconciler.go and KEP-752.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -26,7 +26,7 @@ _RESERVED: Final = (SERVICE_NAME, MANAGED_BY, HEADLESS)
 
 
 def service_keys(controller: str, *slices: EndpointSlice | None) -> tuple[str, ...]:
-    """The keys of the slices' services. Slices of other controllers are left out."""
+    """Returns the Service keys of the slices that ``controller`` manages."""
     found: dict[str, None] = {}
     for each in slices:
         labels = {} if each is None else each.metadata.labels
@@ -36,7 +36,7 @@ def service_keys(controller: str, *slices: EndpointSlice | None) -> tuple[str, .
 
 
 class SlicePlan(Struct, frozen=True):
-    """The writes for one address type. New slices have a generateName. ``added`` and ``removed`` are numbers of
+    """The slice writes for one address type. New slices have a generateName. ``added`` and ``removed`` count
     endpoints.
     """
 
@@ -51,7 +51,7 @@ class SlicePlan(Struct, frozen=True):
 
 
 def _identity(endpoint: Endpoint) -> tuple[Any, ...]:
-    """Equal for the same endpoint, even if its conditions have changed."""
+    """Returns a key that identifies an endpoint regardless of its conditions."""
     target = endpoint.target_ref
     named = (target.namespace, target.name) if target is not None else ()
     return (endpoint.addresses, endpoint.hostname, named)
@@ -84,7 +84,7 @@ def new_slice(service: Service, address_type: str, ports: Ports) -> EndpointSlic
 
 
 class _Packing:
-    """The slices for one set of ports."""
+    """Packs endpoints into the slices that share one set of ports."""
 
     def __init__(self, blank: EndpointSlice, held: Sequence[EndpointSlice], most: int) -> None:
         self._labels = blank.metadata.labels
@@ -125,7 +125,7 @@ class _Packing:
         ]
 
     def _keep(self, slice_: EndpointSlice, desired: dict[tuple[Any, ...], Endpoint]) -> None:
-        """Keep the endpoints of the slice that are still desired, and take them out of ``desired``."""
+        """Keeps the slice's endpoints that are still desired, and removes them from ``desired``."""
         name = slice_.metadata.name
         kept: list[Endpoint] = []
         changed = False
@@ -149,7 +149,9 @@ class _Packing:
             endpoints.append(rest.pop())
 
     def _slice_to_fill(self, count: int) -> list[Endpoint]:
-        """The endpoints of the fullest unchanged slice that has room for ``count`` more, or of a new slice."""
+        """Returns the endpoint list of the fullest unchanged slice with room for ``count`` more, or of a new
+        slice.
+        """
         fitting = [s for s in self._unchanged.values() if len(s.endpoints) + count <= self._most]
         if fitting:
             best = max(fitting, key=lambda each: len(each.endpoints))
@@ -169,8 +171,8 @@ def plan(
     *,
     most: int = MAX_ENDPOINTS,
 ) -> SlicePlan:
-    """``existing`` are the slices of this address type. Without endpoints, one empty slice remains. The keys
-    of ``desired`` are the ports, in the order in which they are written.
+    """Plans the writes that turn the ``existing`` slices of one address type into ``desired``, which maps
+    ordered ports to endpoints. If there are no endpoints, one empty placeholder slice remains.
     """
     create: list[EndpointSlice] = []
     update: list[EndpointSlice] = []
@@ -211,7 +213,9 @@ def _same_placeholder(slice_: EndpointSlice, placeholder: EndpointSlice) -> bool
 def _reuse(
     service: Service, create: list[EndpointSlice], update: list[EndpointSlice], delete: list[EndpointSlice]
 ) -> SlicePlan:
-    """Reuse slices that would be deleted for new content. A service that is being deleted gets no new slices."""
+    """Turns pairs of a deletion and a creation into updates. No slices are created for a Service that is
+    being deleted.
+    """
     kept = []
     for slice_ in delete:
         if create and _owned_by(slice_, service):

@@ -1,4 +1,4 @@
-"""What controllers are made of: their interface, and the parts that several of them share."""
+"""The controller interface, and helpers that several controllers share."""
 
 from typing import TYPE_CHECKING
 

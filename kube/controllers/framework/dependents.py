@@ -1,4 +1,4 @@
-"""Which owner must be reconciled when a dependent changes."""
+"""Finds the owner to reconcile when a dependent changes."""
 
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, Generic, TypeVar
@@ -15,7 +15,9 @@ _BY_SELECTOR: Final = "selector"
 
 
 def _required_label(owner: Any) -> tuple[str]:
-    """One label that the owner's selector requires, as ``namespace/key=value``, or else ``namespace/``."""
+    """Indexes an owner by one label that its selector requires, as ``namespace/key=value``, or as
+    ``namespace/`` if it requires none.
+    """
     selector = owner.spec.selector
     for key, value in getattr(selector, "match_labels", selector or {}).items():
         return (f"{owner.metadata.namespace}/{key}={value}",)
@@ -23,19 +25,21 @@ def _required_label(owner: Any) -> tuple[str]:
 
 
 OWNER_INDEXES: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = {_BY_SELECTOR: _required_label}
-"""For the watch of owners that adopt orphans."""
+"""The indexes for a watch on owners that adopt orphans."""
 
 
 class DependentObserver(Generic[T]):
-    """``Watch.keys`` for the dependents of a controller, such as its pods: the key of the owner or, for an
-    orphan, the keys of all owners that could adopt it. Semantics: addPod, updatePod and deletePod of
+    """A ``Watch.keys`` function for dependents such as pods. It returns the owner's key, or for an orphan the
+    keys of all owners that could adopt it. Modelled on addPod, updatePod and deletePod in
     pkg/controller/replicaset/replica_set.go.
     """
 
     def __init__(
         self, kind: str, group: str, lister: Lister[T], selector: Callable[[T], Selector] | None
     ) -> None:
-        """Pass no ``selector`` for a kind that never adopts orphans. Otherwise the lister needs ``OWNER_INDEXES``."""
+        """``selector`` is None for a kind that never adopts orphans. Otherwise, the lister needs
+        ``OWNER_INDEXES``.
+        """
         self._kind = kind
         self._group = group
         self._lister = lister
@@ -66,7 +70,9 @@ class DependentObserver(Generic[T]):
         return keys
 
     def _adopters(self, obj: HasMetadata) -> tuple[str, ...]:
-        """The keys of all owners whose selector matches an orphan, unless it is being deleted."""
+        """Returns the keys of all owners whose selector matches the orphan, unless the orphan is being
+        deleted.
+        """
         if self._selector is None or obj.metadata.deletion_timestamp is not None:
             return ()
         keys, labels, prefix = [], obj.metadata.labels, f"{obj.metadata.namespace}/"
@@ -78,7 +84,7 @@ class DependentObserver(Generic[T]):
             try:
                 selector = self._selector(owner)
             except SelectorError:
-                continue  # the owner's own reconcile reports it
+                continue  # reported when the owner is reconciled
             if not selector.empty and selector.matches(labels):
                 keys.append(meta_namespace_key(owner))
         return tuple(keys)

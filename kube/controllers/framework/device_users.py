@@ -1,4 +1,4 @@
-"""The pods that use ResourceClaims."""
+"""An index of pods by the ResourceClaims that they use."""
 
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
@@ -9,7 +9,7 @@ BY_DEVICE_CLAIM: Final = "device-claim"
 
 
 def device_claim_keys(pod: Pod) -> Iterable[str]:
-    """The keys of the claims that exist for the pod."""
+    """Returns the keys of the pod's ResourceClaims."""
     names = [status.resource_claim_name for status in pod.status.resource_claim_statuses]
     names += [claim.resource_claim_name for claim in pod.spec.resource_claims]
     extended = pod.status.extended_resource_claim_status

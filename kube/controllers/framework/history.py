@@ -1,4 +1,4 @@
-"""The revisions of a pod template, as ControllerRevisions. Semantics: pkg/controller/history;
+"""Stores the history of a pod template as ControllerRevisions. Modelled on pkg/controller/history and
 pkg/controller/daemon/update.go.
 """
 
@@ -23,17 +23,19 @@ from kube.controllers.framework.ownership import RefManager, selector_of
 from kube.controllers.framework.template_hash import template_hash
 
 HASH_LABEL: Final = "controller-revision-hash"
-"""The label of a pod for its revision, and of a daemon set's revisions."""
+"""The label that holds the revision hash on pods and on a DaemonSet's ControllerRevisions."""
 
 
 def template_patch(owner: Any) -> bytes:
-    """The strategic merge patch that restores this template."""
+    """Returns the strategic merge patch that restores the owner's current template."""
     template: dict[str, Any] = msgspec.json.decode(serializer.encode(owner.spec.template))
     return serializer.encode({"spec": {"template": {**template, "$patch": "replace"}}})
 
 
 def template_of(revision: ControllerRevision) -> PodTemplateSpec:
-    """Raises InvalidObjectError. The API server accepts any data in a revision."""
+    """Decodes a revision's pod template. Raises InvalidObjectError, because the API server does not validate
+    revision data.
+    """
     try:
         template = msgspec.json.decode(bytes(revision.data))["spec"]["template"]
         return serializer.decode(PodTemplateSpec, msgspec.json.encode(template))
@@ -42,8 +44,8 @@ def template_of(revision: ControllerRevision) -> PodTemplateSpec:
 
 
 def is_of(revision: ControllerRevision, owner: Any, patch: bytes) -> bool:
-    """Whether the revision has the owner's template, whose ``template_patch`` is ``patch``. Another release may
-    have encoded the same template differently, or with fewer defaults.
+    """Returns whether the revision holds the owner's template, given its ``template_patch``. The bytes may
+    differ, because another release may have used a different encoding or fewer defaults.
     """
     if bytes(revision.data) == patch:
         return True
@@ -56,7 +58,7 @@ def is_of(revision: ControllerRevision, owner: Any, patch: bytes) -> bool:
 
 def new_revision(owner: Any, patch: bytes, number: int, hash_label: str = HASH_LABEL) -> ControllerRevision:
     spec, collisions = owner.spec, owner.status.collision_count
-    if owner.kind == "StatefulSet":  # its first status sets the count to 0, which must not change the hash
+    if owner.kind == "StatefulSet":  # None and 0 must hash alike, as the first status sets 0
         collisions = collisions or 0
     name = template_hash(spec.template, collisions)
     return ControllerRevision(
@@ -79,7 +81,9 @@ def renumbered(revision: ControllerRevision, number: int) -> ControllerRevision:
 def to_delete(
     owner: Any, old: Sequence[ControllerRevision], live: Collection[str]
 ) -> list[ControllerRevision]:
-    """The revisions beyond the history limit, lowest numbers first. Those with ``live`` hashes are kept."""
+    """Returns the revisions beyond the history limit, oldest first. Revisions whose hash is in ``live`` are
+    kept.
+    """
     limit = owner.spec.revision_history_limit
     excess = len(old) - (10 if limit is None else limit)
     if excess <= 0:
@@ -89,8 +93,8 @@ def to_delete(
 
 
 def revision_keys(observe: DependentObserver[Any]) -> Keys[ControllerRevision]:
-    """``Watch.keys`` for revisions: an owner is requeued if one is gone or has lost its owner, not if a user adds
-    one.
+    """Returns a ``Watch.keys`` function that requeues the owner when a revision is deleted or orphaned, but
+    not when an owned revision is added.
     """
 
     def keys(old: ControllerRevision | None, new: ControllerRevision | None) -> Iterable[str]:
@@ -100,7 +104,7 @@ def revision_keys(observe: DependentObserver[Any]) -> Keys[ControllerRevision]:
 
 
 class RevisionHistory(msgspec.Struct, frozen=True):
-    """The stored revisions of all owners of one kind."""
+    """Manages the ControllerRevisions of all owners of one kind."""
 
     client: TypedClient
     refs: RefManager
@@ -110,9 +114,7 @@ class RevisionHistory(msgspec.Struct, frozen=True):
     async def of(
         self, owner: Any
     ) -> tuple[ControllerRevision, list[ControllerRevision], list[ControllerRevision]]:
-        """The revision of the current template, which is created if it does not exist, others with the same template,
-        and the older ones.
-        """
+        """Returns the current revision (created if necessary), its duplicates, and the older revisions."""
         patch = template_patch(owner)
         known = await self.refs.claim(owner, selector_of(owner), self.revisions, ControllerRevision)
         same: list[ControllerRevision] = []
@@ -128,7 +130,9 @@ class RevisionHistory(msgspec.Struct, frozen=True):
         return current, surplus, old
 
     async def _create(self, owner: Any, patch: bytes, number: int) -> ControllerRevision:
-        """If another template has the same hash, the owner counts a collision and the next try gives another name."""
+        """Creates a revision. On a hash collision, increments the owner's collisionCount so that the next
+        attempt uses another name.
+        """
         wanted = new_revision(owner, patch, number, self.hash_label)
         try:
             return await self.client.create(wanted)

@@ -1,7 +1,6 @@
-"""The interface of a controller: it watches kinds of objects, maps changes to keys, and reconciles one key at
-a time. A controller reads caches through listers, takes the time from its environment, decides in pure
-functions and writes through the client that it is given. ``kube.actors.controller_manager`` runs it with a
-work queue.
+"""The controller interface. A controller watches kinds, maps changes to keys, and reconciles each key. It
+reads caches through listers, gets the time from its environment, decides in pure functions, and writes
+through the client it is given. ``kube.actors.controller_manager`` runs it with a work queue.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
@@ -38,26 +37,28 @@ T = TypeVar("T", bound=HasMetadata)
 R = TypeVar("R")
 
 NOT_CACHED: Final = Result(5.0)
-"""The result of waiting for an object that the server has and the cache lacks. No event may ever come for it: a cache
-that lists again does not see what was created and deleted meanwhile.
+"""Requeues a key whose object exists on the server but not yet in the cache. Waiting for an event is not
+enough, because a relist misses objects that were created and deleted in between.
 """
 
 Keys = Callable[[T | None, T | None], Iterable[str]]
-"""Maps a change (old, new) to the keys to reconcile. It must be quick, because it runs once for every change."""
+"""Maps a change (old, new) to the keys to reconcile. It must be fast, because it runs for every change."""
 
 Now = Callable[[], float]
-"""Seconds since the epoch for ``Environment.now``, and of a monotonic clock for ``Environment.monotonic``."""
+"""Returns seconds since the epoch (``Environment.now``) or monotonic seconds (``Environment.monotonic``)."""
 
 
 class Gather(Protocol):
-    """Runs calls concurrently, over as many turns of the event loop as they need. Each result, or error, is in the place of its call."""
+    """Runs calls concurrently, spread over several event loop iterations if necessary. Returns each call's
+    result or exception, in order.
+    """
 
     async def __call__(self, calls: Sequence[Callable[[], Awaitable[R]]], /) -> list[R | Exception]: ...
 
 
 class Watch(Struct, Generic[T], frozen=True):
-    """An informer that a controller needs. ``keys`` is left out if only the lister is read. ``indexes`` are
-    added to the shared cache, so their names begin with the controller's name.
+    """Declares an informer that a controller needs. Omit ``keys`` if only the lister is used. ``indexes`` are
+    added to the shared cache, so their names should start with the controller's name.
     """
 
     kind: type[T] | tuple[str, str, str]
@@ -78,10 +79,10 @@ class Listers(Protocol):
 
 
 class Environment(Struct, frozen=True, kw_only=True):
-    """Everything that a controller may use. ``client`` has the controller's own identity.
-    ``enqueue_after(key, seconds)`` adds a key to the controller's own queue. Long work awaits ``rest()`` between
-    its steps, which lets other tasks run when the controllers' time slice is used up. A long check without pauses is given to ``unhurried``, which runs it
-    in a thread.
+    """The dependencies of a controller. ``client`` uses the controller's own identity. ``enqueue_after(key,
+    seconds)`` adds a key to the controller's queue. Long-running work awaits ``rest()`` between steps, which
+    yields to other tasks once the controllers' time slice is used up. ``unhurried`` runs a long blocking
+    function in a thread.
     """
 
     client: TypedClient
@@ -98,16 +99,19 @@ class Environment(Struct, frozen=True, kw_only=True):
 
 
 class Controller(Protocol):
-    """``reconcile`` runs at most once at a time for each key. If it raises, the key is requeued with a
-    back-off. A new controller is made after every restart. One that keeps state may have a method
-    ``differences() -> Iterable[str]``, which lists what a new one would not know for the same objects. One that
-    watches all kinds has a method ``watch_of(row) -> Watch | None``, which is called for each new custom resource.
-    If it keeps the row, it also has ``forget_kind(row)``, which is called when the kind is no longer served.
-    One that manages things outside of the API has a method ``first_keys()``, whose keys are reconciled at its start.
+    """A controller never reconciles the same key concurrently. If ``reconcile`` raises, the key is requeued
+    with backoff. A new instance is created after every restart. A stateful controller may define
+    ``differences() -> Iterable[str]``, which lists how its state differs from that of a new instance. A
+    controller that watches all kinds defines ``watch_of(row) -> Watch | None``, which is called for each new
+    custom resource. If it stores the resource, it also defines ``forget_kind(row)``, which is called when the
+    kind stops being served. A controller that manages state outside the API defines ``first_keys()``, which
+    returns the keys to reconcile at startup.
     """
 
     name: str
-    """The name in Kubernetes, such as ``replicaset``, for the queue, the logs and ``--controllers``."""
+    """The Kubernetes name, such as ``replicaset``, which is used for the queue, in logs and in
+    ``--controllers``.
+    """
     workers: int
 
     def watches(self) -> Sequence[Watch[Any]]: ...
@@ -116,19 +120,19 @@ class Controller(Protocol):
 
 
 async def delete(client: TypedClient, obj: HasMetadata, **options: Any) -> None:
-    """Delete an object, with the options of ``TypedClient.delete``. It is no error if it is gone already."""
+    """Deletes an object with the options of ``TypedClient.delete``, ignoring NotFound errors."""
     metadata = obj.metadata
     with ignoring(is_not_found):
         await client.delete(type(obj), metadata.name, namespace=metadata.namespace, **options)
 
 
 def left_behind(keys: Iterable[str], lister: Lister[Any]) -> list[str]:
-    """For ``differences``: one line for each of the keys whose object is gone."""
+    """Returns a message for each key whose object has been deleted, for use in ``differences``."""
     return [f"{key} is gone and not forgotten" for key in keys if lister.get_by_key(key) is None]
 
 
 def own_key(old: HasMetadata | None, new: HasMetadata | None) -> tuple[str, ...]:
-    """``Watch.keys`` for the controller's own kind: the key of the object."""
+    """A ``Watch.keys`` function that returns the key of the changed object itself."""
     obj = old if new is None else new
     assert obj is not None
     namespace = obj.metadata.namespace
@@ -136,5 +140,5 @@ def own_key(old: HasMetadata | None, new: HasMetadata | None) -> tuple[str, ...]
 
 
 def key_if(test: Callable[[Any], object]) -> Callable[[Any, Any], tuple[str, ...]]:
-    """``own_key`` for the objects that pass a test."""
+    """Returns a variant of ``own_key`` that only enqueues objects for which ``test`` is true."""
     return lambda old, new: own_key(old, new) if test(old if new is None else new) else ()

@@ -1,5 +1,5 @@
-"""What the controllers count, by the names and labels of upstream's metrics. ``cache_metrics`` has those that a scrape
-computes, and ``kube.client.workqueue`` those of the work queues.
+"""The controllers' counters and histograms, with upstream's names and labels. Gauges computed at scrape time
+are in ``cache_metrics``, and work queue metrics are in ``kube.client.workqueue``.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -17,7 +17,7 @@ def _powers(first: float, base: float, count: int) -> tuple[float, ...]:
 
 
 class Counted(Struct, frozen=True):
-    """A counter, or a histogram if it has the bounds of buckets."""
+    """The definition of a counter, or of a histogram if ``buckets`` is set."""
 
     text: str
     labels: tuple[str, ...] = ()
@@ -141,12 +141,12 @@ COUNTED: Final[Mapping[str, Mapping[str, Counted]]] = {
         ),
     },
 }
-"""By the first part of their names."""
+"""The metric definitions, grouped by name prefix."""
 
 
 def stale_syncs(metrics: Metrics, controller: str, resources: Iterable[Resource]) -> Callable[[str], None]:
-    """Returns the function that counts the syncs that a stale cache has delayed, by the cache's storage prefix. Upstream
-    counts them for four controllers.
+    """Returns a function that counts a sync delayed by a stale cache, given the resource's storage prefix. As
+    upstream, only four controllers have this metric.
     """
     if controller not in ("daemonset", "job", "replicaset", "statefulset"):
         return lambda _: None
@@ -165,7 +165,7 @@ def stale_syncs(metrics: Metrics, controller: str, resources: Iterable[Resource]
 
 
 class Meter:
-    """The counted metrics of one controller. Those without labels exist from the start."""
+    """The counters and histograms of one controller. Metrics without labels are exported from the start."""
 
     def __init__(self, metrics: Metrics, controller: str) -> None:
         self._families: dict[str, Family[Any]] = {}
@@ -187,6 +187,6 @@ class Meter:
         self._families[name].child(*labels).observe(value)
 
     def timed(self, total: str, durations: str, seconds: float, *labels: str) -> None:
-        """Count an operation, and record its duration."""
+        """Counts an operation and records its duration."""
         self.inc(total, *labels)
         self.observe(durations, seconds, *labels)

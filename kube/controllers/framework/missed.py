@@ -1,4 +1,4 @@
-"""Repeats changes for which the ``keys`` of a controller's watch raised an error."""
+"""Retries changes for which a watch's ``keys`` function raised an exception."""
 
 from collections.abc import Callable
 from itertools import count
@@ -9,13 +9,13 @@ from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.controllers.framework.interface import Controller, Listers, Result, Watch
 
 MISSED: Final = "missed:"
-"""The prefix of the key of such a change. The number of the watch and the object's own key follow."""
+"""The work queue key prefix for a failed change. The watch's number and the object's key follow it."""
 
 
 class MissedChanges:
-    """Wraps the reconciler of a controller whose ``Watch.keys`` may raise. The failed change becomes a key of
-    the same queue, so that it is logged and tried again after a pause. The controller then gets the object as
-    an addition or a deletion.
+    """Wraps a controller whose ``Watch.keys`` may raise. A failed change is added to the controller's queue
+    under a special key, so that it is logged and retried with backoff. The retry presents the object as an
+    addition or a deletion.
     """
 
     def __init__(
@@ -26,7 +26,7 @@ class MissedChanges:
         self._enqueue = enqueue
         self._numbers = count()
         self.watches = {next(self._numbers): watch for watch in controller.watches()}
-        """By a number that is never used again, because keys may outlive their watch."""
+        """The watches by number. Numbers are never reused, because queued keys may outlive their watch."""
         self._last: dict[str, HasMetadata] = {}
 
     @property
@@ -34,8 +34,10 @@ class MissedChanges:
         return hasattr(self._controller, "watch_of")
 
     def add(self, row: Resource) -> int | None:
-        """Add the watch of a kind that has just been defined, and return its number. Return None if it is not needed."""
-        watch: Watch[Any] | None = getattr(self._controller, "watch_of")(row)  # noqa: B009  # not all have it
+        """Adds the watch for a newly defined kind. Returns its number, or None if the controller does not
+        need it.
+        """
+        watch: Watch[Any] | None = getattr(self._controller, "watch_of")(row)  # noqa: B009  # optional method
         if watch is None:
             return None
         number = next(self._numbers)
@@ -43,13 +45,15 @@ class MissedChanges:
         return number
 
     def forget(self, row: Resource) -> None:
-        """A kind is no longer served. Its watch refers to its whole schema."""
+        """Drops the watch of a kind that has stopped being served, because the watch keeps its whole schema
+        in memory.
+        """
         self.watches = {number: watch for number, watch in self.watches.items() if watch.kind != row.gvr}
         if (forget_kind := getattr(self._controller, "forget_kind", None)) is not None:
             forget_kind(row)
 
     def note(self, number: int, old: HasMetadata | None, new: HasMetadata | None) -> str:
-        """The key of a failed change from the watch of this number."""
+        """Records a failed change from watch ``number``, and returns the key under which to retry it."""
         obj = new or old
         assert obj is not None
         key = f"{MISSED}{number}:{meta_namespace_key(obj)}"

@@ -1,6 +1,6 @@
-"""Which objects a controller manages: it owns some, adopts orphans that match its selector, and releases
-objects that no longer match. Two indexes, which all workload controllers share, find the objects without
-going through the whole namespace. Semantics: pkg/controller/controller_ref_manager.go.
+"""Decides which objects a controller manages, adopting orphans that match its selector and releasing objects
+that stop matching. Two indexes, shared by all workload controllers, avoid scanning the namespace. Modelled on
+pkg/controller/controller_ref_manager.go.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -26,7 +26,7 @@ T = TypeVar("T", bound=HasMetadata)
 
 
 def _controller_uid(obj: HasMetadata) -> tuple[str, ...]:
-    # As in `controller_of`, which each change of a pod would call several times.
+    # This inlines `controller_of`, because it runs several times for every pod change.
     for owner in obj.metadata.owner_references:
         if owner.controller:
             return (owner.uid,)
@@ -44,11 +44,13 @@ INDEXES: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = {
     BY_CONTROLLER: _controller_uid,
     ORPHANS: _orphan_in,
 }
-"""``controller`` finds objects by the uid of their owner, ``orphans`` the others by namespace."""
+"""The ``controller`` index holds objects by their controller's UID, and the ``orphans`` index holds ownerless
+objects by namespace.
+"""
 
 
 class Claim(Struct, Generic[T], frozen=True):
-    """The objects that are owned already, and those to adopt and to release."""
+    """The objects that are already owned, and the objects to adopt and to release."""
 
     owned: tuple[T, ...]
     adopt: tuple[T, ...]
@@ -64,8 +66,9 @@ def claim(
     is_member: Callable[[T], bool] | None = None,
     may_change: Callable[[T], bool] = lambda _: True,
 ) -> Claim[T]:
-    """Nothing that is being deleted adopts, releases or is adopted. ``is_member`` is a condition beside the selector,
-    and ``may_change`` says which objects can get or lose an owner.
+    """Classifies objects as owned, to adopt or to release. An owner that is being deleted changes nothing,
+    and objects that are being deleted are not adopted. ``is_member`` must hold in addition to the selector.
+    ``may_change`` limits which objects may gain or lose an owner.
     """
     matches = selector.matches
     checked, fits = None, False
@@ -74,7 +77,7 @@ def claim(
     release: list[T] = []
     for obj in controlled:
         labels = obj.metadata.labels
-        if labels is not checked:  # objects of one template often share their labels
+        if labels is not checked:  # objects from one template often share a labels dict
             checked, fits = labels, matches(labels)
         if fits and (is_member is None or is_member(obj)):
             owned.append(obj)
@@ -94,7 +97,9 @@ def claim(
 
 
 def adoption_patch(owner: Any, obj: HasMetadata, finalizers: Sequence[str] = ()) -> dict[str, Any]:
-    """A strategic merge patch. Because of the uid, it fails for a later object of the same name."""
+    """Returns a strategic merge patch that adds the owner. It includes the UID, so it fails if the object was
+    recreated.
+    """
     references = [to_builtins(owner_reference(owner))]
     metadata: dict[str, Any] = {"uid": obj.metadata.uid, "ownerReferences": references}
     if finalizers:
@@ -117,7 +122,9 @@ class OwnershipChangedError(NotYetError):
 
 
 class RefManager(Struct, frozen=True):
-    """``finalizers`` are added to adopted objects and removed from released ones."""
+    """Adopts and releases objects for their controller. ``finalizers`` are added on adoption and removed on
+    release.
+    """
 
     client: TypedClient
     gather: Gather
@@ -131,9 +138,10 @@ class RefManager(Struct, frozen=True):
         kind: type[T],
         **options: Callable[[T], bool],
     ) -> tuple[T, ...]:
-        """Adopt and release objects, and return those that the owner manages now. ``options`` are those of ``claim``.
+        """Adopts and releases objects, and returns the objects that the owner now manages. ``options`` are
+        passed to the module-level function that plans the changes.
 
-        Raises the first error, except for objects that are gone.
+        Raises the first error, ignoring objects that have been deleted.
         """
         metadata = owner.metadata
         controlled = lister.by_index(BY_CONTROLLER, metadata.uid)
@@ -152,7 +160,9 @@ class RefManager(Struct, frozen=True):
         return (*decided.owned, *adopted)
 
     async def _check_owner(self, owner: Any) -> None:
-        """Reads the owner from the server, because the cache may not show its deletion yet."""
+        """Raises OwnershipChangedError if the owner was deleted or replaced. It reads from the server,
+        because the cache may be stale.
+        """
         metadata = owner.metadata
         fresh = await self.client.get(type(owner), metadata.name, namespace=metadata.namespace)
         if fresh.metadata.uid != metadata.uid:
@@ -180,18 +190,18 @@ class RefManager(Struct, frozen=True):
 
 
 def by_age(obj: HasMetadata) -> tuple[str, str]:
-    """The sort key that puts the oldest object first."""
+    """Returns a sort key that puts the oldest object first."""
     return obj.metadata.creation_timestamp or "", obj.metadata.name
 
 
 def selector_of(owner: Any) -> Selector:
-    """Raises SelectorError."""
+    """Parses the owner's label selector. Raises SelectorError."""
     return from_label_selector(owner.spec.selector)
 
 
 def check_selector(owner: Any, selector: Selector, *, may_be_empty: bool = False) -> None:
-    """Raises InvalidObjectError for a selector with which the owner would create and release dependents without
-    end, or adopt all orphans of its namespace.
+    """Raises InvalidObjectError for a selector that would make the owner create and release dependents
+    forever, or adopt every orphan in its namespace.
     """
     template = owner.spec.template
     if template is None or not selector.matches(template.metadata.labels):
@@ -201,7 +211,9 @@ def check_selector(owner: Any, selector: Selector, *, may_be_empty: bool = False
 
 
 def owner_of(obj: HasMetadata, kind: str, group: str, lister: Lister[T]) -> T | None:
-    """The object of the lister that manages ``obj``; its uid is compared, too."""
+    """Returns the controller of ``obj`` from the lister, or None if it is missing or has a different kind or
+    UID.
+    """
     reference = controller_of(obj.metadata)
     if reference is None or reference.kind != kind:
         return None

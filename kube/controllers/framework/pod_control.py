@@ -1,4 +1,4 @@
-"""Creates and deletes the pods of an owner, with events (RealPodControl of pkg/controller)."""
+"""Creates and deletes an owner's pods, and records events for them (RealPodControl in pkg/controller)."""
 
 from collections.abc import Iterator, Sequence
 from functools import partial
@@ -15,17 +15,19 @@ from kube.client.events import NORMAL, WARNING
 from kube.controllers.framework.interface import Environment
 
 BURST: Final = 500
-"""The most pods that one reconcile creates or deletes."""
+"""The maximum number of pods that one reconcile creates or deletes."""
 
 
 def pod_prefix(owner_name: str) -> str:
-    """The first part of the names of an owner's pods: ``NAME-``, or ``NAME`` if that would be invalid."""
+    """Returns the generateName for an owner's pods, which is ``NAME-``, or ``NAME`` if that would be
+    invalid.
+    """
     prefix = f"{owner_name}-"
     return owner_name if name_is_dns_subdomain(prefix, prefix=True) else prefix
 
 
 def pod_from_template(template: PodTemplateSpec, owner: Any) -> Pod:
-    """A pod from the template that ``owner`` controls. The server completes its name."""
+    """Builds a pod from the template, with ``owner`` as its controller and a server-generated name."""
     metadata = template.metadata
     return Pod(
         metadata=ObjectMeta(
@@ -64,7 +66,9 @@ class PodControl(Struct, frozen=True):
     environment: Environment
 
     async def create(self, owner: Any, pods: Sequence[Pod]) -> Outcome:
-        """Create the pods in growing batches until one has an error other than a terminating namespace."""
+        """Creates the pods in slow-start batches, stopping at the first failure. A terminating namespace is
+        not reported as an error.
+        """
         tried = done = 0
         for size in slow_start(len(pods)):
             outcome = await self._create_batch(owner, pods[tried : tried + size])
@@ -88,7 +92,7 @@ class PodControl(Struct, frozen=True):
         return Outcome(done, first)
 
     async def delete(self, owner: Any, pods: Sequence[Pod]) -> Outcome:
-        """Delete the pods concurrently. A pod that is gone is no error."""
+        """Deletes the pods concurrently, ignoring NotFound errors."""
         client, recorder = self.environment.client, self.environment.recorder
         results = await self.environment.gather(
             [partial(client.delete, Pod, pod.metadata.name, namespace=pod.metadata.namespace) for pod in pods]

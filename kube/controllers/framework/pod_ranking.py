@@ -1,5 +1,5 @@
-"""Which pods are deleted first when an owner has too many. Semantics: ActivePodsWithRanks of
-pkg/controller/controller_utils.go; KEP-2255 (deletion cost), KEP-2185 (ages compared by their logarithm).
+"""Ranks pods for deletion when an owner has too many. Modelled on ActivePodsWithRanks in
+pkg/controller/controller_utils.go, KEP-2255 (deletion cost) and KEP-2185 (logarithmic age comparison).
 """
 
 import heapq
@@ -18,13 +18,14 @@ Rank = tuple[bool, int, bool, int, int, int, int, int, str]
 
 
 def age_bucket(since: Time | None, now: float) -> int:
-    """The logarithm of the age in nanoseconds, rounded down; -1 without a time."""
+    """Returns the base-2 logarithm of the age in nanoseconds, rounded down, or -1 if there is no
+    timestamp.
+    """
     nanoseconds = 0.0 if since is None else (now - to_seconds(since)) * 1e9
     return int(log2(nanoseconds)) if nanoseconds > 0 else -1
 
 
 def restarts(pod: Pod) -> int:
-    """The number of restarts of the container that has restarted most."""
     status = pod.status
     return max(
         (each.restart_count for each in (*status.container_statuses, *status.init_container_statuses)),
@@ -33,8 +34,9 @@ def restarts(pod: Pod) -> int:
 
 
 def rank(pod: Pod, neighbours: int, now: float) -> Rank:
-    """Pods with a low rank are deleted first: those without a node, pending, not ready, with a low deletion
-    cost, on a node with many related pods, recently ready or created, and with many restarts.
+    """Returns a sort key that puts the best pods to delete first. In order of priority, these are pods that
+    are unscheduled, pending, not ready, cheap to delete, on a node with many related pods, recently ready,
+    often restarted or recently created.
     """
     ready_since = pod_ready_since(pod)
     return (
@@ -51,7 +53,7 @@ def rank(pod: Pod, neighbours: int, now: float) -> Rank:
 
 
 def age_ratios(doomed: Iterable[Pod], pods: Iterable[Pod], now: float) -> list[int]:
-    """How many times as old as the youngest ready pod each ready pod is that will be deleted."""
+    """Returns the age of each ready pod in ``doomed`` as a multiple of the youngest ready pod's age."""
 
     def age(pod: Pod) -> float:
         created = pod.metadata.creation_timestamp
@@ -62,7 +64,7 @@ def age_ratios(doomed: Iterable[Pod], pods: Iterable[Pod], now: float) -> list[i
 
 
 def pods_to_delete(pods: Sequence[Pod], related: Iterable[Pod], count: int, now: float) -> list[Pod]:
-    """The ``count`` pods to delete. ``related`` are the pods that are counted on each node."""
+    """Selects ``count`` pods to delete. Pods on nodes with many ``related`` pods are preferred."""
     if count >= len(pods):
         return list(pods)
     on_node = Counter(pod.spec.node_name for pod in related if is_pod_active(pod))

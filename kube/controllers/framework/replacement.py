@@ -1,8 +1,9 @@
-"""The back-off between replacements of failed pods. If a node rejects a pod, or a taint evicts it at once, the next one may
-fail the same way, and without a back-off the cluster would do nothing but create and remove pods.
+"""The backoff between replacements of failed pods. If a node rejects a pod or a taint evicts it immediately,
+its replacement may fail in the same way. Without backoff, the cluster would be busy creating and deleting
+pods.
 
-Upstream has such a back-off for daemon sets. Its other controllers are slowed down by the rate limits of their
-clients, which the controllers here don't have.
+Upstream has this backoff only for DaemonSets. Its other controllers are slowed down by client-side rate
+limits, which this project does not have.
 """
 
 from collections.abc import Iterable, Iterator
@@ -17,7 +18,7 @@ REJECTED_BACKOFF: Final = Backoff(initial=1.0, cap=10.0)
 
 
 def is_rejected(pod: Pod) -> bool:
-    """Whether the pod has failed or was deleted before a container of it ran."""
+    """Returns whether the pod failed or was deleted before any of its containers ran."""
     is_over = pod.status.phase == "Failed" or pod.metadata.deletion_timestamp is not None
     return is_over and not any(map(_has_run, pod.status.container_statuses))
 
@@ -34,20 +35,20 @@ def _created(pod: Pod) -> float:
 
 
 def recently_rejected(pods: Iterable[Pod], now: float) -> bool:
-    """Whether one of the pods was rejected so recently that a back-off may apply."""
+    """Returns whether any pod was rejected recently enough for backoff to apply."""
     since = now - 2 * REJECTED_BACKOFF.cap
     return any(is_rejected(pod) and _created(pod) > since for pod in pods)
 
 
 def soonest(*waits: float | None) -> float | None:
-    """The shortest wait. None stands for no limit."""
+    """Returns the shortest delay, ignoring None values. Returns None if all are None."""
     return min((each for each in waits if each is not None), default=None)
 
 
 class Replacements:
-    """How often a pod was replaced, and when the last one was, for each key of a controller and each place.
+    """Tracks the count and the last time of pod replacements, per controller key and ``place``.
 
-    A place is a node, or the name that all replacements have.
+    A ``place`` is a node name, or the pod name that all replacements share.
     """
 
     def __init__(self, monotonic: Now, backoff: Backoff = REJECTED_BACKOFF) -> None:
@@ -56,7 +57,7 @@ class Replacements:
         self._made: dict[str, dict[str, tuple[int, float]]] = {}
 
     def wait(self, key: str, place: str = "") -> float:
-        """The seconds until the pod may be replaced. If they are 0, this counts as a replacement."""
+        """Returns the seconds until the pod may be replaced. If that is 0, records a replacement."""
         now, made = self._monotonic(), self._made.setdefault(key, {})
         count, last = made.get(place, (0, 0.0))
         if count and now - last > 2 * self._backoff.cap:
@@ -68,12 +69,12 @@ class Replacements:
         return 0.0
 
     def is_recent(self, key: str, place: str = "") -> bool:
-        """Whether the next replacement may have to wait."""
+        """Returns whether the last replacement was recent enough for backoff to apply."""
         made = self._made.get(key, {}).get(place)
         return made is not None and self._monotonic() - made[1] <= 2 * self._backoff.cap
 
     def __iter__(self) -> Iterator[str]:
-        """The keys with replacements."""
+        """Iterates over the keys that have recorded replacements."""
         return iter(self._made)
 
     def forget(self, key: str) -> None:

@@ -1,10 +1,10 @@
-"""A number, or a percentage of one. Semantics: GetScaledValueFromIntOrPercent of apimachinery's util/intstr."""
+"""Resolves IntOrString values. Modelled on GetScaledValueFromIntOrPercent in apimachinery's util/intstr."""
 
 from kube.controllers.framework.interface import InvalidObjectError
 
 
 def scaled_value(value: int | str, whole: int, *, round_up: bool) -> int:
-    """``value`` itself, or its percentage of ``whole``. Raises InvalidObjectError."""
+    """Returns an int unchanged, or applies a percentage to ``whole``. Raises InvalidObjectError."""
     if isinstance(value, int):
         return value
     if not value.endswith("%"):

@@ -1,4 +1,4 @@
-"""Deletes objects whose owners are gone, and carries out foreground and orphaning deletions. ``graph`` keeps
-the owners of all objects, and ``controller`` does the writes. The API server sets the finalizers that ask for
-foreground and orphaning deletion.
+"""The garbage collector, which deletes objects whose owners were deleted and performs foreground and
+orphaning deletion. ``graph`` tracks ownership, and ``controller`` performs the writes. The API server sets
+the finalizers that request foreground and orphaning deletion.
 """

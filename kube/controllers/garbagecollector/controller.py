@@ -1,6 +1,6 @@
-"""Deletes objects whose owners are gone. The caches may be behind, so every write carries the uid, and a
-later event corrects a wrong decision. Semantics: pkg/controller/garbagecollector; the API page "Garbage
-Collection".
+"""Deletes objects whose owners were deleted. Caches may be stale, so every write is guarded by the UID, and
+later events correct wrong decisions. Modelled on pkg/controller/garbagecollector and the "Garbage Collection"
+documentation.
 """
 
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
@@ -31,15 +31,15 @@ from kube.controllers.garbagecollector.graph import (
 IGNORED: Final = (("", "events"), ("events.k8s.io", "events"))
 """Events have no owners and no dependents."""
 VIRTUAL_RETRY: Final = 1.0
-"""Seconds until the next check of an owner that exists but that no watch has shown."""
+"""The seconds until an owner is checked again if it exists but no watch has reported it yet."""
 
 
 class UnknownOwnerError(NotYetError):
-    """The owner's kind is not served, so it is not known whether the owner exists."""
+    """The owner's kind is not served, so its existence cannot be checked."""
 
 
 class Owners(Struct):
-    """The owner references of an object by the state of the owner."""
+    """An object's owner references, classified by the state of each owner."""
 
     solid: list[OwnerReference] = field(default_factory=list)
     dangling: list[OwnerReference] = field(default_factory=list)
@@ -57,20 +57,22 @@ def is_awaited(metadata: ObjectMeta) -> bool:
 
 
 def propagation_of(finalizers: Sequence[str]) -> PropagationPolicy:
-    """The policy for a deletion, which respects the finalizers that are already there."""
+    """Returns the propagation policy that matches the object's existing finalizers."""
     if FINALIZER_ORPHAN in finalizers:
         return "Orphan"
     return "Foreground" if FINALIZER_FOREGROUND in finalizers else "Background"
 
 
 def without_owners(uid: str, owners: Iterable[str]) -> dict[str, Any]:
-    """A strategic merge patch that removes the references to these owners."""
+    """Returns a strategic merge patch that removes the references to these owners."""
     references = [{"$patch": "delete", "uid": owner} for owner in owners]
     return {"metadata": {"uid": uid, "ownerReferences": references}}
 
 
 def unblocked(node: Node) -> dict[str, Any]:
-    """A strategic merge patch after which the object no longer blocks the deletion of its owners."""
+    """Returns a strategic merge patch that clears blockOwnerDeletion on all of the object's owner
+    references.
+    """
     references = [
         {"uid": owner.uid, "blockOwnerDeletion": False} for owner in node.owners if owner.block_owner_deletion
     ]
@@ -78,7 +80,9 @@ def unblocked(node: Node) -> dict[str, Any]:
 
 
 def as_merge_patch(patch: dict[str, Any], metadata: ObjectMeta) -> dict[str, Any]:
-    """The same changes of the owner references for a custom resource, whose lists are replaced as a whole."""
+    """Converts a strategic patch of owner references to a merge patch for a custom resource, which must
+    replace the whole list.
+    """
     references: dict[str, dict[str, Any]] = {
         owner.uid: msgspec.to_builtins(owner) for owner in metadata.owner_references
     }
@@ -92,7 +96,7 @@ def as_merge_patch(patch: dict[str, Any], metadata: ObjectMeta) -> dict[str, Any
 
 
 class GarbageCollector:
-    """One key is a uid."""
+    """The garbage collector. Work queue keys are object UIDs."""
 
     name = "garbagecollector"
     workers = 20
@@ -111,7 +115,7 @@ class GarbageCollector:
         return [Watch(row.gvr, self._observer(row)) for row in collectable(self._resources.storages())]
 
     def watch_of(self, row: Resource) -> Watch[Any] | None:
-        """For a kind that has been defined since the start."""
+        """Returns the watch for a kind that was defined after startup."""
         return next((Watch(row.gvr, self._observer(row)) for row in collectable((row,))), None)
 
     def _observer(self, row: Resource) -> Callable[[Any, Any], Iterable[str]]:
@@ -126,9 +130,9 @@ class GarbageCollector:
                 else:
                     keys = graph.observe_deletion(obj.metadata.uid)
             except Exception:
-                graph.forget(obj.metadata.uid)  # so that the next event is handled like an addition
+                graph.forget(obj.metadata.uid)  # treat the next event as an addition
                 raise
-            if keys:  # an invalid reference is always one of the reasons for them
+            if keys:  # an invalid reference always produces a key
                 self._report_invalid()
             return keys
 
@@ -178,17 +182,17 @@ class GarbageCollector:
         return Result()
 
     async def _verify(self, node: Node) -> Result:
-        """Ask the server for an owner that is only known from references."""
+        """Checks with the server whether a virtual owner, known only from references, exists."""
         identity = node.identity
         if await self._get(identity) is not None:
             return Result(VIRTUAL_RETRY)
         self._enqueue(self.graph.deny(identity))
         return Result()
 
-    # Background
+    # Background deletion
 
     async def _collect(self, node: Node) -> None:
-        """Delete the object unless one of its owners exists."""
+        """Deletes the object unless one of its owners exists."""
         if not node.owners:
             return
         identity = node.identity
@@ -202,7 +206,7 @@ class GarbageCollector:
             return
         if owners.waiting and node.dependents:
             if any(dependent.deleting_dependents for dependent in node.dependents.values()):
-                # Otherwise a cycle of owners would wait for itself.
+                # Unblock the owners, or an ownership cycle would deadlock.
                 await self._patch(identity, unblocked(node))
             await self._delete(node, "Foreground")
             return
@@ -210,7 +214,9 @@ class GarbageCollector:
         await self._delete(node, propagation_of(() if held is None else held.metadata.finalizers))
 
     async def _classify(self, node: Node) -> Owners | None:
-        """None for an object that is never collected: a cluster-scoped one with a namespaced owner."""
+        """Classifies the owner references. Returns None for a cluster-scoped object with a namespaced owner,
+        which is never collected.
+        """
         owners = Owners()
         for number, reference in enumerate(node.owners, 1):
             row = self._resources.by_api_version(reference.api_version, reference.kind)
@@ -228,7 +234,7 @@ class GarbageCollector:
         return owners
 
     async def _owner(self, node: Node, reference: OwnerReference) -> ObjectMeta | None:
-        """None if the owner does not exist. Raises UnknownOwnerError."""
+        """Returns the owner's metadata, or None if the owner does not exist. Raises UnknownOwnerError."""
         claimed = self.graph.identity_of(reference, node.identity.namespace)
         if claimed in self.graph.absent:
             return None
@@ -248,7 +254,7 @@ class GarbageCollector:
             return None
         return found.metadata
 
-    # Foreground and orphan
+    # Foreground and orphaning deletion
 
     async def _delete_dependents(self, node: Node) -> None:
         if not any(each.blocks(node) for each in node.dependents.values()):
@@ -275,24 +281,24 @@ class GarbageCollector:
         await self._remove_finalizer(node.identity, FINALIZER_ORPHAN)
 
     async def _batches(self, node: Node) -> AsyncIterator[list[Node]]:
-        """The present dependents. Other tasks run between two batches."""
+        """Yields the current dependents in batches, letting other tasks run in between."""
         dependents, size = list(node.dependents.values()), per_slice(8)
         for start in range(0, len(dependents), size):
             if start:
                 await self._environment.rest()
             yield dependents[start : start + size]
 
-    # The server
+    # API requests
 
     async def _call(self, method: Callable[..., Any], identity: Identity, *args: Any, **options: Any) -> Any:
-        """Call a method of the client for the object. Raises UnknownOwnerError if its kind is not served."""
+        """Calls a client method for the object. Raises UnknownOwnerError if its kind is not served."""
         row = self._resources.by_api_version(identity.api_version, identity.kind)
         if row is None:
             raise UnknownOwnerError(f"{identity.api_version}/{identity.kind} is not served")
         return await method(row, identity.name, *args, namespace=identity.namespace or None, **options)
 
     def _cached(self, identity: Identity) -> HasMetadata | None:
-        """The object in the shared cache, if it has this uid."""
+        """Returns the object from the shared cache, or None if it is missing or has another UID."""
         row = self._resources.by_api_version(identity.api_version, identity.kind)
         home = None if row is None else self._resources.storage_of(row)
         if home is None:
@@ -303,14 +309,16 @@ class GarbageCollector:
         return found if found is not None and found.metadata.uid == identity.uid else None
 
     async def _get(self, identity: Identity) -> HasMetadata | None:
-        """The object from the server; None if there is none with this uid."""
+        """Fetches the object from the server. Returns None if it is missing or has another UID."""
         with ignoring(is_not_found):
             found: HasMetadata = await self._call(self._client.get, identity)
             return found if found.metadata.uid == identity.uid else None
         return None
 
     async def _patch(self, identity: Identity, patch: dict[str, Any]) -> None:
-        """Patch the object unless it is gone. The uid in the patch protects a later object."""
+        """Patches the object, ignoring NotFound errors. The UID in the patch protects a recreated object of
+        the same name.
+        """
         row = self._resources.by_api_version(identity.api_version, identity.kind)
         kind = "merge" if row is not None and row.is_custom else "strategic"
         with ignoring(is_not_found):
@@ -319,7 +327,9 @@ class GarbageCollector:
             await self._call(self._client.patch, identity, patch, type=kind)
 
     async def _delete(self, node: Node, policy: PropagationPolicy) -> None:
-        """Delete the object, but only while it has the owners that the decision was based on."""
+        """Deletes the object, provided that its owner references have not changed since the decision was
+        made.
+        """
         identity, owners = node.identity, node.owners
         held = self._cached(identity)
         version = held.metadata.resource_version if held is not None else None
@@ -344,7 +354,9 @@ class GarbageCollector:
         await self._call(self._client.delete, identity, propagation_policy=policy, preconditions=only)
 
     async def _remove_finalizer(self, identity: Identity, finalizer: str) -> None:
-        """After a conflict, the queue tries again, when the cache has the newer object."""
+        """Removes a finalizer based on the cached object. A conflict is raised, so that the work queue
+        retries with a fresher cache.
+        """
         held = self._cached(identity)
         if held is None or finalizer not in held.metadata.finalizers:
             return

@@ -1,6 +1,6 @@
-"""The graph of owners and dependents, built from watch events. A node is *virtual* while it is only known
-from references to it. Its kind and name are then those of a reference, until a watch shows the object or the
-server says that it does not exist. Semantics: GraphBuilder of pkg/controller/garbagecollector.
+"""The graph of owners and dependents, built from watch events. A node is *virtual* while it is known only
+from owner references. Its kind and name come from one of those references until a watch reports the object or
+the server reports it missing. Modelled on GraphBuilder in pkg/controller/garbagecollector.
 """
 
 from bisect import bisect_left, bisect_right
@@ -18,19 +18,21 @@ FINALIZER_ORPHAN: Final = "orphan"
 FINALIZER_FOREGROUND: Final = "foregroundDeletion"
 ABSENT_OWNERS: Final = 500
 FEW_OWNERS: Final = 16
-"""Up to this number, references are searched linearly. More of them are found by bisection."""
+"""Up to this many owner references are searched linearly. Larger lists use binary search."""
 
 LINKED_AT_ONCE: Final = per_slice(4)
-"""The most owners that are linked to a dependent in one iteration of the event loop."""
+"""The maximum number of owners that are linked to a dependent in one event loop iteration."""
 
 _UID: Final = attrgetter("uid")
 
 IsNamespaced = Callable[[str, str], bool]
-"""Whether the kind of an apiVersion and kind is namespaced; true for kinds that are not served."""
+"""Takes an apiVersion and a kind, and returns whether the kind is namespaced. Kinds that are not served count
+as namespaced.
+"""
 
 
 class Identity(Struct, frozen=True, order=True, gc=False):
-    """The kind, place and uid of an object."""
+    """The kind, namespace, name and UID of an object."""
 
     api_version: str
     kind: str
@@ -47,30 +49,32 @@ class Identity(Struct, frozen=True, order=True, gc=False):
 
 
 class Node(Struct, eq=False, kw_only=True):
-    """An object. If ``deleting_dependents`` or ``orphaning``, its deletion waits for the dependents."""
+    """An object in the ownership graph. If ``deleting_dependents`` or ``orphaning`` is set, its deletion
+    waits for its dependents.
+    """
 
     identity: Identity
     virtual: bool
     owners: tuple[OwnerReference, ...] = ()
     owners_by_uid: list[OwnerReference] | None = None
-    """The references in the order of their uids, made when an object with many owners first needs them."""
+    """The owner references sorted by UID, built lazily for objects with many owners."""
     dependents: dict[str, "Node"] = field(default_factory=dict)
     being_deleted: bool = False
     deleting_dependents: bool = False
     orphaning: bool = False
 
     def blocks(self, owner: "Node") -> bool:
-        """Whether this dependent must be deleted before the owner."""
+        """Returns whether this dependent must be deleted before the owner."""
         return any(each.block_owner_deletion for each in self.references_to(owner.identity.uid))
 
     def depends_on(self, identity: Identity) -> bool:
-        """Whether one of the owner references means exactly this object."""
+        """Returns whether one of the owner references matches this identity exactly."""
         if identity.namespace and identity.namespace != self.identity.namespace:
             return False
         return any(map(identity.is_meant_by, self.references_to(identity.uid)))
 
     def is_described_by(self, metadata: ObjectMeta) -> bool:
-        """Whether the graph has this state of an object that is not being deleted."""
+        """Returns whether the node already reflects this metadata and the object is not being deleted."""
         return (
             metadata.deletion_timestamp is None
             and not self.being_deleted
@@ -88,24 +92,24 @@ class Node(Struct, eq=False, kw_only=True):
 
 
 class Graph:
-    """Changes return the uids to reconcile."""
+    """The ownership graph. Methods that modify it return the UIDs to reconcile."""
 
     def __init__(self, is_namespaced: IsNamespaced) -> None:
         self._is_namespaced = is_namespaced
         self.nodes: dict[str, Node] = {}
         self.absent: LruCache[Identity, None] = LruCache(ABSENT_OWNERS)
-        """The latest owners that the server did not find, so that it is asked once and not for every dependent."""
+        """Owners that the server recently reported missing, cached to avoid one request per dependent."""
         self._invalid: list[tuple[Identity, Identity]] = []
         self._unlinked: dict[str, list[OwnerReference]] = {}
-        """The references of an object, by its uid, whose owners don't know it as a dependent yet."""
+        """Maps an object's UID to its owner references that have not been linked into the graph yet."""
 
     def take_invalid(self) -> Sequence[tuple[Identity, Identity]]:
-        """Dependents, and the owners that do not exist in their namespace."""
+        """Returns and clears the (dependent, owner) pairs whose owner is not in the dependent's namespace."""
         found, self._invalid = self._invalid, []
         return found
 
     def identity_of(self, reference: OwnerReference, namespace: str) -> Identity:
-        """The owner that an object in ``namespace`` refers to."""
+        """Returns the identity of the owner that an object in ``namespace`` refers to."""
         if not self._is_namespaced(reference.api_version, reference.kind):
             namespace = ""
         return Identity(reference.api_version, reference.kind, namespace, reference.name, reference.uid)
@@ -115,7 +119,7 @@ class Graph:
     def observe(self, api_version: str, kind: str, metadata: ObjectMeta) -> Sequence[str]:
         node = self.nodes.get(metadata.uid)
         if node is not None and node.is_described_by(metadata):
-            return ()  # as after nearly every update
+            return ()  # the common case for updates
         attempts: dict[str, None] = {}
         if node is None or node.virtual:
             identity = Identity(api_version, kind, metadata.namespace, metadata.name, metadata.uid)
@@ -129,7 +133,9 @@ class Graph:
         return list(attempts)
 
     def link(self, uid: str) -> list[str] | None:
-        """Link the next owners of an object that has very many. Returns None if all are linked."""
+        """Links the next batch of an object's owners, and returns the UIDs to reconcile. Returns None if all
+        owners are linked.
+        """
         references = self._unlinked.get(uid)
         if references is None:
             return None
@@ -142,7 +148,7 @@ class Graph:
         return [] if node is None else self._remove(node)
 
     def forget(self, uid: str) -> None:
-        """Keep only the references to an object, as if it had never been seen."""
+        """Resets an object to a virtual node, as if no watch had ever reported it."""
         for each in self.nodes.values():
             each.dependents.pop(uid, None)
         self._unlinked.pop(uid, None)
@@ -152,7 +158,7 @@ class Graph:
             blank.dependents = node.dependents
 
     def differences(self, other: "Graph") -> Iterator[str]:
-        """The objects on which the two graphs differ, ignoring virtual nodes."""
+        """Yields a description of each object on which the two graphs differ, ignoring virtual nodes."""
         mine, others = self.described(), other.described()
         for uid in sorted(mine.keys() | others.keys()):
             if mine.get(uid) != others.get(uid):
@@ -171,7 +177,9 @@ class Graph:
         }
 
     def _materialize(self, node: Node, identity: Identity, attempts: dict[str, None]) -> None:
-        """Check the dependents that refer to the uid with another kind, name or namespace."""
+        """Makes a virtual node real, and requeues dependents that refer to its UID with a different kind,
+        name or namespace.
+        """
         node.virtual = False
         if identity == node.identity:
             return
@@ -261,10 +269,10 @@ class Graph:
             self._invalid.append((dependent.identity, wanted))
             return
 
-    # Answers of the server
+    # Server responses
 
     def deny(self, identity: Identity) -> list[str]:
-        """The server has no such object."""
+        """Records that the server has no object with this identity, and returns the UIDs to reconcile."""
         node = self.nodes.get(identity.uid)
         if node is None:
             return []
@@ -284,14 +292,16 @@ class Graph:
         return attempts
 
     def _deny_to(self, dependents: Iterable[Node], identity: Identity) -> list[str]:
-        """Mark the owner as absent, and return the dependents that refer to exactly this owner."""
+        """Marks the owner as absent, and returns the UIDs of the dependents that refer to exactly this
+        identity.
+        """
         matching = [each.identity.uid for each in dependents if each.depends_on(identity)]
         if matching:
             self.absent[identity] = None
         return matching
 
     def _alternative(self, dependents: Iterable[Node], denied: Identity) -> Identity | None:
-        """The next identity, in sorted order, that a dependent gives for the uid."""
+        """Returns the next identity, in sorted order, under which a dependent refers to the same UID."""
         claims = {
             self.identity_of(owner, dependent.identity.namespace)
             for dependent in dependents

@@ -1,5 +1,5 @@
-"""The job controller: it runs pods until enough of them have succeeded, and counts each pod once. ``indexes``
-has sets of completion indexes, ``backoff`` the pause before a failed pod is replaced, ``policies`` the
-failure and success policies, ``observation`` the state of the pods, ``decision`` the next pods to create and
-delete, ``tracking`` the counting of finished pods (KEP-2307), and ``controller`` the writes.
+"""The Job controller, which runs pods until enough have succeeded and counts each pod once. ``indexes``
+implements sets of completion indexes, ``backoff`` delays pod replacement, and ``policies`` evaluates the
+failure and success policies. ``observation`` summarizes the pods, ``decision`` picks the pods to create and
+delete, ``tracking`` counts finished pods (KEP-2307), and ``controller`` performs the writes.
 """

@@ -1,4 +1,6 @@
-"""The pause before a job replaces a failed pod: 10 s, 20 s, … 10 min (pkg/controller/job/backoff_utils.go)."""
+"""The backoff before a Job replaces a failed pod, which doubles from 10 s up to 10 min
+(pkg/controller/job/backoff_utils.go).
+"""
 
 from collections.abc import Sequence
 from typing import Final
@@ -17,7 +19,9 @@ BACKOFF: Final = Backoff(initial=10.0, cap=600.0)
 
 
 def finished_at(pod: Pod) -> float:
-    """The time when the last container ended, or the pod became unready, was deleted or created."""
+    """Returns when the pod's last container exited. Falls back to the time when it became unready, was
+    deleted or was created.
+    """
     ends = _container_ends(pod)
     if ends:
         return max(ends)
@@ -31,7 +35,7 @@ def finished_at(pod: Pod) -> float:
 
 
 def _container_ends(pod: Pod) -> list[float]:
-    """Empty unless all containers have ended. Sidecars end last."""
+    """Returns the exit times of the containers and sidecars, or an empty list unless all have exited."""
     ends = []
     sidecars = {each.name for each in pod.spec.init_containers if is_restartable_init_container(each)}
     of_sidecars = (each for each in pod.status.init_container_statuses if each.name in sidecars)
@@ -44,19 +48,19 @@ def _container_ends(pod: Pod) -> list[float]:
 
 
 def remaining(failures: int, last: float, now: float) -> float:
-    """The seconds that are left of the pause after so many failures in a row."""
+    """Returns the remaining backoff in seconds after this many consecutive failures."""
     return max(0.0, BACKOFF.delay(failures - 1) - elapsed(last, now)) if failures else 0.0
 
 
 def remaining_of_index(pod: Pod | None, now: float) -> float:
-    """The seconds until an index gets a new pod; ``pod`` is its last failed one."""
+    """Returns the remaining backoff in seconds for an index, given its last failed pod."""
     if pod is None:
         return 0.0
     return remaining(failure_count(pod) + ignored_count(pod) + 1, finished_at(pod), now)
 
 
 class BackoffRecord(Struct, frozen=True):
-    """The failures since the last success, and the time of the last failure."""
+    """The number of failures since the last success, and the time of the last failure."""
 
     failures: int = 0
     last: float = 0.0

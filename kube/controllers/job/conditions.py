@@ -7,13 +7,15 @@ from kube.apimachinery.time import from_seconds
 SUSPENDED: Final = "Suspended"
 SUCCESS_CRITERIA_MET: Final = "SuccessCriteriaMet"
 SUCCESS_POLICY: Final = "SuccessPolicy"
-"""The reason of SuccessCriteriaMet if the success policy was met."""
+"""The reason of the SuccessCriteriaMet condition when the success policy was met."""
 FAILURE_TARGET: Final = "FailureTarget"
 COMPLETE: Final = "Complete"
 FAILED: Final = "Failed"
 
 FINAL: Final = {SUCCESS_CRITERIA_MET: COMPLETE, FAILURE_TARGET: FAILED}
-"""The final condition that follows each interim one when all pods have ended and are counted."""
+"""Maps each interim condition to the final condition that follows once all pods have terminated and been
+counted.
+"""
 
 Conditions = tuple[JobCondition, ...]
 
@@ -43,7 +45,9 @@ def is_finished(job: Job) -> bool:
 
 
 def ensured(conditions: Conditions, new: JobCondition) -> Conditions:
-    """Put ``new`` in the place of the condition of its type. A new condition with status False is not added."""
+    """Returns the conditions with ``new`` replacing the condition of its type. A False condition is not added
+    if none exists.
+    """
     old = find_condition(conditions, new.type)
     if old is None:
         return conditions if new.status == "False" else (*conditions, new)

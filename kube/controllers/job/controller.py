@@ -1,4 +1,4 @@
-"""Runs a job's pods to completion. Semantics: pkg/controller/job/job_controller.go."""
+"""Runs a Job's pods to completion. Modelled on pkg/controller/job/job_controller.go."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
@@ -45,19 +45,21 @@ from kube.controllers.job.observation import FINALIZER, Observation, is_tracked,
 from kube.controllers.job.tracking import Tracking, finished, settled, track
 
 ORPHAN: Final = "~"
-"""The first character of the key of a pod that has the finalizer, and no job that would remove it."""
+"""The work queue key prefix for pods that have the tracking finalizer but no Job that would remove it."""
 
 REMOVAL: Final = {"$deleteFromPrimitiveList/finalizers": [FINALIZER]}
 ADDITION: Final = {"finalizers": [FINALIZER]}
 
 PACE: Final = 1e-3
-"""Seconds of delay for each pod. The pods of a Job end one by one, so a shorter delay would gather few changes."""
+"""The reconcile delay per pod, in seconds. A Job's pods finish one by one, so a shorter delay would batch few
+changes.
+"""
 LONGEST_DELAY: Final = 1.0
-"""Upstream's SyncJobBatchPeriod."""
+"""The maximum reconcile delay, which matches upstream's SyncJobBatchPeriod."""
 
 
 class JobController:
-    """One key is ``namespace/name`` of a job, or ``~namespace/name`` of an orphan pod."""
+    """Work queue keys are either a Job's ``namespace/name`` or an orphan pod's ``~namespace/name``."""
 
     name = "job"
     workers = 5
@@ -79,7 +81,7 @@ class JobController:
             Watch(Pod, self._pod_keys, INDEXES),
         )
 
-    # From changes to keys
+    # Mapping changes to keys
 
     def _job_keys(self, old: Job | None, new: Job | None) -> Iterable[str]:
         job = old if new is None else new
@@ -102,7 +104,7 @@ class JobController:
         return (*keys, f"{ORPHAN}{meta_namespace_key(new)}")
 
     def _is_orphan(self, pod: Pod) -> bool:
-        """Whether no job will count the pod."""
+        """Returns whether no Job will ever count the pod."""
         reference = controller_of(pod.metadata)
         if reference is None:
             return True
@@ -135,7 +137,8 @@ class JobController:
         except Exception as error:
             sync.failed = True
             if _is_status_invalid(error):
-                # Nothing can be counted, and the pods' finalizers would keep their namespace forever.
+                # The status cannot be updated, so release deleted pods, whose finalizers would otherwise
+                # block namespace deletion forever.
                 pods = filter(is_tracked, self._pods.by_index(BY_CONTROLLER, job.metadata.uid))
                 await self._patch_all([pod for pod in pods if pod.metadata.deletion_timestamp], REMOVAL)
             raise
@@ -172,9 +175,9 @@ class JobController:
         return wait
 
     async def _announced(self, job: Job, seen: Observation) -> Job:
-        """Write a met success policy into the status before pods are deleted because of it.
+        """Writes the SuccessCriteriaMet condition for a met success policy before any pods are deleted.
 
-        If this reconcile then fails, the next one does not count the deleted pods as failed.
+        If this reconcile fails afterwards, the next one will not count the deleted pods as failed.
         """
         if seen.verdict is None or seen.verdict.reason != SUCCESS_POLICY:
             return job
@@ -185,7 +188,7 @@ class JobController:
         return await self._environment.client.update_status(replace(job, status=status))
 
     async def _stop(self, seen: Observation) -> tuple[JobStatus, JobCondition | None, Exception | None]:
-        """Delete the active pods of a job that has finished."""
+        """Deletes the active pods of a Job that has finished."""
         outcome = await self._control.delete(seen.job, seen.active)
         verdict = seen.verdict if outcome.done == len(seen.active) else None
         return self._status(seen, -outcome.done, deleted=outcome), verdict, outcome.error
@@ -193,7 +196,9 @@ class JobController:
     async def _manage(
         self, seen: Observation, sync: Sync
     ) -> tuple[JobStatus, JobCondition | None, Exception | None, float | None]:
-        """Create or delete pods until the wanted number is active, and check whether enough have succeeded."""
+        """Creates or deletes pods until the desired number is active, and checks whether enough have
+        succeeded.
+        """
         job, now = seen.job, self._environment.now()
         managed = job.metadata.deletion_timestamp is None
         decision = Decision()
@@ -230,7 +235,7 @@ class JobController:
 
     @staticmethod
     def _status(seen: Observation, change: int, *, deleted: Outcome | None = None) -> JobStatus:
-        """The status with the number of active pods after ``change``."""
+        """Returns the status with ``change`` added to the number of active pods."""
         active = len(seen.active) + change
         return replace(
             seen.job.status,
@@ -255,9 +260,9 @@ class JobController:
     async def _track(
         self, key: str, job: Job, tracking: Tracking, verdict: JobCondition | None, backoff: BackoffRecord
     ) -> None:
-        """Write the finished pods into the status, remove their finalizers, and count them.
+        """Records finished pods in the status, removes their finalizers, and then counts them.
 
-        If no pod is left, the job gets its final condition.
+        When no pods remain, the Job gets its final condition.
         """
         client, before = self._environment.client, job.status
         if tracking.status != before:
@@ -283,7 +288,9 @@ class JobController:
     async def _patch_all(
         self, pods: Sequence[Pod], patch: Mapping[str, Any]
     ) -> tuple[frozenset[str], Exception | None]:
-        """Returns the uids of the pods that are patched or gone, and the first error."""
+        """Patches the pods' metadata. Returns the UIDs of the pods that were patched or already deleted, and
+        the first error.
+        """
         if not pods:
             return frozenset(), None
         patch_one = partial(self._environment.client.patch, Pod, patch={"metadata": patch}, type="strategic")
@@ -313,5 +320,7 @@ class JobController:
 
 
 def _is_status_invalid(error: Exception) -> bool:
-    """Validation refuses the next status of a Job from a dump, if its stored status is invalid."""
+    """Returns whether validation rejected the status, which happens for a Job restored from a dump with an
+    invalid status.
+    """
     return isinstance(error, ApiError) and any(cause.field.startswith("status.") for cause in error.causes)

@@ -1,4 +1,6 @@
-"""Which pods a job creates or deletes next. Semantics: manageJob of pkg/controller/job/job_controller.go."""
+"""Decides which pods a Job creates or deletes next. Modelled on manageJob in
+pkg/controller/job/job_controller.go.
+"""
 
 from collections.abc import Sequence
 
@@ -29,9 +31,9 @@ from kube.controllers.job.policies import judge
 
 
 class Decision(Struct, frozen=True):
-    """Only one of ``create`` and ``delete`` has pods; ``wait`` is the seconds until the job is requeued.
-    ``track`` are pods that need their finalizer again: they should have been deleted, which failed, and now
-    they are wanted.
+    """The next actions for a Job. At most one of ``create`` and ``delete`` is non-empty. ``wait`` is the
+    seconds until the Job is requeued. ``track`` holds pods that need their finalizer back, because their
+    deletion failed and they are now needed again.
     """
 
     create: tuple[Pod, ...] = ()
@@ -41,7 +43,7 @@ class Decision(Struct, frozen=True):
 
     @property
     def action(self) -> str:
-        """The name in upstream's metrics."""
+        """The value of the ``action`` label in upstream's metrics."""
         if self.delete:
             return "pods_deleted"
         return "pods_created" if self.create or self.wait is not None else "tracking"
@@ -87,7 +89,7 @@ def _create(seen: Observation, count: int, now: float) -> Decision:
 
 
 def _pending(seen: Observation, count: int) -> list[int]:
-    """The lowest indexes that have not finished and have no pod."""
+    """Returns the lowest indexes that are unfinished and have no pod."""
     taken = seen.succeeded_indexes.with_indexes(indexes_of(seen.active))
     if replaces_failed_only(seen.job):
         taken = taken.with_indexes(indexes_of(pod for pod in seen.pods if is_pod_terminating(pod)))
@@ -113,7 +115,9 @@ def _indexed_pod(seen: Observation, index: int) -> Pod:
 
 
 def _failure_counts(job: Job, before: Pod | None) -> dict[str, str]:
-    """The number of failures of an index, including that of the pod ``before``."""
+    """Returns the failure count annotations for an index's next pod, including the failure of the previous
+    pod ``before``.
+    """
     if before is None:
         return {FAILURE_COUNT: "0"}
     counts = judge(job, before).counts
@@ -123,9 +127,9 @@ def _failure_counts(job: Job, before: Pod | None) -> dict[str, str]:
 
 
 def _removable(seen: Observation, at_least: int, now: float) -> list[Pod]:
-    """The active pods to delete: first those with an invalid or duplicate index, then the surplus."""
+    """Returns the active pods to delete, starting with invalid or duplicate indexes and then the surplus."""
     if not at_least and not _has_duplicates(seen):
-        return []  # the usual case, without ranking all pods
+        return []  # the common case needs no ranking
     removed: list[Pod] = []
     left: Sequence[Pod] = sorted(seen.active, key=lambda pod: rank(pod, 0, now))
     if is_indexed(seen.job):
@@ -134,7 +138,7 @@ def _removable(seen: Observation, at_least: int, now: float) -> list[Pod]:
 
 
 def _has_duplicates(seen: Observation) -> bool:
-    """Whether an active pod has an invalid index, or that of another one."""
+    """Returns whether any active pod has an invalid or duplicate index."""
     if not is_indexed(seen.job):
         return False
     valid = {index for pod in seen.active if (index := valid_index(seen.job, pod)) is not None}
@@ -142,7 +146,7 @@ def _has_duplicates(seen: Observation) -> bool:
 
 
 def _split_duplicates(ranked: Sequence[Pod], completions: int) -> tuple[list[Pod], list[Pod]]:
-    """For each index, the pod that has come furthest is kept."""
+    """Returns the pods to remove and the pods to keep. For each index, the most advanced pod is kept."""
     best = {index: pod for pod in ranked if (index := index_of(pod)) is not None and index < completions}
     kept = {pod.metadata.uid for pod in best.values()}
     return (

@@ -1,4 +1,4 @@
-"""Completion indexes and the pods that have them (pkg/controller/job/indexed_job_utils.go; KEP-2214)."""
+"""Completion indexes of Indexed Jobs (pkg/controller/job/indexed_job_utils.go and KEP-2214)."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from kube.api.types.batch_v1 import Job
 from kube.api.types.core_v1 import Container, EnvVar, EnvVarSource, ObjectFieldSelector, Pod, PodTemplateSpec
 
 COMPLETION_INDEX: Final = "batch.kubernetes.io/job-completion-index"
-"""The name of an annotation and of a label."""
+"""This key is used for both an annotation and a label."""
 
 FAILURE_COUNT: Final = "batch.kubernetes.io/job-index-failure-count"
 IGNORED_COUNT: Final = "batch.kubernetes.io/job-index-ignored-failure-count"
 ENVIRONMENT: Final = "JOB_COMPLETION_INDEX"
 PREFIX_LENGTH: Final = 58
-"""The length of a pod's name before the random part, so that the whole name is a valid host name."""
+"""The maximum length of a pod name before its random suffix, so that the whole name is a valid hostname."""
 
 Interval = tuple[int, int]
-"""The first and the last index."""
+"""An inclusive range of indexes."""
 
 
 @dataclass(init=False)
@@ -41,7 +41,7 @@ class Indexes:
 
     @classmethod
     def parse(cls, text: str, completions: int) -> Indexes:
-        """The indexes below ``completions``. Parts that cannot be parsed are ignored."""
+        """Parses the indexes below ``completions``, ignoring malformed parts."""
         found = []
         for part in text.split(","):
             first, _, last = part.partition("-")
@@ -57,7 +57,7 @@ class Indexes:
         return Indexes((*self.intervals, *other.intervals))
 
     def overlap(self, other: Indexes) -> int:
-        """The number of indexes that are in both sets."""
+        """Returns the number of indexes that are in both sets."""
         return sum(
             max(0, min(last, other_last) - max(first, other_first) + 1)
             for first, last in self.intervals
@@ -65,7 +65,7 @@ class Indexes:
         )
 
     def free(self, count: int, completions: int) -> list[int]:
-        """The first ``count`` indexes below ``completions`` that are not in the set."""
+        """Returns the first ``count`` indexes below ``completions`` that are not in the set."""
         found: list[int] = []
         candidate = 0
         for first, last in (*self.intervals, (completions, completions)):
@@ -97,7 +97,7 @@ def index_of(pod: Pod) -> int | None:
 
 
 def valid_index(job: Job, pod: Pod) -> int | None:
-    """The pod's index, if it is valid for the job."""
+    """Returns the pod's completion index, or None if it is missing or out of range."""
     index = index_of(pod)
     return index if index is not None and index < (job.spec.completions or 0) else None
 
@@ -112,7 +112,7 @@ def _count(annotations: Mapping[str, str], name: str) -> int:
 
 
 def failure_count(pod: Pod) -> int:
-    """The failures of the pod's index before this pod that count towards the limit."""
+    """Returns the number of earlier failures of the pod's index that count towards the limit."""
     return _count(pod.metadata.annotations, FAILURE_COUNT)
 
 
@@ -126,7 +126,9 @@ def pod_prefix_with_index(job_name: str, index: int) -> str:
 
 
 def indexed_template(job: Job, index: int) -> PodTemplateSpec:
-    """The template with the index in an annotation, a label, an environment variable and the host name."""
+    """Returns the pod template with the index set in an annotation, a label, an environment variable and the
+    hostname.
+    """
     template = job.spec.template
     metadata, spec = template.metadata, template.spec
     mark = {COMPLETION_INDEX: str(index)}

@@ -1,4 +1,4 @@
-"""Counts jobs and their pods for upstream's metrics (pkg/controller/job/metrics)."""
+"""Records upstream's Job metrics (pkg/controller/job/metrics)."""
 
 from collections.abc import Iterable
 
@@ -16,7 +16,7 @@ from kube.controllers.job.policies import judge
 
 
 class Sync(Struct):
-    """What one sync of a job did."""
+    """The outcome of one Job sync, for the metrics."""
 
     action: str = "reconciling"
     failed: bool = False
@@ -48,18 +48,20 @@ class JobMetrics:
         self._meter.inc("jobs_by_external_controller_total", job.spec.managed_by or "")
 
     def count_finalizer(self, event: str) -> None:
-        """An ended pod with the finalizer of jobs has come (``add``), or has lost it (``delete``)."""
+        """Counts a terminated pod with the tracking finalizer appearing (``add``) or losing that finalizer
+        (``delete``).
+        """
         self._meter.inc("terminated_pods_tracking_finalizer_total", event)
 
     def count_job(self, job: Job) -> None:
-        """``job`` has just got its final condition."""
+        """Counts a Job that has just received its final condition."""
         last = true_condition(job, COMPLETE, FAILED)
         assert last is not None
         result = "succeeded" if last.type == COMPLETE else "failed"
         self._meter.inc("jobs_finished_total", _mode(job), result, last.reason)
 
     def count_failures(self, job: Job, pods: Iterable[Pod]) -> None:
-        """Count the failed pods that a rule of the failure policy matches."""
+        """Counts the failed pods that match a pod failure policy rule."""
         if job.spec.pod_failure_policy is None:
             return
         for pod in pods:
@@ -67,7 +69,7 @@ class JobMetrics:
                 self._meter.inc("pod_failures_handled_by_failure_policy_total", action)
 
     def count_pods(self, job: Job, before: JobStatus) -> None:
-        """Count the pods and the indexes that were not in the status before."""
+        """Counts the pods and indexes that have finished since the status ``before``."""
         for result in ("succeeded", "failed"):
             more = getattr(job.status, result) - getattr(before, result)
             if more > 0:

@@ -1,4 +1,4 @@
-"""The state of a job and its pods (syncJob of pkg/controller/job/job_controller.go)."""
+"""Summarizes the state of a Job and its pods (syncJob in pkg/controller/job/job_controller.go)."""
 
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -34,23 +34,27 @@ FINALIZER: Final = "batch.kubernetes.io/job-tracking"
 
 
 def is_tracked(pod: Pod) -> bool:
-    """Whether the pod has the finalizer that keeps it until it is counted."""
+    """Returns whether the pod has the finalizer that keeps it until it is counted."""
     return FINALIZER in pod.metadata.finalizers
 
 
 def replaces_failed_only(job: Job) -> bool:
-    """Whether a pod is replaced only after it has ended, and not while it is being deleted (KEP-3939)."""
+    """Returns whether pods are replaced only once they have terminated, rather than as soon as deletion
+    starts (KEP-3939).
+    """
     return job.spec.pod_replacement_policy == "Failed" or job.spec.pod_failure_policy is not None
 
 
 def is_stopped_by_success(job: Job) -> bool:
-    """Whether the success policy was met, so that the remaining pods are deleted."""
+    """Returns whether the success policy was met, in which case the remaining pods are deleted."""
     met = true_condition(job, SUCCESS_CRITERIA_MET)
     return met is not None and met.reason == SUCCESS_POLICY
 
 
 def is_failed(job: Job, pod: Pod) -> bool:
-    """A pod that is being deleted counts as failed, unless the success policy is the reason (KEP-3998)."""
+    """Returns whether the pod counts as failed. That can include terminating pods, unless the success policy
+    deleted them (KEP-3998).
+    """
     if pod.metadata.deletion_timestamp is not None and is_stopped_by_success(job):
         return False
     if pod.status.phase == POD_FAILED:
@@ -61,12 +65,13 @@ def is_failed(job: Job, pod: Pod) -> bool:
 
 
 class Observation(Struct, frozen=True, kw_only=True):
-    """``job`` has a start time and a list of uncounted pods in its status.
+    """A summary of a Job and its pods. The status of ``job`` has its start time and uncounted pod list
+    initialized.
 
-    ``succeeded`` and ``failed`` include pods that are not counted in the status yet. ``verdict`` is the
-    interim condition of a job that has finished. ``failed_indexes`` is None if the job has no limit per index.
-    ``replaced`` has the last failed pod of each index that needs another one. ``deadline`` is the number of
-    seconds until the job exceeds its deadline.
+    ``succeeded`` and ``failed`` include pods that the status has not counted yet. ``verdict`` is the interim
+    condition of a finished Job. ``failed_indexes`` is None without backoffLimitPerIndex. ``replaced`` holds
+    the last failed pod of each index that needs a retry. ``deadline`` is the seconds until the Job exceeds
+    its deadline.
     """
 
     job: Job
@@ -86,7 +91,7 @@ class Observation(Struct, frozen=True, kw_only=True):
 
 
 def started(job: Job, now: float) -> Job:
-    """The job with a start time and a list of uncounted pods."""
+    """Returns the Job with its start time and uncounted pod list initialized."""
     status = job.status
     if status.uncounted_terminated_pods is None:
         status = replace(status, uncounted_terminated_pods=UncountedTerminatedPods())
@@ -146,12 +151,12 @@ def observe(job: Job, pods: Sequence[Pod], backoff: BackoffRecord, now: float) -
 
 
 def _is_uncounted(job: Job, pod: Pod) -> bool:
-    """Whether the pod will be counted when it has ended."""
+    """Returns whether the pod still has to be counted once it terminates."""
     return is_tracked(pod) and (not is_indexed(job) or valid_index(job, pod) is not None)
 
 
 def _indexes(job: Job, pods: Sequence[Pod]) -> tuple[Indexes, Indexes, Indexes | None]:
-    """The succeeded indexes in the status, all succeeded indexes, and the failed ones."""
+    """Returns the succeeded indexes recorded in the status, all succeeded indexes, and the failed indexes."""
     if not is_indexed(job):
         return Indexes(), Indexes(), None
     completions = job.spec.completions or 0
@@ -176,7 +181,9 @@ def _fails_index(job: Job, pod: Pod) -> bool:
 
 
 def _replaced(job: Job, failed: Sequence[Pod], active: Sequence[Pod], over: Indexes) -> dict[int, Pod]:
-    """The last failed pods of the indexes to retry. They are kept until new pods have their counts."""
+    """Returns the last failed pod of each index to retry. These pods are kept until their replacements carry
+    the failure counts.
+    """
     busy = over.with_indexes(indexes_of(active))
     last: dict[int, Pod] = {}
     for pod in failed:
@@ -219,7 +226,9 @@ def _failure(
 
 
 def _restarted_too_often(job: Job, pods: Sequence[Pod], limit: int) -> bool:
-    """Restarts of containers count as failures if the restart policy is OnFailure."""
+    """Returns whether container restarts have reached the backoff limit, which applies with restartPolicy
+    OnFailure.
+    """
     if job.spec.template.spec.restart_policy != "OnFailure":
         return False
     count = sum(

@@ -16,7 +16,9 @@ from kube.controllers.job.indexes import Indexes
 
 
 class Verdict(Struct, frozen=True):
-    """``action`` is that of the matching rule, or empty. ``message`` is the reason why the job fails."""
+    """The result of the pod failure policy for one pod. ``action`` comes from the matching rule, if any.
+    ``message`` explains why the Job fails.
+    """
 
     action: str = ""
     message: str = ""
@@ -30,7 +32,7 @@ COUNTED: Final = Verdict()
 
 
 def judge(job: Job, pod: Pod) -> Verdict:
-    """The first rule that matches decides."""
+    """Returns the verdict of the first pod failure policy rule that matches the pod."""
     policy = job.spec.pod_failure_policy
     if policy is None:
         return COUNTED
@@ -45,7 +47,7 @@ def judge(job: Job, pod: Pod) -> Verdict:
 
 
 def _match(rule: PodFailurePolicyRule, pod: Pod) -> str:
-    """A description of the match; empty if the rule does not match."""
+    """Returns a description of how the pod matches the rule, or an empty string if it does not."""
     name = f"{pod.metadata.namespace}/{pod.metadata.name}"
     if rule.on_exit_codes is not None:
         statuses = (*pod.status.container_statuses, *pod.status.init_container_statuses)
@@ -73,14 +75,14 @@ def _exit_code(status: ContainerStatus, wanted: PodFailurePolicyOnExitCodesRequi
 
 
 def failure_message(job: Job, failed: Iterable[Pod]) -> str:
-    """The reason why one of these pods fails the whole job; empty if none does."""
+    """Returns the reason why one of these pods fails the whole Job, or an empty string."""
     if job.spec.pod_failure_policy is None:
         return ""
     return next((message for pod in failed if (message := judge(job, pod).message)), "")
 
 
 def success_message(job: Job, succeeded: Indexes) -> str:
-    """The rule of the success policy that is met; empty if none is."""
+    """Returns a message that names the success policy rule that is met, or an empty string."""
     policy = job.spec.success_policy
     if policy is None or not len(succeeded):
         return ""

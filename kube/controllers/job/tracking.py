@@ -1,5 +1,5 @@
-"""Counts each finished pod exactly once (KEP-2307). The uid of the pod is written into the status, then its
-finalizer is removed, then the counter grows. Semantics: trackJobStatusAndRemoveFinalizers of
+"""Counts each finished pod exactly once (KEP-2307). The pod's UID is first written to the status, then its
+finalizer is removed, and then the counter is incremented. Modelled on trackJobStatusAndRemoveFinalizers in
 pkg/controller/job/job_controller.go.
 """
 
@@ -18,12 +18,13 @@ from kube.controllers.job.observation import Observation, is_failed, is_tracked
 from kube.controllers.job.policies import judge
 
 MAX_UNCOUNTED: Final = 500
-"""The most pods that one reconcile counts, so that their uids fit into a status."""
+"""The maximum number of pods that one reconcile counts, so that their UIDs fit into the status."""
 
 
 class Tracking(Struct, frozen=True):
-    """``status`` is written before the pods in ``remove`` lose their finalizer. ``finalizers`` has the uids
-    of all pods with one. ``complete`` is false if finished pods are left for the next reconcile.
+    """A plan for counting finished pods. ``status`` must be written before the pods in ``remove`` lose their
+    finalizer. ``finalizers`` holds the UIDs of all pods with the finalizer. ``complete`` is False if finished
+    pods remain for the next reconcile.
     """
 
     status: JobStatus
@@ -33,7 +34,9 @@ class Tracking(Struct, frozen=True):
 
 
 def track(seen: Observation, status: JobStatus, verdict: JobCondition | None) -> Tracking:
-    """``status`` has the new number of active pods; ``verdict`` is the interim condition if the job has finished."""
+    """Plans the counting of finished pods. ``status`` has the updated active count, and ``verdict`` is the
+    interim condition if the Job has finished.
+    """
     job = seen.job
     tracked = [pod for pod in seen.pods if is_tracked(pod)]
     finalizers = frozenset(pod.metadata.uid for pod in tracked)
@@ -85,7 +88,7 @@ def _or_last(index: int | None) -> int:
 
 
 def _may_go(seen: Observation, pod: Pod, verdict: JobCondition | None) -> bool:
-    """Whether the pod may lose its finalizer, because the pod or the job has ended."""
+    """Returns whether the pod's finalizer can be removed, because the pod or the Job has finished."""
     job = seen.job
     if (
         job.metadata.deletion_timestamp is not None
@@ -109,7 +112,7 @@ def _with_indexes(seen: Observation, status: JobStatus, new: list[int]) -> JobSt
 
 
 def settled(status: JobStatus, finalizers: Collection[str]) -> JobStatus:
-    """The status after the uncounted pods that have lost their finalizer are counted."""
+    """Returns the status with the uncounted pods that have lost their finalizer moved into the counters."""
     uncounted = status.uncounted_terminated_pods or UncountedTerminatedPods()
     succeeded = tuple(uid for uid in uncounted.succeeded if uid in finalizers)
     failed = tuple(uid for uid in uncounted.failed if uid in finalizers)
@@ -125,7 +128,7 @@ def settled(status: JobStatus, finalizers: Collection[str]) -> JobStatus:
 
 
 def finished(job: Job, verdict: JobCondition, now: float) -> JobStatus | None:
-    """The status with the final condition; None while pods are uncounted or terminating."""
+    """Returns the status with the final condition, or None while any pods are uncounted or terminating."""
     status = job.status
     uncounted = status.uncounted_terminated_pods
     if uncounted is not None and (uncounted.succeeded or uncounted.failed):

@@ -1,5 +1,6 @@
-"""The annotations and Stage objects of KWOK (kubernetes-sigs/kwok), which play nodes, pods and other objects.
+"""Support for the annotations and Stage objects of KWOK (kubernetes-sigs/kwok), which simulate nodes, pods
+and other objects.
 
-``controller`` follows the objects, and ``lifecycle`` decides what happens to them. ``go_template`` renders their
-templates.
+``controller`` watches the objects, ``lifecycle`` selects their next Stage, and ``go_template`` renders the
+Stages' templates.
 """

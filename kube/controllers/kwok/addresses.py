@@ -1,4 +1,4 @@
-"""The addresses of the pods that Stages play. Pure."""
+"""Allocates IP addresses for pods that are simulated by Stages."""
 
 from collections.abc import Callable
 from ipaddress import ip_address, ip_network
@@ -10,11 +10,11 @@ from kube.client.keys import meta_namespace_key
 from kube.cri.address_pool import AddressPool
 
 DEFAULT_RANGE = "10.0.0.0/24"
-"""KWOK's range for pods of nodes without one."""
+"""KWOK's default CIDR for pods on nodes without a podCIDR."""
 
 
 class Addresses:
-    """Has a pool for each range of a node."""
+    """Allocates pod IPs from one pool per pod CIDR."""
 
     def __init__(self, nodes: Lister[Node], pods: Lister[Pod], of_node: Callable[[str], str]) -> None:
         self._nodes = nodes
@@ -22,10 +22,10 @@ class Addresses:
         self._of_node = of_node
         self._pools: dict[str, AddressPool] = {}
         self._given: dict[str, tuple[str, str]] = {}
-        """By pod, as ``namespace/name``: the range and the address."""
+        """Maps each pod's ``namespace/name`` to its CIDR and IP."""
 
-    def of_pod(self, node: str, host_network: bool, uid: str, name: str, namespace: str) -> str:  # noqa: ARG002  # the parameters of KWOK's function
-        """The same address each time."""
+    def of_pod(self, node: str, host_network: bool, uid: str, name: str, namespace: str) -> str:  # noqa: ARG002  # matches KWOK's signature
+        """Returns the pod's IP, allocating it on the first call."""
         if host_network:
             return self._of_node(node)
         key = f"{namespace}/{name}"
@@ -38,12 +38,12 @@ class Addresses:
         return self._given[key][1]
 
     def give_back(self, pod: str) -> None:
-        """A pod has been deleted."""
+        """Releases the IP of a deleted pod."""
         if (given := self._given.pop(pod, None)) is not None:
             self._pools[given[0]].give_back(given[1])
 
     def _pool(self, cidr: str) -> AddressPool:
-        """A new pool leaves out the addresses that pods have already."""
+        """Returns the pool for a CIDR. A new pool reserves the addresses that existing pods already use."""
         pool = self._pools.get(cidr)
         if pool is None:
             pool = self._pools[cidr] = AddressPool()
@@ -55,7 +55,7 @@ class Addresses:
                 meta_namespace_key(pod): (cidr, ip)
                 for pod in pods
                 for ip in valid_ips((pod.status.pod_ip,))
-                if not pod.spec.host_network and ip_address(ip) in network  # a template may name any address
+                if not pod.spec.host_network and ip_address(ip) in network  # a template may set any IP
             }
             pool.occupy([ip for _, ip in taken.values()])
             self._given.update(taken)

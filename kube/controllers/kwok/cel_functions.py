@@ -1,6 +1,7 @@
-"""What KWOK adds to CEL: functions, and amounts of resources that can be computed with.
+"""KWOK's CEL extensions, which add functions and arithmetic on resource quantities.
 
-Semantics: pkg/utils/cel of kubernetes-sigs/kwok. A quantity is a number here, in processors or bytes.
+Modelled on pkg/utils/cel in kubernetes-sigs/kwok. Quantities are represented as floats, in CPU cores or
+bytes.
 """
 
 from collections.abc import Callable, Mapping
@@ -19,11 +20,13 @@ _OPERATORS: Final[Mapping[str, Callable[[float, float], float]]] = {
     "_*_": lambda left, right: left * right,
     "_/_": arithmetic.divide_double,
 }
-"""Those that take a quantity and a whole number."""
+"""The operators that are overloaded for a quantity and an integer."""
 
 
 def functions(now: Callable[[], float], chance: Chance) -> tuple[Overload, ...]:
-    """Those with an argument can also be called as its methods."""
+    """Returns KWOK's CEL functions. Each function that takes an argument can also be called as a method on
+    it.
+    """
 
     def age(obj: Any) -> float:
         return now() - to_seconds(obj["metadata"]["creationTimestamp"])
@@ -55,7 +58,9 @@ def _quantity(text: str) -> float:
 
 
 def with_numbers(tree: Mapping[str, Any]) -> dict[str, Any]:
-    """A pod, node or container, with the amounts of its resources as numbers. Those that it does not name are 0."""
+    """Returns a pod, node or container with its resource quantities converted to floats. Missing resources
+    default to 0.
+    """
     found = dict(tree)
     if "resources" in found:
         found["resources"] = _numbers(found["resources"], "requests", "limits")

@@ -1,7 +1,7 @@
-"""Plays the nodes with KWOK's annotation and, where there are Stages, the objects that they are for.
+"""Simulates the nodes that have KWOK's annotation, and any objects for which Stages are defined.
 
-Without Stages for nodes or pods, a node with the annotation gets a simulated kubelet. Source of the semantics: pkg/kwok
-of kubernetes-sigs/kwok.
+If there are no Stages for nodes or pods, an annotated node gets a simulated kubelet. Modelled on pkg/kwok in
+kubernetes-sigs/kwok.
 """
 
 from collections import defaultdict
@@ -36,19 +36,19 @@ from kube.controllers.kwok.stage import RESOURCE, Stage, StageSpec
 from kube.controllers.nodelifecycle.pods import BY_NODE, INDEX
 
 MANAGED: Final = "kwok.x-k8s.io/node"
-"""An annotation of nodes: the value ``fake`` lets this controller play them."""
+"""The node annotation whose value ``fake`` makes this controller simulate the node."""
 IGNORED: Final = ("kwok.x-k8s.io/status", "custom")
-"""An annotation of nodes and pods whose status another program writes."""
+"""The annotation that marks nodes and pods whose status is written by another program."""
 LEASE_SECONDS: Final = 40
 RENEW_SECONDS: Final = 10.0
 _NODES: Final = ("", "v1", "nodes")
 _PODS: Final = ("", "v1", "pods")
 _STAGES: Final = "stages"
-"""The key that reads the Stages again."""
+"""The work queue key that reloads the Stages."""
 _USAGES: Final = "usages "
-"""The prefix of the keys that read all ResourceUsages or ClusterResourceUsages again."""
+"""The prefix of the work queue keys that reload all ResourceUsages or ClusterResourceUsages."""
 _UNUSED: Final = "unused "
-"""The prefix of the keys that say that an object has no effect."""
+"""The prefix of the work queue keys that warn about an unsupported KWOK object."""
 _REMEDIES: Final = {
     "logs": "annotate the pods with sim.kube-actors.dev/logs",
     "clusterlogs": "annotate the pods with sim.kube-actors.dev/logs",
@@ -60,41 +60,47 @@ _REMEDIES: Final = {
     "clusterportforwards": "start the cluster with --program IMAGE=HOST:PORT",
     "metrics": "the pages /metrics/resource and /metrics/cadvisor of the nodes are there without it",
 }
-"""What to do instead of objects of these kinds, by plural."""
+"""The suggested alternative for each unsupported KWOK resource, by plural name."""
 _LEASE: Final = "lease "
-"""The prefix of the key that renews a node's lease."""
+"""The prefix of the work queue keys that renew a node's Lease."""
 
 
 _SLOW: Final = "the jq expressions take too long, so this Stage is left out"
 
 
 class Machines(Protocol):
-    """The machines behind nodes that users have created. All methods may be called again without effect."""
+    """The simulated machines that back user-created nodes. All methods are idempotent."""
 
     async def start(self, node: Node) -> None:
-        """Run a simulated kubelet for the node."""
+        """Runs a simulated kubelet for the node."""
 
     async def play(self, node: Node, pods: Callable[[], Iterable[Pod]]) -> None:
-        """Run no kubelet, but show the logs of the node's pods and what else clients ask kubelets for."""
+        """Serves the kubelet API, such as pod logs, for a node that is driven by Stages instead of a
+        kubelet.
+        """
 
     async def leave(self, name: str) -> None:
-        """The node is gone, or the machine behind it is another program's now."""
+        """Stops the machine of a node that was deleted or is now managed by another program."""
 
     def names(self) -> Iterable[str]:
-        """The nodes that have machines, which outlive this controller."""
+        """Returns the names of the nodes that have machines. Machines outlive this controller."""
 
     def declare(self, usage: Callable[[Pod, Node, str], Mapping[str, float]]) -> None:
-        """Ask this function what a container uses, in processors and bytes by resource."""
+        """Sets the function that returns a container's usage per resource, in CPU cores and bytes."""
 
     def address(self, name: str) -> str:
-        """The address of a node without a kubelet."""
+        """Returns the IP address of a node that has no kubelet."""
 
     async def evaluate(self, program: str, obj: bytes) -> Any:
-        """The first result of a jq program for an object in JSON. Raises TimeoutError if it takes too long."""
+        """Returns the first result of a jq program for a JSON object. Raises TimeoutError if it takes too
+        long.
+        """
 
 
 class _Plan(Struct):
-    """The stage that an object comes to at ``due``. ``step`` is the number of steps that are done."""
+    """The Stage that is scheduled for an object at ``due``. ``step`` counts the steps that are already
+    done.
+    """
 
     version: str
     stage: Stage
@@ -107,7 +113,9 @@ def _unused(plural: str, old: HasMetadata | None, new: HasMetadata | None) -> It
 
 
 class KwokController:
-    """One key is ``GROUP/VERSION/PLURAL NAMESPACE/NAME``."""
+    """Simulates objects as KWOK does. The work queue key of an object is ``GROUP/VERSION/PLURAL
+    NAMESPACE/NAME``.
+    """
 
     name = "kwok"
     workers = 16
@@ -124,7 +132,7 @@ class KwokController:
         self._nodes = environment.listers.lister(Node)
         self._pods = environment.listers.lister(Pod)
         self._leased: set[str] = set()
-        """The nodes whose leases this controller renews."""
+        """The nodes whose Leases this controller renews."""
         self._player = StagePlayer(environment, self._node_address)
         self._usages = UsageRules(environment.now, environment.chance)
 
@@ -134,7 +142,7 @@ class KwokController:
             return known[0]
         return "" if self._machines is None else self._machines.address(name)
 
-    # Keys
+    # Mapping changes to keys
 
     def watches(self) -> Sequence[Watch[Any]]:
         rows = collectable(self._resources.storages())
@@ -145,13 +153,15 @@ class KwokController:
         ]
 
     def first_keys(self) -> Iterable[str]:
-        """No watch reports a node that was deleted, or lost its annotation, while no controller ran."""
+        """Enqueues all nodes with machines, because no watch reports a node that was deleted or unannotated
+        while the controller was down.
+        """
         return [
             f"{_prefix(_NODES)}{name}" for name in (() if self._machines is None else self._machines.names())
         ]
 
     def watch_of(self, row: Resource) -> Watch[Any] | None:
-        """For a kind that has been defined since the start, or the Stages themselves."""
+        """Returns the watch for a kind that was defined after startup, which includes KWOK's own kinds."""
         if row.gvr == RESOURCE:
             return Watch(row.gvr, lambda _old, _new: (_STAGES,))
         if row.group == RESOURCE[0] and row.plural in (OF_PODS, OF_CLUSTER):
@@ -210,7 +220,7 @@ class KwokController:
         )
 
     async def _manage(self, node: Node) -> bool:
-        """Give the node a kubelet or a lease. Returns whether Stages play it."""
+        """Gives the node either a simulated kubelet or a Lease. Returns whether Stages drive the node."""
         name, machines = node.metadata.name, self._machines
         if not self._is_managed(node):
             if node.metadata.annotations.get(MANAGED) == "fake":
@@ -235,7 +245,7 @@ class KwokController:
         return _NODES in self._lifecycles or _PODS in self._lifecycles
 
     async def _awaits_stages(self) -> bool:
-        """Whether there are Stages that have not been read since the start. When they are, all nodes are requeued."""
+        """Returns whether Stages exist but have not been loaded yet. Loading them requeues all nodes."""
         if not self._has_read_stages:
             is_defined = self._resources.get(*RESOURCE) is not None
             found = (await self._client.list(RESOURCE, limit=1)).items if is_defined else ()
@@ -243,7 +253,7 @@ class KwokController:
         return not self._has_read_stages
 
     async def _renew(self, name: str) -> Result:
-        """Renew the lease of a node that Stages play."""
+        """Renews the Lease of a node that is driven by Stages."""
         node, now = self._nodes.get_by_key(name), micro_from_seconds(self._environment.now())
         if node is None or not self._is_managed(node) or not self._are_nodes_staged:
             self._leased.discard(name)
@@ -262,7 +272,7 @@ class KwokController:
         return Result(RENEW_SECONDS)
 
     def _read_stages(self) -> Result:
-        """Sort the Stages by the kind that they are for, and requeue all objects of these kinds."""
+        """Groups the Stages by target kind, and requeues all objects of those kinds."""
         self._has_read_stages = True
         found: defaultdict[tuple[str, str, str], list[Stage]] = defaultdict(list)
         for obj in self._cache(RESOURCE).list():
@@ -278,7 +288,7 @@ class KwokController:
                 self._environment.recorder.event(obj, WARNING, "InvalidStage", f"there is no kind {kind}")
             else:
                 found[row.gvr].append(Stage(obj.metadata.name, spec))
-        # A set would have another order in each process.
+        # Use a dict, because the order of a set would differ between processes.
         affected = dict.fromkeys((*found, *self._lifecycles, _NODES))
         self._lifecycles = {gvr: Lifecycle(stages, self._conditions) for gvr, stages in found.items()}
         self._plans.clear()
@@ -287,7 +297,7 @@ class KwokController:
         return Result()
 
     def _complain(self, plural: str, name: str) -> Result:
-        """Record an event that says that an object has no effect, and what to use instead."""
+        """Records a warning event that the object has no effect, and suggests an alternative."""
         obj = self._cache((*RESOURCE[:2], plural)).get_by_key(name)
         if obj is not None:
             why = f"objects of this kind have no effect here: {_REMEDIES[plural]}"
@@ -303,7 +313,9 @@ class KwokController:
         return Result()
 
     def _cache(self, gvr: tuple[str, str, str]) -> Lister[Any]:
-        """Empty for a kind whose definition is gone, because the deletions of its objects can come later."""
+        """Returns the lister for a resource, or an empty lister if its CRD was deleted, because deletion
+        events for its objects may still arrive.
+        """
         if self._environment.client.resources.get(*gvr) is None:
             return Indexer()
         return self._environment.listers.lister(gvr)
@@ -313,7 +325,9 @@ class KwokController:
             self._environment.enqueue_after(f"{_prefix(gvr)}{meta_namespace_key(each)}", 0)
 
     async def _subject(self, obj: HasMetadata, lifecycle: Lifecycle) -> Subject:
-        """Raises TimeoutError if the jq expressions take too long."""
+        """Evaluates the lifecycle's jq expressions for the object. Raises TimeoutError if they take too
+        long.
+        """
         encoded, queries = encode(obj), lifecycle.queries
         if self._machines is None:
             found = evaluate(queries.program, encoded)
@@ -324,9 +338,9 @@ class KwokController:
     async def _leave_out_slow(
         self, gvr: tuple[str, str, str], obj: HasMetadata, lifecycle: Lifecycle
     ) -> None:
-        """Go on without the Stages whose jq expressions take too long for this object."""
+        """Disables the Stages whose jq expressions take too long for this object."""
         if self._lifecycles.get(gvr) is not lifecycle:
-            return  # another object has shown it already
+            return  # already handled for another object
         none = self._lifecycles[gvr] = Lifecycle((), self._conditions)
         good = []
         for stage in lifecycle.stages:
@@ -345,7 +359,7 @@ class KwokController:
     async def _play(
         self, key: str, gvr: tuple[str, str, str], obj: HasMetadata, lifecycle: Lifecycle
     ) -> Result:
-        """Choose the next stage for a new version of an object, and play it when it is due."""
+        """Selects the next Stage for each new version of an object, and runs it when it is due."""
         now, chance = self._environment.now(), self._environment.chance
         plan, version = self._plans.get(key), obj.metadata.resource_version
         if plan is not None and plan.version != version:
@@ -358,7 +372,7 @@ class KwokController:
             await self._leave_out_slow(gvr, obj, lifecycle)
             return Result()
         if self._lifecycles.get(gvr) is not lifecycle:
-            return Result()  # The Stages have changed meanwhile, and every object is requeued.
+            return Result()  # the Stages were reloaded, which requeues every object
         if plan is None:
             stage = lifecycle.next(subject, chance)
             if stage is None:
@@ -371,7 +385,7 @@ class KwokController:
         while plan.step < len(steps):
             try:
                 await self._player.play(steps[plan.step], gvr, obj, subject)
-            except ValueError as error:  # a template, or what it has rendered
+            except ValueError as error:  # an invalid template or rendered output
                 about = reference_to(obj)
                 message = f"Stage {plan.stage.name}: {error}"
                 self._environment.recorder.event(about, WARNING, "InvalidStage", message)
@@ -385,9 +399,11 @@ class KwokController:
 
 
 def _is_registered(node: Node) -> bool:
-    """Whether a kubelet has created the Node. If that kubelet dies, the node monitor must notice it.
+    """Returns whether a kubelet created the Node. Such a Node is not simulated, so that the node monitor
+    notices if its kubelet dies.
 
-    Only the creator owns the map of annotations itself. The managedFields of a copied Node are older than the copy.
+    In managedFields, only the creator owns the annotations map itself. The entries of a copied Node predate
+    its creation time, and are ignored.
     """
     return any(
         entry.manager == "kubelet"

@@ -1,6 +1,6 @@
-"""The expressions of Stages, in the languages of jq and CEL.
+"""Compiles and evaluates the jq and CEL expressions in Stages.
 
-The jq expressions of all stages of a kind are one program, so that an object is read once.
+All jq expressions for one kind are combined into a single program, so that each object is parsed once.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -23,11 +23,13 @@ else:
 
 
 class ExpressionError(ValueError):
-    """An expression can't be compiled."""
+    """An expression cannot be compiled."""
 
 
 class Queries:
-    """Several jq expressions in one program. The result of each is a list without nulls, or None if it fails."""
+    """Several jq expressions combined into one program. Each yields a list without nulls, or None if it
+    fails.
+    """
 
     def __init__(self, expressions: Iterable[str]) -> None:
         """Raises ExpressionError."""
@@ -46,7 +48,7 @@ class Queries:
 
 
 def evaluate(program: str, obj: bytes) -> Any:
-    """The first result for an object in JSON."""
+    """Returns the first result of a jq program for a JSON object."""
     return _compile(program).input_text(obj.decode()).first()
 
 
@@ -61,14 +63,14 @@ def _compile(expression: str) -> Any:
 
 
 class Conditions:
-    """The expressions in CEL, in which the variable ``self`` is the object."""
+    """Compiles and evaluates CEL expressions in which ``self`` is the object."""
 
     def __init__(self, now: Callable[[], float], chance: Chance) -> None:
         self._now, self._chance = now, chance
         self._program = memoize(1024)(self._compile)
 
     def check(self, expression: str) -> None:
-        """Raises ExpressionError."""
+        """Raises ExpressionError if the expression does not compile."""
         try:
             self._program(expression)
         except CompileError as error:

@@ -1,7 +1,7 @@
-"""Renders templates in the language of Go's text/template, for data in JSON. Pure.
+"""Renders Go text/template templates with JSON data.
 
-Templates are compiled to closures. A missing field has the value None, as with Go's maps. ``define``, ``template`` and
-``block`` are not known.
+Templates are compiled to closures. A missing field evaluates to None, as with Go maps. ``define``,
+``template`` and ``block`` are not supported.
 """
 
 import re
@@ -19,16 +19,16 @@ _ACTION: Final = re.compile(
 _COMMENT: Final = re.compile(r"\s*/\*.*\*/\s*", re.DOTALL)
 
 
-class _Break(Exception):  # noqa: N818  # it is no error
+class _Break(Exception):  # noqa: N818  # control flow, not an error
     pass
 
 
-class _Continue(Exception):  # noqa: N818  # as above
+class _Continue(Exception):  # noqa: N818  # control flow, not an error
     pass
 
 
 def render(template: str, data: Any, functions: Functions) -> str:
-    """``functions`` are added to the usual ones. Raises TemplateError."""
+    """Renders a template. ``functions`` extend the built-in functions. Raises TemplateError."""
     state = State(data, functions)
     try:
         _compiled(template)(state)
@@ -49,7 +49,7 @@ def _compiled(template: str) -> Step:
 
 
 class _Parts:
-    """The texts and actions of a template, which become steps."""
+    """Parses a template's literal text and actions into executable steps."""
 
     def __init__(self, template: str) -> None:
         self._parts = self._split(template)
@@ -69,12 +69,14 @@ class _Parts:
         yield "text", rest
 
     def block(self) -> tuple[Step, str]:
-        """The steps up to an ``end`` or ``else``, and that word with what follows it."""
+        """Parses up to the next ``end`` or ``else``. Returns the compiled block and the code of that closing
+        action.
+        """
         steps: list[Step] = []
         for kind, text in self._parts:
             if kind == "text":
                 if text:
-                    steps.append(lambda state, text=text: state.write(text))  # type: ignore[misc]  # the default binds it
+                    steps.append(lambda state, text=text: state.write(text))  # type: ignore[misc]  # the default captures text
                 continue
             word, _, rest = text.partition(" ")
             if word in ("end", "else"):
@@ -83,7 +85,7 @@ class _Parts:
         return _sequence(steps), ""
 
     def _inner(self) -> tuple[Step, str]:
-        """A block that must be closed."""
+        """Parses a block, and raises TemplateError if it is not closed."""
         body, end = self.block()
         if not end:
             raise TemplateError("an action has no end")
@@ -156,7 +158,7 @@ class _Parts:
 
 @contextmanager
 def _scope(state: State, dot: Any) -> Iterator[dict[str, Any]]:
-    """A block with its own variables and its own value of ``.``."""
+    """Enters a scope with its own variables and its own value of ``.``."""
     before, state.dot = state.dot, dot
     state.scopes.append({})
     try:

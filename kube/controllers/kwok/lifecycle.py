@@ -1,6 +1,6 @@
-"""Decides which Stage an object comes to next, when, and what then happens to it. Pure.
+"""Decides which Stage applies to an object next, when it runs, and what it changes.
 
-Source of the semantics: pkg/utils/lifecycle of kubernetes-sigs/kwok.
+Modelled on pkg/utils/lifecycle in kubernetes-sigs/kwok.
 """
 
 import random
@@ -23,12 +23,12 @@ _UNSET: Final = -1
 
 
 class Subject:
-    """An object with the results of the expressions about it."""
+    """An object together with the results of the Stage expressions for it."""
 
     def __init__(
         self, encoded: bytes, found: Mapping[str, Sequence[Any] | None], conditions: Conditions
     ) -> None:
-        """``found`` has the results of the jq expressions."""
+        """``found`` maps each jq expression to its results."""
         self.tree: dict[str, Any] = msgspec.json.decode(encoded)
         self._found = found
         self._conditions = conditions
@@ -42,7 +42,7 @@ class Subject:
 
 
 class Lifecycle:
-    """The stages for one kind."""
+    """The Stages for one kind."""
 
     def __init__(self, stages: Iterable[Stage], conditions: Conditions) -> None:
         """Raises ExpressionError."""
@@ -57,7 +57,9 @@ class Lifecycle:
         self.queries = Queries(queries)
 
     def next(self, subject: Subject, chance: random.Random) -> Stage | None:
-        """One of the stages that fit, chosen by their weights. Those without a valid weight come last."""
+        """Picks a matching Stage at random by weight. Stages with an invalid weight are picked only as a last
+        resort.
+        """
         fitting = [stage for stage in self.stages if _fits(stage, subject)]
         if len(fitting) < 2:
             return fitting[0] if fitting else None
@@ -69,7 +71,7 @@ class Lifecycle:
 
 
 def delay(stage: Stage, subject: Subject, now: float, chance: random.Random) -> float:
-    """Seconds until the stage is played."""
+    """Returns the seconds until the Stage runs."""
     spec = stage.spec.delay
     shortest = _seconds(spec.duration_milliseconds or 0, spec.duration_from, subject, now)
     if shortest is None:
@@ -83,7 +85,7 @@ def delay(stage: Stage, subject: Subject, now: float, chance: random.Random) -> 
 
 
 def patch_of(patch: StagePatch, subject: Subject, functions: Functions) -> Any:
-    """The rendered template, below its root. Raises TemplateError, YamlError."""
+    """Renders the patch template and nests it under ``patch.root``. Raises TemplateError or YamlError."""
     found = msgspec.json.decode(
         yaml_to_json(render(patch.template.strip(), subject.tree, functions).encode())
     )
@@ -101,7 +103,7 @@ def changed_finalizers(finalizers: Finalizers, present: Sequence[str]) -> list[s
 
 
 def _expressions(stages: Iterable[Stage]) -> Iterator[str | CEL]:
-    """All expressions. Those of jq are texts."""
+    """Yields all expressions in the Stages, with jq expressions as strings."""
     for stage in stages:
         spec = stage.spec
         for each in () if spec.selector is None else spec.selector.match_expressions:
@@ -163,7 +165,7 @@ def _weight(stage: Stage, subject: Subject) -> int:
 
 
 def _value(source: ExpressionFrom, subject: Subject) -> Any:
-    """None if there is no value."""
+    """Returns the expression's value, or None if it has no result or fails."""
     if source.cel is not None:
         with suppress(EvaluationError):
             return subject.cel(source.cel.expression)
@@ -174,17 +176,19 @@ def _value(source: ExpressionFrom, subject: Subject) -> Any:
 def _seconds(
     milliseconds: int | None, source: ExpressionFrom | None, subject: Subject, now: float
 ) -> float | None:
-    """A duration, or the time until a moment. None if there is neither."""
+    """Returns a delay in seconds, from a fixed duration or from an expression that gives a duration or
+    timestamp. Returns None if there is no value.
+    """
     default = None if milliseconds is None else milliseconds / 1000
     found = None if source is None else _value(source, subject)
     if source is not None and source.cel is not None and isinstance(found, int | float):
-        return found / NANO  # a duration, or a number of nanoseconds
+        return found / NANO  # a CEL duration or a number of nanoseconds
     if not isinstance(found, str):
         return default
     if not found:
         return None
     with suppress(ValueError):
-        return to_seconds(found) - now  # type: ignore[arg-type]  # text from an object
+        return to_seconds(found) - now  # type: ignore[arg-type]  # an unvalidated string
     with suppress(TimeError):
-        return duration_seconds(found)  # type: ignore[arg-type]  # as above
+        return duration_seconds(found)  # type: ignore[arg-type]  # an unvalidated string
     return default

@@ -1,4 +1,4 @@
-"""Carries out the steps of Stages: events, finalizers, patches, deletions, and other objects."""
+"""Executes Stage steps, which record events, edit finalizers, and patch, delete or apply objects."""
 
 from collections.abc import Callable
 from functools import partial
@@ -37,7 +37,7 @@ _CONDITIONS: Final = [
 
 class StagePlayer:
     def __init__(self, environment: Environment, of_node: Callable[[str], str]) -> None:
-        """``of_node`` returns the address of a node, or ""."""
+        """``of_node`` returns the IP address of a node, or ""."""
         self._environment = environment
         self._client = environment.client
         self._resources = environment.client.resources
@@ -47,7 +47,7 @@ class StagePlayer:
         self.addresses = Addresses(listers.lister(Node), listers.lister(Pod), of_node)
 
     async def play(self, step: Step, gvr: tuple[str, str, str], obj: Any, subject: Subject) -> None:
-        """Raises ApiError, and ValueError for a template that can't be used."""
+        """Executes one step. Raises ApiError, or ValueError for an invalid template."""
         metadata, client = obj.metadata, self._client
         if step.event is not None:
             type_ = step.event.type or NORMAL
@@ -78,7 +78,7 @@ class StagePlayer:
         )
 
     async def _apply(self, patch: StagePatch, body: Any, metadata: ObjectMeta) -> None:
-        """Create or change the object that a template describes."""
+        """Creates or updates the object that a template describes, using server-side apply."""
         row = self._resources.by_api_version(str(body.get("apiVersion")), str(body.get("kind")))
         if row is None:
             raise ValueError("template must include apiVersion and kind of a known resource")

@@ -1,6 +1,7 @@
-"""What the containers of simulated pods use, as KWOK's ResourceUsage and ClusterResourceUsage objects say.
+"""Computes the resource usage of simulated containers from KWOK's ResourceUsage and ClusterResourceUsage
+objects.
 
-Semantics: pkg/kwok/server/metrics_resource_usage.go of kubernetes-sigs/kwok.
+Modelled on pkg/kwok/server/metrics_resource_usage.go in kubernetes-sigs/kwok.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -28,22 +29,24 @@ from kube.cri.simulated.behaviour import PREFIX
 OF_PODS: Final = "resourceusages"
 OF_CLUSTER: Final = "clusterresourceusages"
 _CACHE_SIZE: Final = 4096
-"""The number of expressions that are kept compiled."""
+"""The number of compiled expressions to cache."""
 
 
 class UsageError(ValueError):
-    """An object can't be used. The message says why."""
+    """A ResourceUsage or ClusterResourceUsage is invalid."""
 
 
 class Value(Struct, frozen=True):
-    """Has one of the two fields."""
+    """A usage amount, given as either a fixed ``value`` or a CEL ``expression``."""
 
     value: str | int | float | None = None
     expression: str | None = None
 
 
 class Usage(Struct, frozen=True):
-    """``usage`` by resource. Without ``containers``, it is that of all containers that have none of their own."""
+    """The usage per resource for the named containers. If ``containers`` is empty, it applies to all
+    containers without their own entry.
+    """
 
     containers: tuple[str, ...] = ()
     usage: Mapping[str, Value] = EMPTY_MAP
@@ -55,14 +58,14 @@ class Selector(Struct, frozen=True, rename="camel"):
 
 
 class UsageSpec(Struct, frozen=True):
-    """Only a ClusterResourceUsage has a selector."""
+    """The spec of a ResourceUsage or ClusterResourceUsage. Only the latter has a selector."""
 
     selector: Selector = Selector()
     usages: tuple[Usage, ...] = ()
 
 
 class UsageRules:
-    """What containers use, in processors and bytes."""
+    """Computes container usage, in CPU cores and bytes."""
 
     def __init__(self, now: Callable[[], float], chance: Chance) -> None:
         variables = dict.fromkeys(("pod", "node", "container"), DYN)
@@ -71,7 +74,9 @@ class UsageRules:
         self._of_cluster: tuple[UsageSpec, ...] = ()
 
     def take(self, plural: str, objects: Iterable[Any]) -> list[tuple[Any, str]]:
-        """Replace the rules of one of the two kinds. Returns the objects with a mistake, and what it is."""
+        """Replaces all rules of the resource ``plural``. Returns the invalid objects with their error
+        messages.
+        """
         found: dict[tuple[str, str], UsageSpec] = {}
         mistakes = []
         for obj in sorted(objects, key=lambda each: str(each.metadata.name)):
@@ -86,8 +91,8 @@ class UsageRules:
         return mistakes
 
     def of(self, pod: Pod, node: Node, container: str) -> dict[str, float]:
-        """By resource. A resource is left out if it has no rule, if its expression fails, or if an annotation of
-        the pod sets it.
+        """Returns a container's usage per resource. A resource is omitted if it has no rule, if its
+        expression fails, or if a pod annotation sets it.
         """
         found, metadata = {}, pod.metadata
         variables: dict[str, Any] = {}
@@ -105,7 +110,9 @@ class UsageRules:
         return found
 
     def _find(self, namespace: str, name: str, container: str) -> Mapping[str, Value]:
-        """A ResourceUsage has the name of its pod, and takes precedence."""
+        """Finds the rule for a container. A ResourceUsage named after the pod takes precedence over
+        ClusterResourceUsages.
+        """
         own = self._of_pods.get((namespace, name))
         for spec in self._of_cluster if own is None else (own,):
             selector = spec.selector
@@ -126,7 +133,7 @@ class UsageRules:
         return float(result)
 
     def _read(self, tree: Any) -> UsageSpec:
-        """Raises UsageError."""
+        """Parses and validates a usage spec. Raises UsageError."""
         try:
             spec = msgspec.convert(tree, prepared(UsageSpec))
             for given in [value for usage in spec.usages for value in usage.usage.values()]:
@@ -148,7 +155,9 @@ def _variables(pod: Pod, node: Node, container: str) -> dict[str, Any]:
 
 
 def _complete(obj: Struct) -> dict[str, Any]:
-    """The JSON tree with the fields that are not set, also those of its parts, because expressions name them, too."""
+    """Returns the object as a dict in which unset fields, including nested ones, have zero values, so that
+    expressions can refer to them.
+    """
     zero = _zero(obj.__class__)
     tree: dict[str, Any] = msgspec.json.decode(encode(obj))
     return zero | {

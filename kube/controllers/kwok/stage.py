@@ -1,6 +1,6 @@
-"""The content of a Stage, ``kwok.x-k8s.io/v1alpha1``. Pure.
+"""The schema of a ``kwok.x-k8s.io/v1alpha1`` Stage.
 
-Names and semantics: pkg/apis/v1alpha1/stage_types.go of kubernetes-sigs/kwok.
+Names and semantics follow pkg/apis/v1alpha1/stage_types.go in kubernetes-sigs/kwok.
 """
 
 from collections.abc import Mapping
@@ -14,7 +14,7 @@ RESOURCE: Final = ("kwok.x-k8s.io", "v1alpha1", "stages")
 
 
 class JQ(Struct, frozen=True):
-    """A condition with ``key``, or the source of a value with ``expression``."""
+    """A jq query, which is either a condition (``key``) or the source of a value (``expression``)."""
 
     expression: str = ""
     key: str = ""
@@ -30,11 +30,11 @@ class ExpressionFrom(Struct, frozen=True, rename="camel"):
     cel: CEL | None = None
     jq: JQ | None = None
     expression_from: str = ""
-    """The older form of ``jq``."""
+    """The legacy form of the ``jq`` field."""
 
 
 class MatchExpression(Struct, frozen=True):
-    """``key``, ``operator`` and ``values`` are the older form of ``jq``."""
+    """A selector condition. ``key``, ``operator`` and ``values`` are the legacy form of the ``jq`` field."""
 
     cel: CEL | None = None
     jq: JQ | None = None
@@ -54,7 +54,9 @@ class Selector(Struct, frozen=True, rename="camel"):
 
 
 class Delay(Struct, frozen=True, rename="camel"):
-    """The delay is random between both times. If the second one is shorter, it counts."""
+    """A random delay between the duration and the jitter duration. If the jitter duration is shorter, it is
+    used as the delay.
+    """
 
     duration_milliseconds: int | None = None
     duration_from: ExpressionFrom | None = None
@@ -79,7 +81,7 @@ class Finalizers(Struct, frozen=True):
 
 
 class StagePatch(Struct, frozen=True):
-    """``root`` is the field that the template describes."""
+    """A templated patch. ``root`` is the field under which the rendered template is placed."""
 
     template: str = ""
     root: str = ""
@@ -93,11 +95,11 @@ class Step(Struct, frozen=True):
     delete: bool = False
     patch: StagePatch | None = None
     apply: StagePatch | None = None
-    """Creates or changes another object, which the template describes whole."""
+    """A template for another complete object, which is created or updated."""
 
 
 class Next(Struct, frozen=True, rename="camel"):
-    """The older form of ``steps``."""
+    """The legacy form of a Stage's ``steps``."""
 
     event: StageEvent | None = None
     finalizers: Finalizers | None = None
@@ -118,13 +120,13 @@ class Next(Struct, frozen=True, rename="camel"):
 class ResourceRef(Struct, frozen=True, rename={"api_group": "apiGroup"}):
     kind: str
     api_group: str = "v1"
-    """The group with the version: ``apps/v1``."""
+    """The group and version, such as ``apps/v1``."""
 
 
 class StageSpec(Struct, frozen=True, rename="camel"):
     resource_ref: ResourceRef
     selector: Selector | None = None
-    """Without it, the stage is for no object."""
+    """A Stage without a selector matches no objects."""
     weight: int = 0
     weight_from: ExpressionFrom | None = None
     delay: Delay = Delay()

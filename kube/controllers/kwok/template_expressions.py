@@ -1,4 +1,4 @@
-"""The expressions in templates of Go's text/template: pipelines, functions, variables and fields. Pure."""
+"""Parses Go text/template expressions: pipelines, function calls, variables and fields."""
 
 import json
 import re
@@ -8,9 +8,9 @@ from typing import Any, Final, NoReturn
 from kube.controllers.kwok.template_functions import FUNCTIONS, TemplateError, show
 
 MAX_OUTPUT: Final = 1_000_000
-"""The most characters that a template may write."""
+"""The maximum number of characters that a template may produce."""
 MAX_STEPS: Final = 100_000
-"""The most actions of one rendering."""
+"""The maximum number of actions in one rendering."""
 
 Functions = Mapping[str, Callable[..., Any]]
 
@@ -24,7 +24,7 @@ _TOKEN: Final = re.compile(
 
 
 class State:
-    """``scopes`` are the variables, the innermost ones last."""
+    """The state of one rendering. ``scopes`` holds the variables, with the innermost scope last."""
 
     def __init__(self, data: Any, functions: Functions) -> None:
         self.dot: Any = data
@@ -58,7 +58,7 @@ Step = Callable[[State], None]
 
 
 class Expression:
-    """The tokens of one action, which become a function of the state."""
+    """Parses the code of one action into a function of the rendering state."""
 
     def __init__(self, code: str) -> None:
         self._code = code
@@ -80,7 +80,7 @@ class Expression:
         return self._tokens[self._at] if self._at < len(self._tokens) else ("end", "", True)
 
     def pipeline(self) -> tuple[list[str], Value]:
-        """The variables that are set, and the value. Raises TemplateError."""
+        """Returns the names of the assigned variables and the compiled pipeline. Raises TemplateError."""
         names = self._variables()
         value = self._pipe()
         if self._peek()[0] != "end":
@@ -98,7 +98,9 @@ class Expression:
         return names, assign
 
     def _variables(self) -> list[str]:
-        """``$a, $b :=``: the names and the sign. Empty if nothing is set."""
+        """Parses a prefix such as ``$a, $b :=``. Returns the names followed by the operator, or an empty list
+        if there is no assignment.
+        """
         signs = [text for kind, text, _ in self._tokens if kind == "sign" and text in (":=", "=")]
         if not signs:
             return []
@@ -121,7 +123,9 @@ class Expression:
         return value
 
     def _command(self, last: Value | None) -> Value:
-        """A function with its arguments, of which ``last`` is the last one, or an operand."""
+        """Parses a function call or a single operand. ``last`` is the piped value, which becomes the call's
+        final argument.
+        """
         kind, name, _ = self._peek()
         if kind == "word" and name not in _CONSTANTS:
             self._at += 1
@@ -145,19 +149,19 @@ class Expression:
         if kind == "field":
             value = _field(lambda state: state.dot, text)
         elif kind == "variable":
-            value = lambda state: state.variable(text)[text]  # noqa: E731  # one of several forms
+            value = lambda state: state.variable(text)[text]  # noqa: E731  # each branch builds a closure
         elif text == "(" and kind == "sign":
             value = self._pipe()
             if self._peek()[1] != ")":
                 self._fail()
             self._at += 1
         elif text == "." and kind == "sign":
-            value = lambda state: state.dot  # noqa: E731  # as above
+            value = lambda state: state.dot  # noqa: E731  # each branch builds a closure
         elif kind == "word" and text not in _CONSTANTS:
             value = _call(text, [])
         else:
             constant = _constant(kind, text)
-            value = lambda _: constant  # noqa: E731  # as above
+            value = lambda _: constant  # noqa: E731  # each branch builds a closure
         while self._peek()[0] == "field" and not self._peek()[2]:
             value = _field(value, self._peek()[1])
             self._at += 1

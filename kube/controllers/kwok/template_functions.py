@@ -1,4 +1,4 @@
-"""The functions of templates: those of Go's text/template, and those of sprig that templates of objects use. Pure."""
+"""Template functions from Go's text/template, plus the sprig functions that object templates use."""
 
 import base64
 import hashlib
@@ -11,11 +11,11 @@ MAX_REPEATED: Final = 100_000
 
 
 class TemplateError(ValueError):
-    """A template that can't be rendered."""
+    """A template cannot be rendered."""
 
 
 def show(value: Any) -> str:
-    """A value as Go prints it."""
+    """Formats a value as Go prints it."""
     match value:
         case str():
             return value
@@ -33,12 +33,12 @@ def show(value: Any) -> str:
 
 
 def quote(value: Any) -> str:
-    """KWOK's ``Quote``: always a string in JSON."""
+    """Implements KWOK's ``Quote``, which always produces a JSON string."""
     return json.dumps(value if isinstance(value, str) else json.dumps(value, separators=(",", ":")))
 
 
 def yaml(value: Any, indent: int = 0) -> str:
-    """KWOK's ``YAML``. JSON is YAML too, and fits into one line at any depth."""
+    """Implements KWOK's ``YAML`` by emitting JSON, which is valid YAML and fits on one line."""
     text = json.dumps(value)
     return f"\n{'  ' * indent}{text}" if indent > 0 else text
 
@@ -96,7 +96,7 @@ def _until(count: int) -> list[int]:
 
 
 FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
-    # Go's own
+    # Go built-ins
     "not": lambda value: not value,
     "eq": lambda first, *others: any(first == other for other in others),
     "ne": lambda first, second: first != second,
@@ -110,10 +110,10 @@ FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "print": lambda *values: "".join(map(show, values)),
     "println": lambda *values: " ".join(map(show, values)) + "\n",
     "printf": _printf,
-    # KWOK's
+    # KWOK functions
     "Quote": quote,
     "YAML": yaml,
-    # sprig's
+    # sprig functions
     "default": lambda default, value=None: value or default,
     "empty": lambda value: not value,
     "coalesce": lambda *values: next((value for value in values if value), None),

@@ -1,5 +1,5 @@
-"""Notices nodes that no longer send heartbeats, and taints them. ``health`` checks heartbeats, ``zones``
-limits how fast nodes are tainted, ``taints`` decides which taints a node has, ``pods`` finds and marks the
-pods of a node, and ``controller`` runs all this. ``kube.controllers.tainteviction`` deletes the pods of
+"""The node lifecycle controller, which taints nodes that stop sending heartbeats. ``health`` checks
+heartbeats, ``zones`` rate-limits tainting, ``taints`` computes a node's taints, ``pods`` finds and marks a
+node's pods, and ``controller`` ties these together. ``kube.controllers.tainteviction`` deletes the pods of
 tainted nodes.
 """

@@ -1,4 +1,4 @@
-"""Notices nodes that no longer send heartbeats (pkg/controller/nodelifecycle)."""
+"""Detects nodes that have stopped sending heartbeats (pkg/controller/nodelifecycle)."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
@@ -32,13 +32,13 @@ TAINT: Final = "taint"
 NODE_PREFIX: Final = "node/"
 POD_PREFIX: Final = "pod/"
 LEAST_PAUSE: Final = 0.1
-"""The shortest time between two passes, in seconds."""
+"""The minimum number of seconds between two monitoring passes."""
 TAINT_RETRY: Final = 0.05
 
 
 class NodeLifecycleConfig(Struct, frozen=True, kw_only=True):
-    """Seconds, with the defaults of ``--node-monitor-period``, ``--node-monitor-grace-period``,
-    ``--node-startup-grace-period``, ``--node-eviction-rate`` and the flags around it.
+    """Periods are in seconds. The defaults match ``--node-monitor-period``, ``--node-monitor-grace-period``,
+    ``--node-startup-grace-period``, ``--node-eviction-rate`` and related flags.
     """
 
     monitor_period: float = 5.0
@@ -46,13 +46,13 @@ class NodeLifecycleConfig(Struct, frozen=True, kw_only=True):
     startup_grace_period: float = 60.0
     rates: Rates = field(default_factory=Rates)
     steady_nodes: frozenset[str] = frozenset()
-    """The nodes of a scenario that skip heartbeats. They are not monitored."""
+    """The simulated nodes that send no heartbeats, and are therefore not monitored."""
 
 
 class NodeLifecycleController:
-    """The keys are ``monitor`` for a pass over all nodes, ``taint`` for the nodes that wait for their
-    NoExecute taint, ``node/NAME`` for the other taints of a node, and ``pod/NAMESPACE/NAME`` for a pod that
-    was placed on a node.
+    """Monitors and taints nodes. The work queue key ``monitor`` checks all nodes, and ``taint`` applies
+    pending NoExecute taints. ``node/NAME`` syncs a node's other taints, and ``pod/NAMESPACE/NAME`` checks a
+    newly bound pod.
     """
 
     name = "nodelifecycle"
@@ -69,7 +69,7 @@ class NodeLifecycleController:
         self._known = self._roster.nodes
         self._zones: dict[str, Zone] = {}
         self._to_mark: dict[str, None] = {}
-        """The nodes whose pods must still be marked as not ready."""
+        """The nodes whose pods still have to be marked as not ready."""
         self._last_pass = float("-inf")
         self._meter = Meter(environment.metrics, "node_collector")
 
@@ -143,7 +143,7 @@ class NodeLifecycleController:
         if condition is not None and condition.status != "True":
             await self._mark_pods((pod,))
 
-    # The pass over all nodes
+    # The monitoring pass over all nodes
 
     async def _monitor(self) -> Result:
         now = self._environment.monotonic()
@@ -160,9 +160,10 @@ class NodeLifecycleController:
         return Result(self._next_pass())
 
     def _next_pass(self) -> float | None:
-        """The seconds until a pass may find work, unless a node changes.
+        """Returns the seconds until the next pass could have work to do, assuming that no node changes.
 
-        Passes fall on multiples of the period, so the time at which a node is given up does not depend on other nodes.
+        Passes are aligned to multiples of the period, so the time at which a node is marked Unknown does not
+        depend on other nodes.
         """
         config, now = self._config, self._environment.monotonic()
         due = now
@@ -173,7 +174,9 @@ class NodeLifecycleController:
         return due - now + config.monitor_period - due % config.monitor_period
 
     async def _look(self, now: float) -> None:
-        """Update the health of all nodes, and what follows from it."""
+        """Updates the health of all nodes, along with their taints, their pods' readiness and the zone
+        states.
+        """
         leases = self._leases.of_namespace(NODE_LEASES)
         self._classify(self._nodes.list(), leases, now)
         await self._all([partial(self._give_up, known) for known in self._overdue(now)])
@@ -184,7 +187,7 @@ class NodeLifecycleController:
         await self._handle_disruption(now)
 
     def _classify(self, nodes: tuple[Node, ...], leases: Mapping[str, Lease], now: float) -> None:
-        """Record new, changed and deleted nodes."""
+        """Records new, changed and deleted nodes."""
         for node in self._roster.changed(nodes):
             name = node.metadata.name
             before = self._known.get(name)
@@ -219,15 +222,17 @@ class NodeLifecycleController:
         return zone
 
     def _overdue(self, now: float) -> list[Known]:
-        """The nodes whose last heartbeat is too long ago."""
+        """Returns the nodes whose last heartbeat is older than the grace period."""
         grace, startup = self._config.monitor_grace_period, self._config.startup_grace_period
         silent = self._roster.silent_since(now - min(grace, startup))
         return [each for each in silent if is_overdue(each.health, now, grace=grace, startup_grace=startup)]
 
     async def _has_renewed(self, known: Known) -> bool:
-        """Whether the server has a heartbeat that the cache lacks. It counts from now. Raises ApiError."""
+        """Returns whether the server has a newer Lease than the cache, and records it as a heartbeat if so.
+        Raises ApiError.
+        """
         before = known.health
-        # The role of this controller in older clusters does not allow it. The cache then decides alone.
+        # In older clusters, this controller's role may not get Leases. The cached Lease is used in that case.
         with ignoring(is_not_found), ignoring(is_forbidden):
             lease = await self._client.get(Lease, known.node.metadata.name, namespace=NODE_LEASES)
             known.health = observe(before, before.ready, lease, self._environment.monotonic())
@@ -245,7 +250,7 @@ class NodeLifecycleController:
             written = await self._client.update_status(wanted)
         except Exception as error:
             if is_conflict(error) or is_not_found(error):
-                return  # the next pass decides again
+                return  # re-evaluated in the next pass
             raise
         self._meter.observe("update_node_health_duration_seconds", self._environment.monotonic() - since)
         name, own = node.metadata.name, find_condition(written.status.conditions, NODE_READY)
@@ -256,7 +261,9 @@ class NodeLifecycleController:
             self._to_mark[name] = None
 
     def _needs_taint(self, known: Known) -> bool:
-        """Whether a taint must be removed or replaced now. A new taint waits in the queue of the zone."""
+        """Returns whether a taint must be removed or replaced immediately. A new taint is queued in the
+        node's zone instead.
+        """
         name, zone = known.node.metadata.name, self._zone(known.zone)
         add, remove = by_readiness(known.node)
         if known.is_ready:
@@ -305,7 +312,7 @@ class NodeLifecycleController:
                 self._zone(known.zone).remove(name)
             await self._all([partial(self._taint, spared, known.node) for known in self._known.values()])
 
-    # NoExecute taints, at the rate of each zone
+    # NoExecute tainting, rate-limited per zone
 
     async def _taint_pass(self) -> Result:
         now = self._environment.monotonic()
@@ -328,7 +335,9 @@ class NodeLifecycleController:
     # Concurrent calls
 
     async def _all(self, calls: Sequence[Callable[[], Any]]) -> Sequence[Any]:
-        """An error for one node is logged and does not stop the pass; the next pass tries it again."""
+        """Runs the calls concurrently. A failure is logged without stopping the pass, and is retried in the
+        next pass.
+        """
         results = await self._environment.gather(calls)
         for result in results:
             if isinstance(result, Exception):
@@ -337,7 +346,9 @@ class NodeLifecycleController:
 
 
 def _statuses(node: Node) -> list[tuple[str, str]]:
-    """The fields that the taints depend on. The rest of the conditions changes with each status that a kubelet writes."""
+    """Returns each condition's type and status, which determine the taints. The other fields change with
+    every kubelet status update.
+    """
     return [(condition.type, condition.status) for condition in node.status.conditions]
 
 

@@ -1,6 +1,6 @@
-"""Whether a node still sends heartbeats. Only the time when this process saw a heartbeat change counts, on a
-clock that ignores stalls of the process; the time in the heartbeat is not used. Semantics:
-tryUpdateNodeHealth of pkg/controller/nodelifecycle; KEP-589 (node leases).
+"""Tracks node heartbeats. The timestamp in a heartbeat is ignored. Only the time when this process saw it
+change is used, on a clock that excludes process stalls. Modelled on tryUpdateNodeHealth in
+pkg/controller/nodelifecycle and KEP-589 (node leases).
 """
 
 from typing import Final
@@ -19,7 +19,7 @@ KUBELETS_CONDITIONS: Final = (NODE_READY, MEMORY_PRESSURE, DISK_PRESSURE, PID_PR
 
 
 class Health(Struct):
-    """``probe`` is the time of the last heartbeat on the monotonic clock."""
+    """A node's last observed heartbeat. ``probe`` is the monotonic time at which it was seen."""
 
     ready: NodeCondition | None
     renew_time: str
@@ -27,7 +27,9 @@ class Health(Struct):
 
 
 def observe(health: Health, ready: NodeCondition | None, lease: Lease | None, now: float) -> Health:
-    """The health after a check of the node's Ready condition and its lease; the same object without a heartbeat."""
+    """Returns the updated health if the Ready condition or the Lease shows a new heartbeat, and otherwise
+    ``health`` itself.
+    """
     renewed = "" if lease is None else lease.spec.renew_time or ""
     heard = renewed not in ("", health.renew_time)
     saved = health.ready
@@ -39,12 +41,16 @@ def observe(health: Health, ready: NodeCondition | None, lease: Lease | None, no
 
 
 def is_overdue(health: Health, now: float, *, grace: float, startup_grace: float) -> bool:
-    """A node that has never sent a heartbeat gets more time."""
+    """Returns whether the node's heartbeat is overdue. ``startup_grace`` applies until the node first posts a
+    Ready condition.
+    """
     return now > health.probe + (startup_grace if health.ready is None else grace)
 
 
 def unknown_conditions(node: Node, now: Time) -> tuple[NodeCondition, ...]:
-    """The node's conditions, with those of its kubelet set to Unknown; the same tuple if they are."""
+    """Returns the node's conditions with the kubelet's conditions set to Unknown. Returns the same tuple if
+    they already are.
+    """
     conditions = node.status.conditions
     for kind in KUBELETS_CONDITIONS:
         held = find_condition(conditions, kind)

@@ -1,4 +1,4 @@
-"""What several controllers do with the pods of a node: find them by an index, change their status, evict them."""
+"""Shared helpers to index pods by node, patch their status and evict them."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final
@@ -24,8 +24,8 @@ INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {BY_NODE: _node_of}
 
 
 async def patch_status(client: TypedClient, pod: Pod, condition: Mapping[str, Any], **status: Any) -> bool:
-    """Set a condition and other fields of the pod's status. Returns false if the pod is gone. Because of the
-    uid in the patch, a later pod of the same name stays as it is.
+    """Patches a condition and other status fields of the pod. Returns False if the pod was deleted. The UID
+    in the patch protects a recreated pod of the same name.
     """
     metadata = pod.metadata
     if condition:
@@ -40,7 +40,9 @@ async def patch_status(client: TypedClient, pod: Pod, condition: Mapping[str, An
 
 
 async def evict(client: TypedClient, pod: Pod, reason: str, message: str, now: float) -> None:
-    """Delete the pod, with a condition that says why. A later pod of the same name stays as it is."""
+    """Adds a DisruptionTarget condition to the pod and deletes it. A recreated pod of the same name is not
+    affected.
+    """
     condition = {
         "type": DISRUPTION_TARGET,
         "status": "True",

@@ -1,7 +1,7 @@
-"""The nodes as the controller saw them last.
+"""The controller's last observed state of each node.
 
-Only a few nodes change between two passes. So a pass checks only these,
-and the totals of the zones are updated incrementally.
+Few nodes change between two passes, so a pass checks only the changed nodes and updates the zone totals
+incrementally.
 """
 
 from collections import Counter
@@ -25,14 +25,14 @@ T = TypeVar("T")
 
 
 class Known(Struct):
-    """A node as the controller saw it last."""
+    """The last observed state of a node."""
 
     node: Node
     zone: str
     ready: NodeCondition | None
     is_ready: bool
     is_counted: bool
-    """Whether the state of the zone depends on the node."""
+    """Whether the node counts towards the disruption state of its zone."""
     health: Health
 
     @classmethod
@@ -44,7 +44,7 @@ class Known(Struct):
 
     @property
     def share(self) -> tuple[str, bool, bool]:
-        """What the node contributes to the state of its zone."""
+        """The key under which the node is counted in the zone totals."""
         return self.zone, self.is_counted, self.is_ready
 
 
@@ -53,14 +53,14 @@ class Roster:
         self._unmonitored = unmonitored
         self.nodes: dict[str, Known] = {}
         self.unsettled: dict[str, None] = {}
-        """The nodes that are not ready, or may not have the right taints."""
+        """The nodes that are not ready, or whose taints may be out of date."""
         self.shares: Counter[tuple[str, bool, bool]] = Counter()
-        """How many nodes contribute the same to the state of their zones."""
+        """The number of nodes for each (zone, is_counted, is_ready) combination."""
         self._monitored: dict[str, Known] = {}
         self._listed: tuple[Node, ...] = ()
 
     def put(self, known: Known) -> None:
-        """Add a node, or replace it."""
+        """Adds or replaces a node."""
         name = known.node.metadata.name
         if name in self.nodes:
             self.remove(name)
@@ -79,12 +79,12 @@ class Roster:
             del self.shares[share]
 
     def changed(self, nodes: tuple[Node, ...]) -> Iterator[Node]:
-        """The nodes that were added or changed since the last call whose result was read to its end."""
+        """Yields the nodes that were added or changed since the last call whose iterator was exhausted."""
         yield from _others(nodes, self._listed)
         self._listed = nodes
 
     def observe(self, name: str, ready: NodeCondition | None, lease: Lease | None, now: float) -> None:
-        """Record a heartbeat, if the condition or the Lease has one."""
+        """Records a heartbeat if the Ready condition or the Lease shows a new one."""
         if (known := self.nodes.get(name)) is not None:
             known.health = observe(known.health, ready, lease, now)
 
@@ -94,16 +94,16 @@ class Roster:
             known.health.renew_time, known.health.probe = renewed, now
 
     def oldest_heartbeat(self) -> float | None:
-        """None if no node is monitored."""
+        """Returns the time of the least recent heartbeat, or None if no node is monitored."""
         return min(map(_PROBE, self._monitored.values()), default=None)
 
     def silent_since(self, moment: float) -> list[Known]:
-        """The nodes whose last heartbeat was before this moment."""
+        """Returns the nodes whose last heartbeat was before ``moment``."""
         return [known for known in self._monitored.values() if known.health.probe < moment]
 
 
 def _others(now: Sequence[T], before: Sequence[T]) -> Iterator[T]:
-    """The elements that are new, or not where they were before."""
+    """Yields the elements that are not the same object as at the same position in ``before``."""
     if len(now) != len(before):
         return iter(now)
     return compress(now, map(is_not, now, before))

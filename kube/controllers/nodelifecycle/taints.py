@@ -1,4 +1,4 @@
-"""Decides which taints a node has, and writes them (pkg/controller/nodelifecycle)."""
+"""Computes and writes a node's taints (pkg/controller/nodelifecycle)."""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
@@ -24,19 +24,19 @@ BY_CONDITION: Final[Mapping[tuple[str, str], str]] = {
     (nodes.NETWORK_UNAVAILABLE, "True"): taints.NETWORK_UNAVAILABLE,
     (nodes.PID_PRESSURE, "True"): taints.PID_PRESSURE,
 }
-"""The taint for each type and status of a condition."""
+"""Maps a condition's type and status to a taint key."""
 
 MANAGED: Final = (*BY_CONDITION.values(), taints.UNSCHEDULABLE)
 
 NO_EXECUTE: Final[Mapping[str, str]] = {"False": taints.NOT_READY, "Unknown": taints.UNREACHABLE}
-"""The taint for each status of Ready."""
+"""Maps the status of the Ready condition to a NoExecute taint key."""
 
 Changes = tuple[tuple[Taint, ...], tuple[Taint, ...]]
 """Taints to add and to remove."""
 
 
 def no_schedule_changes(node: Node) -> Changes:
-    """The changes that conditions and ``unschedulable`` of the node require."""
+    """Returns the NoSchedule taint changes required by the node's conditions and ``spec.unschedulable``."""
     wanted = {
         key: None
         for condition in node.status.conditions
@@ -60,20 +60,20 @@ def no_execute_changes(node: Node, ready: str) -> Changes:
 
 
 def by_readiness(node: Node) -> Changes:
-    """The changes that the node's own Ready condition requires."""
+    """Returns the NoExecute taint changes required by the node's Ready condition."""
     condition = find_condition(node.status.conditions, nodes.NODE_READY)
     return ((), ()) if condition is None else no_execute_changes(node, condition.status)
 
 
 def spared(node: Node) -> Changes:
-    """Remove the NoExecute taints, whatever the node's condition is."""
+    """Returns the changes that remove the NoExecute taints, regardless of the node's readiness."""
     return (), no_execute_changes(node, "True")[1]
 
 
 def at_once(node: Node) -> Changes:
-    """The changes that are written without waiting: NoSchedule taints, and the removal of NoExecute taints
-    from a ready node. If only the NoSchedule taint were removed first, new pods would be placed on the node
-    and evicted again.
+    """Returns the changes that are not rate-limited, which are NoSchedule taints and the removal of NoExecute
+    taints from a ready node. Removing only the NoSchedule taint first would let new pods be scheduled and
+    then evicted.
     """
     add, remove = no_schedule_changes(node)
     return add, (*remove, *spared(node)[1]) if nodes.is_node_ready(node) else remove
@@ -94,8 +94,8 @@ def changed(
 async def write_taints(
     client: TypedClient, node: Node, changes: Callable[[Node], Changes], now: Time
 ) -> Node | None:
-    """Returns the written node, or None if it is gone. Raises ApiError. After a conflict, ``changes`` decides
-    again with the latest state of the node.
+    """Patches the node's taints, recomputing ``changes`` from the latest node after a conflict. Returns the
+    node, or None if it was deleted. Raises ApiError.
     """
     name, uid = node.metadata.name, node.metadata.uid
     with ignoring(is_not_found):

@@ -1,6 +1,6 @@
-"""Limits how fast the nodes of a zone are tainted, because a whole zone that fails is probably only
-disconnected. Semantics: handleDisruption and RateLimitedTimedQueue of pkg/controller/nodelifecycle; the API
-page "Nodes", rate limits on eviction.
+"""Rate-limits the tainting of nodes per zone, because a zone that fails entirely is probably just
+disconnected. Modelled on handleDisruption and RateLimitedTimedQueue in pkg/controller/nodelifecycle, and on
+the eviction rate limits in the "Nodes" documentation.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,11 +13,13 @@ NORMAL: Final = "Normal"
 PARTIAL: Final = "PartialDisruption"
 FULL: Final = "FullDisruption"
 FEW: Final = 2
-"""Up to this number of unhealthy nodes, a zone is never disrupted."""
+"""A zone with at most this many unhealthy nodes is never partially disrupted."""
 
 
 class Rates(Struct, frozen=True):
-    """Nodes per second. A partly disrupted zone has the lower rate, or 0 if it is small."""
+    """Eviction rates in nodes per second. A partially disrupted zone uses the secondary rate, or 0 if the
+    zone is small.
+    """
 
     normal: float = 0.1
     secondary: float = 0.01
@@ -31,7 +33,7 @@ class Rates(Struct, frozen=True):
 
 
 def zone_state(ready: Sequence[bool], rates: Rates) -> str:
-    """``ready`` has the readiness of each node in the zone."""
+    """Returns a zone's disruption state, given the readiness of each of its nodes."""
     healthy = sum(ready)
     unhealthy = len(ready) - healthy
     if not healthy and unhealthy:
@@ -42,7 +44,7 @@ def zone_state(ready: Sequence[bool], rates: Rates) -> str:
 
 
 class Limiter:
-    """A rate limiter that allows one node at a time."""
+    """A token bucket rate limiter with a burst of one."""
 
     def __init__(self, rate: float, now: float) -> None:
         self.rate = rate
@@ -50,7 +52,7 @@ class Limiter:
         self._at = now
 
     def swap(self, rate: float, now: float) -> None:
-        """Change the rate. A node that has just been allowed still counts."""
+        """Changes the rate without refilling the bucket."""
         self._refill(now)
         self.rate = rate
 
@@ -62,7 +64,7 @@ class Limiter:
         return True
 
     def wait(self, now: float) -> float | None:
-        """Seconds until the next node is allowed; None if the rate is 0."""
+        """Returns the seconds until the next token is available, or None if the rate is 0."""
         self._refill(now)
         return None if self.rate <= 0 else max(0.0, (1 - self._tokens) / self.rate)
 
@@ -72,7 +74,7 @@ class Limiter:
 
 
 class Zone:
-    """The state of a zone, and its nodes that wait for their taint."""
+    """A zone's disruption state and its queue of nodes to taint."""
 
     def __init__(self, rates: Rates, now: float) -> None:
         self.state = INITIAL
@@ -81,11 +83,11 @@ class Zone:
         self._done: dict[str, None] = {}
 
     def __iter__(self) -> Iterator[str]:
-        """The nodes that wait or have their taint."""
+        """Iterates over the queued and the already tainted nodes."""
         return iter((*self._waiting, *self._done))
 
     def add(self, node: str) -> bool:
-        """Add a node. It is tainted once, until it is removed."""
+        """Queues a node, unless it has already been queued or tainted since its last removal."""
         if node in self._waiting or node in self._done:
             return False
         self._waiting[node] = None
@@ -96,7 +98,7 @@ class Zone:
         self._done.pop(node, None)
 
     def take(self, now: float) -> str | None:
-        """The next node, if the rate allows one now."""
+        """Dequeues the next node if the rate limit allows it, and otherwise returns None."""
         if not self._waiting or not self.limiter.take(now):
             return None
         node = next(iter(self._waiting))
@@ -105,12 +107,14 @@ class Zone:
         return node
 
     def wait(self, now: float) -> float | None:
-        """Seconds until the next node is allowed; None if no node waits."""
+        """Returns the seconds until the next node may be tainted, or None if the queue is empty."""
         return self.limiter.wait(now) if self._waiting else None
 
 
 class Verdict(Struct, frozen=True):
-    """``entered_full``: all nodes look dead, so none is tainted. ``left_full``: that state has ended."""
+    """``entered_full`` means that all nodes now look dead, so tainting stops. ``left_full`` means that this
+    state has ended.
+    """
 
     entered_full: bool = False
     left_full: bool = False
@@ -119,7 +123,7 @@ class Verdict(Struct, frozen=True):
 def update_zones(
     zones: Mapping[str, Zone], ready: Mapping[str, Sequence[bool]], rates: Rates, now: float
 ) -> Verdict:
-    """Set the state and the rate of each zone by the readiness of its nodes."""
+    """Sets each zone's state and eviction rate from the readiness of its nodes."""
     if not ready:
         return Verdict()
     states = {name: zone_state(nodes, rates) for name, nodes in ready.items()}

@@ -1,4 +1,4 @@
-"""The horizontal pod autoscaler. ``metrics`` reads what pods use, ``replicas`` computes how many there should be,
-``sources`` does both for each metric of an autoscaler, ``rules`` limits how fast the number changes, and ``controller``
+"""The horizontal pod autoscaler. ``metrics`` reads pod usage, ``replicas`` computes the desired replica
+count, ``sources`` combines both for each metric type, ``rules`` limits the scaling rate, and ``controller``
 reads and writes the objects.
 """

@@ -1,6 +1,6 @@
 """Scales the targets of HorizontalPodAutoscalers.
 
-Semantics: reconcileAutoscaler of pkg/controller/podautoscaler/horizontal.go.
+Modelled on reconcileAutoscaler in pkg/controller/podautoscaler/horizontal.go.
 """
 
 from collections.abc import Iterable, Sequence
@@ -29,22 +29,24 @@ from kube.controllers.podautoscaler.rules import History, limited, memory, stabi
 from kube.controllers.podautoscaler.sources import Answer, Failure, Pods, Question, ask
 
 PERIOD: Final = 15.0
-"""Seconds between two queries of the metrics."""
+"""The seconds between two metric queries."""
 ABLE: Final = "AbleToScale"
 ACTIVE: Final = "ScalingActive"
 LIMITED: Final = "ScalingLimited"
 DISABLED: Final = "ScalingDisabled"
 AT_ZERO: Final = "ScaledToZero"
-"""The condition that distinguishes zero replicas set by the autoscaler from zero set by a user, which switches the autoscaler off."""
+"""The condition that shows that the autoscaler scaled the target to zero. If a user did so, autoscaling is
+disabled.
+"""
 _BELOW_MINIMUM: Final = "Current number of replicas below Spec.MinReplicas"
 
 
 class NoScaleError(Exception):
-    """The object that an autoscaler names has no scale."""
+    """The autoscaler's target has no scale subresource."""
 
 
 class _Evaluation:
-    """One evaluation of an autoscaler, and the status that it leads to."""
+    """Collects the status during one evaluation of an autoscaler."""
 
     def __init__(self, autoscaler: HorizontalPodAutoscaler, now: float, monotonic: float) -> None:
         self.autoscaler = autoscaler
@@ -53,10 +55,10 @@ class _Evaluation:
         self.conditions = autoscaler.status.conditions
         self.metrics: tuple[MetricStatus, ...] = ()
         self.action = self.error = "none"
-        """Labels of upstream's metrics."""
+        """The ``action`` and ``error`` labels for upstream's metrics."""
 
     def say(self, type_: str, status: bool, reason: str, message: str) -> bool:
-        """Sets a condition. Returns whether the stored status has another one."""
+        """Sets a condition, and returns whether it differs from the condition in the stored status."""
         if not status and type_ not in (LIMITED, AT_ZERO) and reason != DISABLED:
             self.error = "internal"
         condition = HorizontalPodAutoscalerCondition(
@@ -81,13 +83,13 @@ class _Evaluation:
 
 
 def _keys(old: HorizontalPodAutoscaler | None, new: HorizontalPodAutoscaler | None) -> Iterable[str]:
-    """The controller's own writes do not requeue an autoscaler."""
+    """Ignores status-only updates, so that the controller's own writes do not requeue an autoscaler."""
     return () if old is not None and new is not None and old.spec == new.spec else own_key(old, new)
 
 
 class HorizontalPodAutoscalerController:
-    """A key is ``namespace/name`` of an autoscaler. Each autoscaler is checked every 15 seconds. An event about a
-    failure is recorded when the failure begins, and not at every check.
+    """Checks each HorizontalPodAutoscaler every 15 seconds. Work queue keys are ``namespace/name``. A failure
+    event is recorded only when the failure begins.
     """
 
     name = "horizontalpodautoscaling"
@@ -170,7 +172,7 @@ class HorizontalPodAutoscalerController:
         return await self._rescale(look, row, scale, wanted, why)
 
     async def _scale(self, autoscaler: HorizontalPodAutoscaler) -> tuple[Resource, Scale]:
-        """The scale of the target, and the target's row. Raises ApiError, NoScaleError."""
+        """Returns the target's resource and its Scale. Raises ApiError or NoScaleError."""
         target = autoscaler.spec.scale_target_ref
         group = target.api_version.rpartition("/")[0]
         rows = [row for row in self._client.resources if (row.group, row.kind) == (group, target.kind)]
@@ -188,7 +190,7 @@ class HorizontalPodAutoscalerController:
     async def _rescale(
         self, look: _Evaluation, row: Resource, scale: Scale, wanted: int, why: str
     ) -> HorizontalPodAutoscalerStatus:
-        """Raises ApiError if the scale has changed meanwhile."""
+        """Updates the target's Scale and returns the new status. Raises ApiError on a conflict."""
         autoscaler, current = look.autoscaler, scale.spec.replicas
         body = replace(scale, spec=replace(scale.spec, replicas=wanted))
         text = f"New size: {wanted}; reason: {why}"
@@ -219,7 +221,9 @@ class HorizontalPodAutoscalerController:
     # Metrics
 
     async def _ask(self, key: str, look: _Evaluation, scale: Scale) -> Answer | None:
-        """Returns the answer with the most pods, or None if too many metrics fail."""
+        """Returns the result of the metric that needs the most replicas, or None if failed metrics prevent a
+        decision.
+        """
         autoscaler = look.autoscaler
         found = self._selected(key, look, scale.status.selector)
         if found is None:
@@ -251,7 +255,7 @@ class HorizontalPodAutoscalerController:
             return None
         known = autoscaler.status.current_metrics
         for number, failure in failures.items():
-            if number >= len(known) or known[number].type:  # it did not fail before
+            if number >= len(known) or known[number].type:  # the failure is new
                 self._recorder.event(autoscaler, WARNING, failure.reason, failure.cause)
         message = f"the HPA was able to successfully calculate a replica count from {best.name}"
         look.say(ACTIVE, True, "ValidMetricFound", message)
@@ -269,8 +273,8 @@ class HorizontalPodAutoscalerController:
             say(look.autoscaler, WARNING, "FailedComputeMetricsReplicas", text)
 
     def _selected(self, key: str, look: _Evaluation, text: str) -> Sequence[Pod] | None:
-        """Returns the pods that the scale's selector matches. Returns None if the selector is missing or invalid, or
-        if another autoscaler has the same pods.
+        """Returns the pods that match the Scale's selector. Returns None if the selector is missing or
+        invalid, or if another autoscaler selects the same pods.
         """
         namespace = look.autoscaler.metadata.namespace
         if not text:
@@ -305,7 +309,9 @@ class HorizontalPodAutoscalerController:
 
 
 def _may_leave_zero(autoscaler: HorizontalPodAutoscaler, least: int) -> bool:
-    """Whether the autoscaler has removed the last pod itself, and has a reason to add one that needs no pods."""
+    """Returns whether the autoscaler itself scaled the target to zero, and can scale up again without pod
+    metrics.
+    """
     return has_condition(autoscaler.status.conditions, AT_ZERO) and (
         least > 0 or any(metric.type in ("Object", "External") for metric in autoscaler.spec.metrics)
     )

@@ -1,5 +1,5 @@
-"""Reads metrics of users' own from the API groups custom.metrics.k8s.io and external.metrics.k8s.io, which extension
-servers have. Semantics: pkg/controller/podautoscaler/metrics/client.go.
+"""Reads metrics from the custom.metrics.k8s.io and external.metrics.k8s.io extension APIs. Modelled on
+pkg/controller/podautoscaler/metrics/client.go.
 """
 
 from collections.abc import Sequence
@@ -21,7 +21,7 @@ _NOT_REGISTERED = "no custom metrics API (custom.metrics.k8s.io) registered"
 async def of_pods(
     client: TypedClient, namespace: str, selector: str, metric: MetricIdentifier
 ) -> dict[str, Usage]:
-    """The value for each pod by its name. Raises MetricError."""
+    """Returns the metric's value for each pod, by pod name. Raises MetricError."""
     options = Options(label_selector=selector, metric_label_selector=_selector(metric))
     values = await _custom(client, namespace, f"pods/*/{metric.name}", options)
     if not values:
@@ -32,7 +32,7 @@ async def of_pods(
 async def of_object(
     client: TypedClient, namespace: str, described: CrossVersionObjectReference, metric: MetricIdentifier
 ) -> int:
-    """The value in thousandths. Raises MetricError."""
+    """Returns an object's metric value in milli-units. Raises MetricError."""
     group = described.api_version.rpartition("/")[0]
     if (group, described.kind) == ("", "Namespace"):
         place = f"metrics/{metric.name}"
@@ -52,7 +52,7 @@ async def of_object(
 
 
 async def external(client: TypedClient, namespace: str, metric: MetricIdentifier) -> int:
-    """The sum of all values in thousandths. Raises MetricError."""
+    """Returns the sum of an external metric's values in milli-units. Raises MetricError."""
     row = replace(EXTERNAL_METRICS, place=metric.name)
     try:
         values = await _list(client, row, namespace, Options(label_selector=_selector(metric)))
@@ -67,7 +67,7 @@ async def external(client: TypedClient, namespace: str, metric: MetricIdentifier
 
 
 async def _custom(client: TypedClient, namespace: str, place: str, options: Options) -> Sequence[Any]:
-    """Asks in the newest version that the server knows. Raises MetricError."""
+    """Queries the newest version of the custom metrics API that the server supports. Raises MetricError."""
     for row in CUSTOM_METRICS:
         try:
             return await _list(client, replace(row, place=place), namespace, options)
@@ -89,7 +89,9 @@ async def _list(client: TypedClient, row: MetricValues, namespace: str, options:
 
 
 def _is_unknown_path(error: ApiError) -> bool:
-    """Whether no server has the API group and version. A server that lacks only the metric answers in its own words."""
+    """Returns whether the API group version is not served at all. A server that only lacks the metric returns
+    a different message.
+    """
     return is_not_found(error) and error.message.startswith(NO_RESOURCE)
 
 

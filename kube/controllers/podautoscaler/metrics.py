@@ -1,4 +1,4 @@
-"""Reads what pods use from the API group metrics.k8s.io, which an extension server has."""
+"""Reads pod resource usage from the metrics.k8s.io extension API."""
 
 from __future__ import annotations
 
@@ -15,13 +15,15 @@ from kube.apimachinery.time import duration_seconds, to_seconds
 from kube.client.typed import TypedClient
 
 _MILLI: Final = 10**6
-"""Nano-units in a thousandth."""
+"""The number of nano-units in a milli-unit."""
 NO_RESOURCE: Final = "the server could not find the requested resource"
-"""The message about a path that no server knows."""
+"""The API server's error message for a path that is not served."""
 
 
 class MetricError(Exception):
-    """The metric gives no number of pods. ``context`` precedes the message in the summary of all failures."""
+    """No replica count can be computed from a metric. ``context`` is prepended to the message in the summary
+    of all failures.
+    """
 
     def __init__(self, message: str, context: str = "") -> None:
         super().__init__(message)
@@ -29,7 +31,7 @@ class MetricError(Exception):
 
 
 class Usage(Struct, frozen=True):
-    """The usage of one pod in thousandths, measured during the ``window`` seconds before ``time``."""
+    """One pod's usage in milli-units, measured over the ``window`` seconds before ``time``."""
 
     value: int
     time: float = 0.0
@@ -41,7 +43,7 @@ def milli(quantity: Quantity) -> int:
 
 
 def in_milli(nano: int) -> int:
-    """Rounded up."""
+    """Converts nano-units to milli-units, rounding up."""
     return -(-nano // _MILLI)
 
 
@@ -52,7 +54,7 @@ def from_milli(amount: int, resource: str = "") -> Quantity:
 async def usages(
     client: TypedClient, namespace: str, selector: str, resource: str, container: str = ""
 ) -> dict[str, Usage]:
-    """By the names of the pods; of one container, or of all. Raises MetricError."""
+    """Returns each pod's usage by pod name, for one container or summed over all. Raises MetricError."""
     prefix = f"unable to get metrics for resource {resource}"
     try:
         found = await _pod_metrics(client, namespace, selector)
@@ -67,7 +69,7 @@ async def usages(
 
 
 async def _pod_metrics(client: TypedClient, namespace: str, selector: str) -> Sequence[PodMetrics]:
-    """From v1 if the server has no v1beta1. Both versions have the same fields. Raises ApiError."""
+    """Lists PodMetrics from v1beta1, falling back to v1, which has the same fields. Raises ApiError."""
     with ignoring(is_not_found):
         return (await client.list(POD_METRICS, namespace=namespace, label_selector=selector)).items
     return (await client.list(POD_METRICS_V1, namespace=namespace, label_selector=selector)).items

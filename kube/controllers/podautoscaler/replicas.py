@@ -1,5 +1,5 @@
-"""How many pods a metric asks for. Semantics: pkg/controller/podautoscaler/replica_calculator.go. Amounts are in
-thousandths.
+"""Computes the replica count for a metric. All amounts are in milli-units. Modelled on
+pkg/controller/podautoscaler/replica_calculator.go.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -16,16 +16,18 @@ from kube.apimachinery.time import to_seconds
 from kube.controllers.podautoscaler.metrics import MetricError, Usage, in_milli, milli
 
 CPU_INITIALIZATION: Final = 300.0
-"""Seconds after a pod's start in which its CPU usage counts only if it was measured while the pod was ready."""
+"""For this many seconds after a pod starts, its CPU usage counts only if it was measured while the pod was
+ready.
+"""
 READINESS_DELAY: Final = 30.0
-"""A pod that became unready so many seconds after its start at most has never been ready."""
+"""A pod that became unready within this many seconds of starting is assumed never to have been ready."""
 MOST: Final = 2**31 - 1
 _NO_PODS: Final = "no pods returned by selector while calculating replica count"
 
 
 class Target(Struct, frozen=True):
-    """Either ``utilization`` in percent of the requests, or an ``average`` for each pod. ``resource`` is empty for
-    metrics that are no resources. ``down`` and ``up`` are tolerances.
+    """A metric target, given as either ``utilization`` in percent of requests or an ``average`` per pod.
+    ``resource`` is empty for non-resource metrics. ``down`` and ``up`` are the tolerances.
     """
 
     resource: str = ""
@@ -46,7 +48,7 @@ class Proposal(Struct, frozen=True):
 
 
 class _Groups(Struct):
-    """``used`` has the usage of ready pods, by name."""
+    """Pods grouped by readiness. ``used`` maps the name of each ready pod to its usage."""
 
     used: dict[str, int]
     unready: list[str]
@@ -54,7 +56,7 @@ class _Groups(Struct):
 
 
 def _is_unready(pod: Pod, usage: Usage, now: float) -> bool:
-    """Whether the CPU usage does not count yet, because the pod is still starting."""
+    """Returns whether the pod is still starting, so that its CPU usage must be ignored."""
     condition, started = find_condition(pod.status.conditions, POD_READY), pod.status.start_time
     if condition is None or started is None:
         return True
@@ -82,7 +84,9 @@ def _group(pods: Iterable[Pod], usages: Mapping[str, Usage], resource: str, now:
 
 
 def request(pod: Pod, target: Target) -> int:
-    """The request of the pod, or of the target's container. Raises MetricError if a container has none."""
+    """Returns the resource request of the pod, or of the target container. Raises MetricError if a request is
+    missing.
+    """
     name = pod.metadata.name
     if not target.container and is_pod_level_requests_set(pod.spec):
         whole = pod_requests(pod).get(target.resource)
@@ -105,7 +109,9 @@ def request(pod: Pod, target: Target) -> int:
 def propose(
     pods: Sequence[Pod], usages: Mapping[str, Usage], current: int, target: Target, now: float
 ) -> Proposal:
-    """Pods without metrics count so that they dampen the change. Raises MetricError."""
+    """Computes the replica count from per-pod usage. Pods without metrics are assumed to have values that
+    dampen the change. Raises MetricError.
+    """
     if not pods:
         raise MetricError(_NO_PODS)
     groups = _group(pods, usages, target.resource, now)
@@ -116,7 +122,7 @@ def propose(
     )
 
     def measure(used: Mapping[str, int]) -> tuple[float, int, int | None]:
-        """The ratio to the target, the average, and the utilization."""
+        """Returns the usage ratio relative to the target, the average usage and the utilization."""
         total = sum(used.values())
         average = total // len(used)
         if target.utilization is None:
@@ -153,7 +159,9 @@ def propose(
 
 
 def propose_for_whole(pods: Sequence[Pod], value: int, whole: int, current: int, target: Target) -> int:
-    """The number of pods for a value that all of them have together, where ``whole`` is wanted. Raises MetricError."""
+    """Returns the replica count for a metric with a total ``value`` and the target total ``whole``. Raises
+    MetricError.
+    """
     ratio = value / whole
     if not current:
         return min(ceil(ratio), MOST)
@@ -166,7 +174,7 @@ def propose_for_whole(pods: Sequence[Pod], value: int, whole: int, current: int,
 
 
 def propose_for_share(value: int, existing: int, target: Target) -> Proposal:
-    """The number of pods for a value that ``existing`` pods share."""
+    """Computes the replica count for a total ``value`` that is averaged over ``existing`` pods."""
     replicas = existing
     if not existing or not target.accepts(value / (target.average * existing)):
         replicas = min(ceil(value / target.average), MOST)

@@ -1,5 +1,5 @@
-"""Limits how fast an autoscaler changes the number of pods. Semantics: normalizeDesiredReplicas and
-normalizeDesiredReplicasWithBehaviors of pkg/controller/podautoscaler/horizontal.go; KEP-853.
+"""Limits how fast an autoscaler changes the replica count. Modelled on normalizeDesiredReplicas and
+normalizeDesiredReplicasWithBehaviors in pkg/controller/podautoscaler/horizontal.go, and on KEP-853.
 """
 
 from math import ceil
@@ -10,7 +10,7 @@ from msgspec import Struct, field
 from kube.api.types.autoscaling_v2 import HorizontalPodAutoscalerSpec, HPAScalingRules
 
 DOWNSCALE_WINDOW: Final = 300
-"""Seconds for which the highest recommendation counts, unless the autoscaler sets another time."""
+"""The default scale-down stabilization window, in seconds."""
 
 Reason = tuple[str, str]
 """The reason and the message of a condition."""
@@ -29,7 +29,9 @@ STABILIZED_DOWN: Final = ("ScaleDownStabilized", _RECENT.format("higher", "highe
 
 
 class History(Struct):
-    """Times and numbers of the latest recommendations, and of the changes of the number of pods."""
+    """The recent recommendations as (time, replicas) pairs, and the recent scaling events as (time, change)
+    pairs.
+    """
 
     recommendations: list[tuple[float, int]] = field(default_factory=list)
     changes: list[tuple[float, int]] = field(default_factory=list)
@@ -43,7 +45,7 @@ class History(Struct):
 
 
 def memory(spec: HorizontalPodAutoscalerSpec) -> int:
-    """Seconds after which the history does not matter."""
+    """Returns how many seconds of history the autoscaler's rules need."""
     rules = () if spec.behavior is None else (spec.behavior.scale_up, spec.behavior.scale_down)
     seconds = [DOWNSCALE_WINDOW]
     for each in rules:
@@ -58,7 +60,7 @@ def memory(spec: HorizontalPodAutoscalerSpec) -> int:
 def stabilized(
     history: History, current: int, wanted: int, spec: HorizontalPodAutoscalerSpec, now: float
 ) -> tuple[int, Reason]:
-    """The number that recent recommendations allow. Remembers the new one."""
+    """Applies the stabilization windows to ``wanted``, and records it as a new recommendation."""
     behavior = spec.behavior
     if behavior is None:
         found = max(history.recent(now - DOWNSCALE_WINDOW, wanted))
@@ -81,7 +83,7 @@ def _window(rules: HPAScalingRules | None, default: int) -> int:
 def limited(
     history: History, current: int, wanted: int, spec: HorizontalPodAutoscalerSpec, now: float
 ) -> tuple[int, Reason]:
-    """The number within the bounds, and as far from the current one as the rules allow."""
+    """Clamps ``wanted`` to the replica bounds and the scaling rate limits."""
     least, most = 1 if spec.min_replicas is None else spec.min_replicas, spec.max_replicas
     behavior = spec.behavior
     if behavior is None and wanted < least:
@@ -100,7 +102,9 @@ def limited(
 
 
 def _reach(history: History, current: int, rules: HPAScalingRules | None, now: float, sign: int) -> int:
-    """The number of pods that the policies allow now; ``sign`` is 1 for more pods, and -1 for fewer."""
+    """Returns the furthest replica count that the policies allow now. ``sign`` is 1 for scaling up and -1 for
+    scaling down.
+    """
     if rules is None or rules.select_policy == "Disabled":
         return current
     allowed: list[int] = []

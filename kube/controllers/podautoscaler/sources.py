@@ -1,4 +1,4 @@
-"""How many pods each metric of an autoscaler asks for. Semantics: computeReplicasForMetric of
+"""Computes the desired replica count for each metric type. Modelled on computeReplicasForMetric in
 pkg/controller/podautoscaler/horizontal.go.
 """
 
@@ -39,7 +39,9 @@ TOLERANCE: Final = 0.1
 
 
 class Pods(Struct, frozen=True):
-    """The pods of the scaled object; ``wanted`` is how many there should be, and ``existing`` how many its status has."""
+    """The pods of the scale target. ``wanted`` is its spec.replicas, and ``existing`` is its
+    status.replicas.
+    """
 
     found: Sequence[Pod]
     selector: str
@@ -48,7 +50,9 @@ class Pods(Struct, frozen=True):
 
 
 class Failure(Exception):  # noqa: N818
-    """``reason`` goes into the event and the condition. ``metric`` names the metric that failed."""
+    """A metric could not be evaluated. ``reason`` is used in the event and the condition, and ``metric`` is
+    the metric's name.
+    """
 
     def __init__(self, reason: str, metric: str, error: MetricError) -> None:
         super().__init__(f"failed to get {metric} metric value: {error.context}{error}")
@@ -91,7 +95,7 @@ def _tolerance(rules: HPAScalingRules | None) -> float:
     return TOLERANCE if rules is None or rules.tolerance is None else parse_quantity(rules.tolerance) / NANO
 
 
-# Each of these functions handles one type of metrics, and raises MetricError.
+# Each of the following functions evaluates one metric type, and raises MetricError on failure.
 
 
 async def _resource(ask: Question, source: Any) -> Answer:
@@ -159,11 +163,13 @@ _TYPES: Final[Mapping[str, tuple[str, str, Callable[[Question, Any], Awaitable[A
     "Object": ("object", "object", _object),
     "External": ("external", "{0.metric.name} external", _external),
 }
-"""For each type, the field of the metric, its name in messages, and the function."""
+"""Maps each metric type to its MetricSpec field, its name format for messages, and its evaluation
+function.
+"""
 
 
 async def ask(question: Question, metric: MetricSpec) -> Answer:
-    """Raises Failure."""
+    """Computes the desired replica count for one metric. Raises ``Failure``."""
     if metric.type not in _TYPES or getattr(metric, _TYPES[metric.type][0]) is None:
         unknown = MetricError(f'unknown metric source type "{metric.type}"')
         raise Failure("InvalidMetricSourceType", "unknown", unknown)
@@ -186,7 +192,7 @@ async def _by_usage(ask: Question, target: Target) -> Proposal:
 
 
 def _by_value(ask: Question, wanted: MetricTarget, value: int) -> tuple[int, MetricValueStatus]:
-    """The number of pods for a value that does not belong to one pod, and the value for the status."""
+    """Returns the replica count and the status value for an object or external metric."""
     pods, target = ask.pods, ask.target(wanted)
     if wanted.value is None:
         proposal = propose_for_share(value, pods.existing, target)

@@ -1,3 +1,3 @@
-"""One controller for replica sets and replication controllers. ``kinds`` has the differences between the two,
-``status`` makes the status, and ``controller`` does the writes.
+"""A single controller for both ReplicaSets and ReplicationControllers. ``kinds`` describes their differences,
+``status`` computes the status, and ``controller`` performs the writes.
 """

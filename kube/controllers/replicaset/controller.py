@@ -1,4 +1,6 @@
-"""Keeps the number of pods that a replica set or replication controller asks for (pkg/controller/replicaset)."""
+"""Maintains the desired number of pods for a ReplicaSet or ReplicationController
+(pkg/controller/replicaset).
+"""
 
 from collections.abc import Iterable, Sequence
 from typing import Any
@@ -22,7 +24,7 @@ from kube.controllers.replicaset.status import new_status
 
 
 class ReplicaSetController:
-    """One key is ``namespace/name`` of the replica set or replication controller."""
+    """Reconciles ReplicaSets or ReplicationControllers. Work queue keys are ``namespace/name``."""
 
     workers = 5
 
@@ -99,7 +101,7 @@ class ReplicaSetController:
         return None
 
     def _related(self, owner: Any) -> list[Pod]:
-        """The pods of all replica sets with the same owner."""
+        """Returns the pods of all ReplicaSets that have the same controller as ``owner``."""
         above = controller_of(owner.metadata)
         siblings = (owner,) if above is None else self._owners.by_index(BY_CONTROLLER, above.uid)
         by_index = self._pods.by_index

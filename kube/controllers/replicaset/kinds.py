@@ -1,4 +1,4 @@
-"""The differences between a replica set and a replication controller."""
+"""The differences between ReplicaSets and ReplicationControllers."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -12,7 +12,9 @@ from kube.controllers.framework.ownership import selector_of
 
 
 class Kind(Struct, frozen=True):
-    """``counts_terminating``: whether the status has a number of terminating pods."""
+    """Describes ReplicaSet or ReplicationController. ``counts_terminating`` says whether its status has
+    terminatingReplicas.
+    """
 
     name: str
     type: type[Any]

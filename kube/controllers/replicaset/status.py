@@ -1,4 +1,6 @@
-"""The status of a replica set. Semantics: calculateStatus of pkg/controller/replicaset/replica_set_utils.go."""
+"""Computes a ReplicaSet's status. Modelled on calculateStatus in
+pkg/controller/replicaset/replica_set_utils.go.
+"""
 
 from collections.abc import Sequence
 from typing import Any, Final
@@ -17,7 +19,7 @@ REPLICA_FAILURE: Final = "ReplicaFailure"
 def new_status(
     kind: Kind, owner: Any, active: Sequence[Pod], terminating: int, *, error: Exception | None, now: float
 ) -> tuple[Any, float | None]:
-    """The status, and the seconds until another pod becomes available, if one will."""
+    """Returns the status, and the seconds until the next ready pod becomes available, if any."""
     template = owner.spec.template
     wanted = template.metadata.labels.items() if template is not None else {}.items()
     min_ready = owner.spec.min_ready_seconds
@@ -26,10 +28,10 @@ def new_status(
     wait: float | None = None
     for pod in active:
         labels = pod.metadata.labels
-        if labels is not checked:  # pods of one template often share their labels
+        if labels is not checked:  # pods from one template often share a labels dict
             checked, fits = labels, wanted <= labels.items()
         labelled += fits
-        for condition in pod.status.conditions:  # faster than `find_condition`, for thousands of pods
+        for condition in pod.status.conditions:  # faster than `find_condition` with thousands of pods
             if condition.type == POD_READY:
                 break
         else:
@@ -60,7 +62,9 @@ def new_status(
 
 
 def _conditions(kind: Kind, owner: Any, active: int, error: Exception | None, now: float) -> Any:
-    """The condition ReplicaFailure keeps its first message until the failure ends."""
+    """Adds or removes the ReplicaFailure condition, which keeps its first message for as long as the failure
+    lasts.
+    """
     conditions = owner.status.conditions
     failure = find_condition(conditions, REPLICA_FAILURE)
     if error is None:

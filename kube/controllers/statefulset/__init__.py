@@ -1,4 +1,4 @@
-"""The stateful set controller: numbered pods, each with its own claims. ``identity`` makes the pod and the claims
-of a number, ``retention`` sets the owners of the claims, ``plan`` decides which pods are created and deleted and
-computes the status, and ``controller`` does the writes.
+"""The StatefulSet controller, which runs numbered pods with their own PVCs. ``identity`` builds the pod and
+PVCs for an ordinal, ``retention`` sets the PVCs' owners, ``plan`` picks the pods to create and delete and
+computes the status, and ``controller`` performs the writes.
 """

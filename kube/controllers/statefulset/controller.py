@@ -1,4 +1,4 @@
-"""Keeps a stateful set's numbered pods and their claims. Semantics: pkg/controller/statefulset."""
+"""Maintains a StatefulSet's pods and their PVCs. Modelled on pkg/controller/statefulset."""
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
@@ -40,15 +40,15 @@ from kube.controllers.statefulset.retention import (
 
 REVISION_HASH: Final = "controller.kubernetes.io/hash"
 PACE: Final = 1e-4
-"""Seconds of delay for each pod. Checking a pod takes longer here than in other controllers."""
+"""The reconcile delay per pod, in seconds. Checking a pod takes longer here than in other controllers."""
 
 
 class ClaimLeavingError(NotYetError):
-    """The claim of a new pod is being deleted."""
+    """A PVC that a new pod needs is being deleted."""
 
 
 class StatefulSetController:
-    """One key is ``namespace/name`` of a stateful set."""
+    """Reconciles StatefulSets. Work queue keys are ``namespace/name``."""
 
     name = "statefulset"
     workers = 5
@@ -65,7 +65,9 @@ class StatefulSetController:
         self._pacing = Pacing(environment.monotonic, pace=PACE)
         self._replacements = Replacements(environment.monotonic)
         self._evicted: dict[str, set[str]] = {}
-        """By set: the pods that were evicted before they ran. They may be gone before a reconcile sees them."""
+        """The pods that were evicted before they ran, by StatefulSet key. They may be deleted before a
+        reconcile sees them.
+        """
 
     def watches(self) -> Sequence[Watch[Any]]:
         observe = partial(DependentObserver, "StatefulSet", "apps", self._sets, selector_of)
@@ -79,7 +81,9 @@ class StatefulSetController:
     def _pod_keys(
         self, observe: DependentObserver[StatefulSet], old: Pod | None, new: Pod | None
     ) -> Iterable[str]:
-        """The set of a pod. If it has none, its deletion may free the name that a set needs."""
+        """Enqueues a pod's StatefulSet. Deleting an unowned pod also enqueues the StatefulSet that may be
+        waiting for its name.
+        """
         found = tuple(observe(old, new))
         if old is None or new is not None:
             return found
@@ -95,7 +99,7 @@ class StatefulSetController:
     def _claim_keys(
         self, old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None
     ) -> Iterable[str]:
-        """The sets that may have to make a deleted claim again."""
+        """Enqueues the StatefulSets that may have to recreate a deleted PVC."""
         if old is None or new is not None:
             return ()
         name, namespace = old.metadata.name, old.metadata.namespace
@@ -154,7 +158,9 @@ class StatefulSetController:
         return soonest(wait, next_availability(view))
 
     def _postpone(self, key: str, step: Plan) -> float | None:
-        """Leave out the replacements of rejected pods that are not due yet. Returns the seconds until the first is."""
+        """Removes replacements of rejected pods from the plan while they are in backoff. Returns the seconds
+        until the first is due.
+        """
         created = {f"{key.rpartition('/')[2]}-{ordinal}": ordinal for ordinal in step.create}
         evicted = self._evicted.get(key, set())
         names = [pod.metadata.name for pod in step.ended if is_rejected(pod)]
@@ -168,7 +174,7 @@ class StatefulSetController:
     async def _truncate(
         self, stateful_set: StatefulSet, old: Iterable[ControllerRevision], live: set[str]
     ) -> None:
-        """Delete unused revisions beyond the limit, oldest first."""
+        """Deletes unused revisions beyond the history limit, oldest first."""
         limit = stateful_set.spec.revision_history_limit
         unused = sorted(
             (each for each in old if each.metadata.name not in live), key=lambda each: each.revision
@@ -181,7 +187,9 @@ class StatefulSetController:
     async def _carry_out(
         self, view: View, step: Plan, templates: dict[str, PodTemplateSpec]
     ) -> tuple[int, Exception | None]:
-        """Returns the number of pods that were deleted because of their revision, and the first error."""
+        """Executes the plan. Returns the number of pods that were deleted for an update, and the first
+        error.
+        """
         stateful_set = view.stateful_set
         calls: list[Callable[[], Awaitable[object]]] = []
         for ordinal in step.create:
@@ -204,7 +212,9 @@ class StatefulSetController:
         return 0, error
 
     async def _run(self, calls: Sequence[Callable[[], Awaitable[object]]]) -> Exception | None:
-        """Run the calls in growing batches. Returns the first error, after which no batch begins."""
+        """Runs the calls in slow-start batches, and returns the first error without starting further
+        batches.
+        """
         done = 0
         for size in slow_start(len(calls)):
             for result in await self._environment.gather(calls[done : done + size]):
@@ -217,7 +227,7 @@ class StatefulSetController:
         if deletes_when_scaled(stateful_set):
             held = self._held_claims(stateful_set, pod)
             if any(each is not None and is_stale(each, pod) for each in held):
-                return  # deleting the claim requeues the StatefulSet
+                return  # deleting the PVC requeues the StatefulSet
         try:
             await self._create_claims(stateful_set, pod, ordinal)
             pod = await self._client.create(pod)
@@ -238,7 +248,7 @@ class StatefulSetController:
         self._say("Delete", stateful_set, f"Pod {pod.metadata.name}", None)
 
     def _needs_update(self, stateful_set: StatefulSet, pod: Pod) -> bool:
-        """Whether the pod lacks a label or a claim, or a claim has the wrong owners."""
+        """Returns whether the pod lacks an identity label or a PVC, or a PVC has the wrong owners."""
         if not has_identity(pod):
             return True
         is_pending = pod.status.phase == "Pending"
@@ -252,7 +262,7 @@ class StatefulSetController:
         )
 
     def _held_claims(self, stateful_set: StatefulSet, pod: Pod) -> list[PersistentVolumeClaim | None]:
-        """The claims of the pod's number, None for each that does not exist."""
+        """Returns the pod's PVCs from the cache, with None for each missing PVC."""
         metadata = pod.metadata
         return [
             self._claims.get(metadata.namespace, claim_name(template, metadata.name))
@@ -260,7 +270,7 @@ class StatefulSetController:
         ]
 
     async def _keep(self, stateful_set: StatefulSet, pod: Pod) -> None:
-        """Correct the labels of an adopted pod, and the claims of any."""
+        """Repairs an existing pod's PVCs, and the identity labels of an adopted pod."""
         ordinal = ordinal_of(stateful_set, pod)
         assert ordinal is not None
         if pod.status.phase == "Pending" and pod.metadata.deletion_timestamp is None:
@@ -270,10 +280,10 @@ class StatefulSetController:
             await self._client.update(identified(pod, ordinal))
             self._say("Update", stateful_set, f"Pod {pod.metadata.name}", None)
 
-    # Claims
+    # PVCs
 
     async def _create_claims(self, stateful_set: StatefulSet, pod: Pod, ordinal: int) -> None:
-        """Raises ApiError, ClaimLeavingError."""
+        """Creates the pod's missing PVCs. Raises ApiError or ``ClaimLeavingError``."""
         for claim in claims_for(stateful_set, ordinal).values():
             name = claim.metadata.name
             held = self._claims.get(claim.metadata.namespace, name)
@@ -292,7 +302,7 @@ class StatefulSetController:
             self._say("Create", stateful_set, what, None, "success")
 
     async def _own_claims(self, stateful_set: StatefulSet, pod: Pod) -> None:
-        """Make the set or the pod the owner of the claims, according to the retention policy."""
+        """Updates the owner references of the pod's PVCs according to the retention policy."""
         for claim in self._held_claims(stateful_set, pod):
             if claim is None:
                 continue

@@ -1,6 +1,6 @@
-"""The names, pods and claims of a stateful set's numbers.
+"""Builds the names, pods and PVCs for a StatefulSet's ordinals.
 
-Semantics: pkg/controller/statefulset/stateful_set_utils.go.
+Modelled on pkg/controller/statefulset/stateful_set_utils.go.
 """
 
 from typing import Final
@@ -25,21 +25,21 @@ MOST_DIGITS: Final = 9
 
 
 def ordinal_of(stateful_set: StatefulSet, pod: Pod) -> int | None:
-    """Returns the number in the pod's name, or None if the name does not consist of the set's name and a number."""
+    """Returns the pod's ordinal, or None if its name is not the StatefulSet's name followed by a number."""
     parent, _, digits = pod.metadata.name.rpartition("-")
     is_number = digits.isascii() and digits.isdecimal() and len(digits) <= MOST_DIGITS
     return int(digits) if parent == stateful_set.metadata.name and is_number else None
 
 
 def ordinals(stateful_set: StatefulSet) -> range:
-    """The numbers that the set should have."""
+    """Returns the ordinals that the StatefulSet should have."""
     spec = stateful_set.spec
     start = 0 if spec.ordinals is None else spec.ordinals.start
     return range(start, start + (1 if spec.replicas is None else spec.replicas))
 
 
 def claim_name(template: PersistentVolumeClaim, pod: str) -> str:
-    """The name of the claim that a pod with this name gets from the template."""
+    """Returns the name of the PVC that the named pod gets from the template."""
     return f"{template.metadata.name}-{pod}"
 
 
@@ -61,7 +61,9 @@ def claims_for(stateful_set: StatefulSet, ordinal: int) -> dict[str, PersistentV
 
 
 def _with_claims(stateful_set: StatefulSet, ordinal: int, volumes: tuple[Volume, ...]) -> tuple[Volume, ...]:
-    """The volumes, where those of claims come first and replace others of their names."""
+    """Returns the volumes with the ordinal's PVC volumes prepended, replacing any volumes of the same
+    name.
+    """
     claims = claims_for(stateful_set, ordinal)
     if not claims:
         return volumes
@@ -76,7 +78,7 @@ def _with_claims(stateful_set: StatefulSet, ordinal: int, volumes: tuple[Volume,
 
 
 def new_pod(stateful_set: StatefulSet, template: PodTemplateSpec, revision: str, ordinal: int) -> Pod:
-    """``revision`` is the name of the template's revision."""
+    """Builds the pod for an ordinal. ``revision`` is the name of the template's ControllerRevision."""
     name = f"{stateful_set.metadata.name}-{ordinal}"
     pod = pod_from_template(template, stateful_set)
     labels = {**pod.metadata.labels, POD_NAME: name, POD_INDEX: str(ordinal), HASH_LABEL: revision}
@@ -91,7 +93,7 @@ def new_pod(stateful_set: StatefulSet, template: PodTemplateSpec, revision: str,
 
 
 def has_identity(pod: Pod) -> bool:
-    """An adopted pod may lack the label for its name."""
+    """Returns whether the pod has its pod-name label, which an adopted pod may lack."""
     return pod.metadata.labels.get(POD_NAME) == pod.metadata.name
 
 

@@ -1,5 +1,5 @@
-"""Which pods of a stateful set are created and deleted next. Semantics: updateStatefulSet of
-pkg/controller/statefulset/stateful_set_control.go; KEP-961 (maxUnavailable).
+"""Plans which pods of a StatefulSet to create and delete next. Modelled on updateStatefulSet in
+pkg/controller/statefulset/stateful_set_control.go and on KEP-961 (maxUnavailable).
 """
 
 from collections.abc import Mapping, Sequence
@@ -22,8 +22,9 @@ ENDED: Final = ("Failed", "Succeeded")
 
 
 class Plan(Struct):
-    """``create`` has ordinals. ``keep`` are the pods whose labels and claims are checked, and ``scaled_down`` those
-    whose claims are. ``ended`` are deleted to be replaced, and ``revise`` because of their revision.
+    """The next actions for a StatefulSet. ``create`` holds ordinals. Pods in ``keep`` get their labels and
+    PVCs checked, and pods in ``scaled_down`` only their PVCs. Pods in ``ended`` have terminated and are
+    deleted for replacement. Pods in ``revise`` are deleted for a rolling update.
     """
 
     create: list[int] = field(default_factory=list)
@@ -35,7 +36,9 @@ class Plan(Struct):
 
 
 class View(Struct, frozen=True):
-    """``pods`` by ordinal; ``current`` and ``update`` are the names of the revisions before and after an update."""
+    """The state of a StatefulSet. ``pods`` is keyed by ordinal. ``current`` and ``update`` name the revisions
+    before and after an update.
+    """
 
     stateful_set: StatefulSet
     pods: Mapping[int, Pod]
@@ -51,7 +54,9 @@ class View(Struct, frozen=True):
         )
 
     def revision_for(self, ordinal: int) -> str:
-        """The revision of a new pod. During an update, low numbers still get the old one."""
+        """Returns the revision for a new pod. During an update, ordinals below the partition keep the current
+        revision.
+        """
         strategy, start = self.stateful_set.spec.update_strategy, ordinals(self.stateful_set).start
         if strategy.rolling_update is not None:
             is_old = ordinal < start + (strategy.rolling_update.partition or 0)
@@ -62,7 +67,9 @@ class View(Struct, frozen=True):
 
 
 def plan(view: View) -> Plan:
-    """The next step. Unless pods are managed in parallel, each must be available before the next one."""
+    """Plans the next actions. Unless the policy is Parallel, each pod must be available before the next is
+    touched.
+    """
     found = Plan()
     if view.stateful_set.metadata.deletion_timestamp is None:
         in_order = view.stateful_set.spec.pod_management_policy != PARALLEL
@@ -72,7 +79,9 @@ def plan(view: View) -> Plan:
 
 
 def _fill(view: View, found: Plan, *, in_order: bool) -> bool:
-    """Create missing pods, and replace ended ones. Returns whether the next step may follow."""
+    """Plans the creation of missing pods and the replacement of terminated ones. Returns whether planning may
+    continue.
+    """
     for ordinal in ordinals(view.stateful_set):
         pod = view.pods.get(ordinal)
         if pod is None:
@@ -84,13 +93,13 @@ def _fill(view: View, found: Plan, *, in_order: bool) -> bool:
             found.keep.append(pod)
         if in_order and not view.is_available(pod):
             return False
-        if len(found.create) == BURST:  # billions may be wanted; the new pods requeue the set
+        if len(found.create) == BURST:  # replicas may be huge; new pods requeue the StatefulSet
             return False
     return True
 
 
 def _shrink(view: View, found: Plan, *, in_order: bool) -> bool:
-    """Delete surplus pods, highest number first. Returns whether the next step may follow."""
+    """Plans the deletion of surplus pods, highest ordinal first. Returns whether planning may continue."""
     wanted = ordinals(view.stateful_set)
     surplus = [pod for ordinal, pod in sorted(view.pods.items(), reverse=True) if ordinal not in wanted]
     found.scaled_down.extend(surplus)
@@ -107,7 +116,7 @@ def _shrink(view: View, found: Plan, *, in_order: bool) -> bool:
 
 
 def _roll(view: View, found: Plan) -> None:
-    """Delete pods of older revisions, highest number first."""
+    """Plans the deletion of pods with outdated revisions, highest ordinal first."""
     strategy = view.stateful_set.spec.update_strategy
     if strategy.type == ON_DELETE:
         return
@@ -126,7 +135,8 @@ def _roll(view: View, found: Plan) -> None:
     allowed = max(1, scaled_value(rolling.max_unavailable, len(wanted), round_up=False))
     allowed -= sum(not view.is_available(pod) for pod in pods)
     old = [pod for pod in candidates if pod is not None and _is_old(view, pod)]
-    # Replacing a pod that is unavailable anyway costs nothing. Only parallel management gets here with such pods.
+    # Replacing an already unavailable pod costs no availability. Such pods only get here with the Parallel
+    # policy.
     found.revise.extend(pod for pod in old if not view.is_available(pod))
     found.revise.extend([pod for pod in old if view.is_available(pod)][: max(0, allowed)])
 
@@ -140,7 +150,7 @@ def revision_of(pod: Pod) -> str:
 
 
 def new_status(view: View, revised: int) -> StatefulSetStatus:
-    """``revised`` pods have just been deleted because of their revision."""
+    """Computes the status. ``revised`` is the number of pods that were just deleted for a rolling update."""
     pods: Sequence[Pod] = tuple(view.pods.values())
     live = [revision_of(pod) for pod in pods if pod.metadata.deletion_timestamp is None]
     ready = [pod for pod in pods if pod.status.phase == "Running" and is_pod_ready(pod)]
@@ -164,7 +174,7 @@ def new_status(view: View, revised: int) -> StatefulSetStatus:
 
 
 def next_availability(view: View) -> float | None:
-    """The seconds until a ready pod becomes available, if one will."""
+    """Returns the seconds until the next ready pod becomes available, or None if no pod is waiting."""
     min_ready = view.stateful_set.spec.min_ready_seconds
     waits = []
     for pod in view.pods.values():

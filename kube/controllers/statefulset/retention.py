@@ -1,5 +1,5 @@
-"""Sets the owners of a stateful set's claims, so that the garbage collector deletes them with the set or the pod
-(KEP-1847). Semantics: updateClaimOwnerRefForSetAndPod of pkg/controller/statefulset.
+"""Sets the owners of a StatefulSet's PVCs, so that they are garbage collected with the StatefulSet or the pod
+(KEP-1847). Modelled on updateClaimOwnerRefForSetAndPod in pkg/controller/statefulset.
 """
 
 from typing import Any, Final
@@ -14,13 +14,15 @@ DELETE: Final = "Delete"
 
 
 def _names(reference: OwnerReference, obj: Any) -> bool:
-    """Whether the reference is to this object or to an earlier one of its name."""
+    """Returns whether the reference matches the object's kind and name, ignoring the UID."""
     found = (reference.api_version, reference.kind, reference.name)
     return found == (obj.api_version, obj.kind, obj.metadata.name)
 
 
 def is_stale(claim: PersistentVolumeClaim, pod: Pod) -> bool:
-    """Whether the claim belongs to an earlier pod of this name, with which it will be deleted."""
+    """Returns whether the PVC is owned by an earlier pod of the same name, and is therefore about to be
+    deleted.
+    """
     return any(
         _names(reference, pod) and reference.uid != pod.metadata.uid
         for reference in claim.metadata.owner_references
@@ -38,7 +40,7 @@ def deletes_when_scaled(stateful_set: StatefulSet) -> bool:
 
 
 def has_other_controller(claim: PersistentVolumeClaim, stateful_set: StatefulSet, pod: Pod) -> bool:
-    """Whether something else manages the claim. The policy is ignored for it then."""
+    """Returns whether another controller manages the PVC, in which case the retention policy is ignored."""
     return any(
         reference.controller and not _names(reference, stateful_set) and not _names(reference, pod)
         for reference in claim.metadata.owner_references
@@ -46,7 +48,7 @@ def has_other_controller(claim: PersistentVolumeClaim, stateful_set: StatefulSet
 
 
 def owners(claim: PersistentVolumeClaim, stateful_set: StatefulSet, pod: Pod) -> tuple[OwnerReference, ...]:
-    """The owners that the claim should have; its own ones if they are right."""
+    """Returns the owner references that the PVC should have under the retention policy."""
     held, policy = claim.metadata.owner_references, stateful_set.spec.persistent_volume_claim_retention_policy
     if not held and not deletes_claims(stateful_set):
         return held

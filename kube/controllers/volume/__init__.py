@@ -1,5 +1,6 @@
-"""The controllers of persistent volumes: ``binding`` decides which volume a claim gets and what becomes of a volume
-without a claim, and ``persistentvolume`` carries that out. ``local_path_provisioner`` makes volumes for the default
-class. ``protection`` keeps volumes and claims that are in use, and ``ephemeral`` makes the claims of pods with
-volumes of their own. ``attachdetach`` and ``expander`` ask CSI drivers for their work.
+"""The persistent volume controllers. ``binding`` matches PVCs with volumes and decides the fate of released
+volumes, and ``persistentvolume`` applies those decisions. ``local_path_provisioner`` provisions volumes for
+the default StorageClass. ``protection`` blocks the deletion of volumes and PVCs in use, and ``ephemeral``
+creates PVCs for generic ephemeral volumes. ``attachdetach`` and ``expander`` delegate their work to CSI
+drivers.
 """

@@ -1,6 +1,7 @@
-"""Asks CSI drivers, by VolumeAttachments, to attach volumes to the nodes where pods use them, and to detach them.
+"""Creates and deletes VolumeAttachments, so that CSI drivers attach volumes to the nodes whose pods use them.
 
-The driver's external-attacher sets the status of an attachment. Semantics: pkg/controller/volume/attachdetach.
+The driver's external-attacher sets the status of each VolumeAttachment. Modelled on
+pkg/controller/volume/attachdetach.
 """
 
 from collections.abc import Container, Iterable, Mapping, Sequence
@@ -37,22 +38,22 @@ from kube.controllers.volume.mounted import MAX_WAIT_FOR_UNMOUNT, MountedVolumes
 from kube.controllers.volume.pods import BY_CLAIM, INDEX, is_terminated
 
 MAX_WAIT_FOR_ATTACHER: Final = 120.0
-"""Seconds after which pods are told that the driver's external-attacher does not answer."""
+"""The seconds after which pods get a warning that the driver's external-attacher has not responded."""
 BY_DISK: Final = "attachdetach/disk"
-"""Finds pods by the disks that they name themselves."""
+"""An index of pods by the unique names of their inline volumes."""
 OF_VOLUME: Final = "attachdetach/volume"
 OF_NODE: Final = "attachdetach/node"
 
 Users = Mapping[str, Sequence[Pod]]
 """The pods that use a volume, by node."""
 Waits = dict[tuple[str, bool], float]
-"""For each node that has or gets a volume, since when no pod uses it there or, with True, since when pods wait for the
-attacher's answer.
+"""Maps (node, is_used) to the start of a wait. An unused volume waits to be unmounted, and a used volume
+waits for the attacher.
 """
 
 
 class AttachDetachController:
-    """One key is the name of a volume, or the unique name of a disk that pods name themselves."""
+    """Work queue keys are either a PersistentVolume's name or the unique name of a pod's inline volume."""
 
     name = "attachdetach"
     workers = 1
@@ -71,10 +72,10 @@ class AttachDetachController:
         self._drivers: Lister[CSIDriver] = lister(CSIDriver)
         self._attachments: Lister[VolumeAttachment] = lister(VolumeAttachment)
         self._since: dict[str, Waits] = {}
-        """By volume."""
+        """The pending waits of each volume."""
         self._mounted = MountedVolumes(self._nodes)
         self._warned: dict[str, dict[str, str]] = {}
-        """For each volume and node, the last warning."""
+        """The last warning for each volume and node."""
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
@@ -87,7 +88,7 @@ class AttachDetachController:
         )
 
     def _pod_keys(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
-        """The volumes of a pod that has got a node or has ended."""
+        """Enqueues the volumes of a pod that was bound to a node or has terminated."""
         pod = old if new is None else new
         assert pod is not None
         if not pod.spec.node_name or (old and new and _uses_volumes(old) == _uses_volumes(new)):
@@ -97,7 +98,9 @@ class AttachDetachController:
         return (*claimed, *inline_disks(pod))
 
     def _node_keys(self, old: Node | None, new: Node | None) -> Iterable[str]:
-        """The volumes that may be free to leave the node, or those of its pods when the node becomes known."""
+        """Enqueues the volumes that may now be detachable from the node, or all its pods' volumes when the
+        node becomes managed.
+        """
         if old is not None and new is None:
             self._mounted.note_deleted(old)
         if new is not None and _is_managed(new) and not _is_managed(old):
@@ -113,7 +116,7 @@ class AttachDetachController:
         return [name for attachment in attachments for name in volume_key(attachment)]
 
     async def reconcile(self, key: str) -> Result:
-        """Detach before attaching, since most volumes can only be on one node."""
+        """Detaches before attaching, because most volumes can be attached to only one node."""
         volume = self._find(key)
         users = {} if volume is None else self._users_of(key, volume)
         attachments = {each.spec.node_name: each for each in self._attachments.by_index(OF_VOLUME, key)}
@@ -141,7 +144,7 @@ class AttachDetachController:
         return left if left > 0 else limit
 
     def _find(self, key: str) -> PersistentVolume | None:
-        """The volume as its CSI driver knows it."""
+        """Returns the volume for a key, translated to its CSI form."""
         volume = self._volumes.get("", key)
         if volume is not None:
             return translated(volume)
@@ -171,7 +174,9 @@ class AttachDetachController:
         return users
 
     def _has_users(self, name: str) -> bool:
-        """Whether the pods of this node count. A deleted node keeps its volumes until its pods are gone."""
+        """Returns whether the pods on this node count as volume users. A deleted node keeps its volumes until
+        its pods are deleted.
+        """
         node = self._nodes.get("", name)
         return any(self._attachments.by_index(OF_NODE, name)) if node is None else _is_managed(node)
 
@@ -185,7 +190,9 @@ class AttachDetachController:
         attachments: Mapping[str, VolumeAttachment],
         leaving: Container[str],
     ) -> list[VolumeAttachment]:
-        """The attachments that no pod needs and no node has mounted. Notes since when each node or its pods wait."""
+        """Returns the attachments that no pod needs and no node has mounted. Also updates the volume's
+        pending waits.
+        """
         unused: list[VolumeAttachment] = []
         waits: Waits = {}
         source = None if volume is None else volume.spec.csi
@@ -214,7 +221,7 @@ class AttachDetachController:
     # Attaching
 
     def _complain(self, volume: PersistentVolume, pods: Sequence[Pod], since: float) -> float:
-        """Tell the pods if the attacher takes too long. Returns since when it counts as silent afterwards."""
+        """Warns the pods if the attacher has timed out. Returns the start time for the next timeout."""
         if self._now() < since + MAX_WAIT_FOR_ATTACHER or volume.spec.csi is None:
             return since
         self._warn(pods, failed(volume, timed_out(volume.spec.csi)))
@@ -228,9 +235,10 @@ class AttachDetachController:
         attachments: dict[str, VolumeAttachment],
         warned: str,
     ) -> str:
-        """The next step towards the volume on this node. Returns the last warning about it.
+        """Takes the next step towards attaching the volume to the node. Returns the latest warning, or "".
 
-        A new attachment is added to ``attachments``, so that no other node gets an exclusive volume as well.
+        A new attachment is added to ``attachments``, so that an exclusive volume is not also attached to
+        another node.
         """
         attachment = attachments.get(node)
         if attachment is None and attachments and not is_shared(volume):
@@ -259,7 +267,7 @@ class AttachDetachController:
         return ""
 
     def _measure(self, volume: PersistentVolume, attachment: VolumeAttachment, status: str) -> None:
-        """The time since the driver was asked to attach the volume."""
+        """Records the time since the VolumeAttachment was created in the storage operation metric."""
         created, stored = attachment.metadata.creation_timestamp, self._volumes.get("", volume.metadata.name)
         took = 0.0 if created is None else max(0.0, self._wall_clock() - to_seconds(created))
         is_migrated = stored is None or stored.spec.csi is None
@@ -272,7 +280,9 @@ class AttachDetachController:
             self._recorder.event(pod, WARNING, "FailedAttachVolume", text)
 
     async def _report(self, volume: PersistentVolume, name: str, *, is_attached: bool) -> bool:
-        """Write the attachment into the node's status, where its kubelet reads it. Returns whether it was not there yet."""
+        """Updates the node's ``status.volumesAttached``, which its kubelet reads. Returns whether it
+        changed.
+        """
         source, node = volume.spec.csi, self._nodes.get("", name)
         if source is None or node is None:
             return False
@@ -290,13 +300,15 @@ class AttachDetachController:
         return True
 
     def differences(self) -> Iterable[str]:
-        """The records of disks that pods name inline are removed with their attachments."""
+        """Lists stale records of PersistentVolumes. Records of inline volumes are skipped, because they are
+        removed with their attachments.
+        """
         for known in (self._since, self._warned):
             yield from left_behind({key: known[key] for key in known if "^" not in key}, self._volumes)
 
 
 def _is_managed(node: Node | None) -> bool:
-    """Whether the node's kubelet leaves it to this controller to attach volumes."""
+    """Returns whether the node's kubelet delegates attaching volumes to this controller."""
     return node is not None and ATTACH_DETACH_ANNOTATION in node.metadata.annotations
 
 

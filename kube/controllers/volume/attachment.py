@@ -1,6 +1,6 @@
-"""Names, objects and messages for the attachment of a CSI driver's volume to a node.
+"""Names, objects and event messages for attaching CSI volumes to nodes.
 
-Semantics: pkg/volume/csi/csi_attacher.go, pkg/controller/volume/attachdetach/reconciler.
+Modelled on pkg/volume/csi/csi_attacher.go and pkg/controller/volume/attachdetach/reconciler.
 """
 
 from collections.abc import Sequence
@@ -14,7 +14,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 
 _DIGEST_LENGTH: Final = 64
 SHARED: Final = {"ReadOnlyMany", "ReadWriteMany"}
-"""The access modes of volumes that several nodes may have at once."""
+"""The access modes that allow a volume to be attached to several nodes."""
 
 
 def is_shared(volume: PersistentVolume) -> bool:
@@ -25,7 +25,7 @@ def is_shared(volume: PersistentVolume) -> bool:
 def new_attachment(
     volume: PersistentVolume, source: CSIPersistentVolumeSource, node: str
 ) -> VolumeAttachment:
-    """A volume without a uid is one that pods name themselves."""
+    """Builds the VolumeAttachment for a volume and node. A volume without a UID is a pod's inline volume."""
     identity = f"{source.volume_handle}{source.driver}{node}"
     if volume.metadata.uid:
         found = VolumeAttachmentSource(persistent_volume_name=volume.metadata.name)
@@ -38,7 +38,7 @@ def new_attachment(
 
 
 def volume_key(attachment: VolumeAttachment) -> tuple[str, ...]:
-    """The name of the PersistentVolume, or the unique name of a disk that pods name themselves."""
+    """Returns the PersistentVolume's name, or the unique name of an inline volume."""
     source = attachment.spec.source
     if source.persistent_volume_name is not None:
         return (source.persistent_volume_name,)
@@ -47,7 +47,7 @@ def volume_key(attachment: VolumeAttachment) -> tuple[str, ...]:
 
 
 def inline_disks(pod: Pod) -> dict[str, PersistentVolume]:
-    """The disks of old plugins that the pod names itself, by their unique names."""
+    """Returns the pod's inline volumes of migrated in-tree plugins, by unique name."""
     volumes = (of_inline(volume, pod.metadata.namespace) for volume in pod.spec.volumes)
     return {
         unique_name(volume.spec.csi): volume
@@ -57,7 +57,9 @@ def inline_disks(pod: Pod) -> dict[str, PersistentVolume]:
 
 
 def is_own(attachment: VolumeAttachment) -> bool:
-    """Whether ``new_attachment`` has named it. Others belong to users."""
+    """Returns whether the attachment's name has the form that this controller generates. Other attachments
+    belong to users.
+    """
     prefix, _, digest = attachment.metadata.name.partition("-")
     return prefix == "csi" and len(digest) == _DIGEST_LENGTH
 
@@ -67,7 +69,7 @@ def is_answered(attachment: VolumeAttachment) -> bool:
 
 
 def unique_name(source: CSIPersistentVolumeSource) -> str:
-    """The volume's name in ``volumesAttached`` and ``volumesInUse`` of a node's status."""
+    """Returns the volume's name as it appears in a node's ``volumesAttached`` and ``volumesInUse``."""
     return f"kubernetes.io/csi/{source.driver}^{source.volume_handle}"
 
 
@@ -85,7 +87,9 @@ def timed_out(source: CSIPersistentVolumeSource) -> str:
 
 
 def multi_attach_error(volume: PersistentVolume, others: Sequence[Pod], namespace: str) -> str:
-    """``others`` are the pods that use the volume on other nodes. Those outside ``namespace`` are only counted."""
+    """Formats the Multi-Attach error. ``others`` are the pods that use the volume on other nodes. Pods
+    outside ``namespace`` are counted but not named.
+    """
     names = ", ".join(other.metadata.name for other in others if other.metadata.namespace == namespace)
     hidden = sum(other.metadata.namespace != namespace for other in others)
     found = [f"pod(s) {names}"] if names else []

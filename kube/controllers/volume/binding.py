@@ -1,5 +1,5 @@
-"""Decides which volume a claim gets, and what becomes of a volume. Semantics: syncClaim and syncVolume of
-pkg/controller/volume/persistentvolume.
+"""Decides which volume a PVC is bound to, and each volume's next phase. Modelled on syncClaim and syncVolume
+in pkg/controller/volume/persistentvolume.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -37,17 +37,19 @@ from kube.client.events import NORMAL, WARNING
 from kube.controllers.volume.migration import IN_TREE
 
 EventText = tuple[str, str, str]
-"""Type, reason and message."""
+"""An event's type, reason and message."""
 
-DELETABLE: Final = "/tmp"  # noqa: S108  # upstream's
-"""The only folder whose volumes are deleted with their claims, if no provisioner has made them."""
+DELETABLE: Final = "/tmp"  # noqa: S108  # the same path as upstream
+"""Manually created hostPath volumes can only be reclaimed by deletion if they are below this directory."""
 PRE_RESIZE_CAPACITY: Final = "volume.alpha.kubernetes.io/pre-resize-capacity"
-"""The size of the file system on a volume that has grown. Its node still has to enlarge the file system."""
+"""The annotation with the file system size of an expanded volume whose node has not resized the file system
+yet.
+"""
 
 
 class ClaimStep(Struct, frozen=True, kw_only=True):
-    """The next step for a claim: bind it to ``volume``, give it a ``storage_class``, ask a ``provisioner`` for a
-    volume, or write a ``phase``.
+    """The next step for a PVC, which is to bind it to ``volume``, assign a ``storage_class``, request a
+    volume from a ``provisioner``, or set its ``phase``.
     """
 
     volume: PersistentVolume | None = None
@@ -60,9 +62,10 @@ class ClaimStep(Struct, frozen=True, kw_only=True):
 def best_match(
     claim: PersistentVolumeClaim, volumes: Iterable[PersistentVolume], *, delayed: bool
 ) -> PersistentVolume | None:
-    """The volume with the fewest access modes and, among those, one made for this claim or else the smallest.
+    """Returns the matching volume with the fewest access modes. Ties go to a volume pre-bound to this PVC,
+    and then to the smallest.
 
-    If the claim is ``delayed`` until a pod uses it, the scheduler chooses among the free volumes.
+    If binding is ``delayed`` until a pod uses the PVC, unbound volumes are left for the scheduler to choose.
     """
     wanted = set(claim.spec.access_modes)
     found = [
@@ -91,8 +94,8 @@ def next_step(
     classes: Sequence[StorageClass],
     waiting: Sequence[str],
 ) -> ClaimStep:
-    """``named`` is the volume that the claim names, and ``volumes`` are those that it could get. ``waiting`` has the
-    names of the pods that use the claim and have no node yet.
+    """Decides the next step for a PVC. ``named`` is the volume in its spec.volumeName, and ``volumes`` are
+    the candidates. ``waiting`` holds the names of unscheduled pods that use the PVC.
     """
     if BIND_COMPLETED in claim.metadata.annotations:
         return _of_bound(claim, named)
@@ -143,7 +146,7 @@ def _provision(name: str, storage_class: StorageClass | None) -> ClaimStep:
 
 
 def _of_named(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> ClaimStep:
-    """The claim was made for a volume."""
+    """Returns the next step for a PVC that requests a specific volume."""
     if volume is None:
         return ClaimStep(phase=PENDING)
     if is_bound_to(volume, claim):
@@ -177,10 +180,11 @@ def _of_bound(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> 
 
 
 def phase_of(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> str:
-    """The volume's next phase. ``claim`` is the one whose uid the volume has, or None if it is gone.
+    """Returns the volume's next phase. ``claim`` is the PVC that matches its claimRef UID, or None if that
+    PVC was deleted.
 
-    Pending means that the claim's own next step binds the volume. A volume with a claim becomes Available if the
-    claim is bound to another one.
+    Pending means that the PVC's own sync will bind the volume. A volume whose PVC is bound to another volume
+    becomes Available.
     """
     reference = volume.spec.claim_ref
     if reference is None or not reference.uid:
@@ -196,8 +200,8 @@ def phase_of(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> s
 
 
 def fault_of_deletion(volume: PersistentVolume) -> str | None:
-    """Returns the reason why this controller can't delete the volume, or "" if it can. Returns None if the volume's
-    driver or provisioner deletes it.
+    """Returns the reason why this controller cannot delete the volume, or "" if it can. Returns None if the
+    volume's driver or provisioner is responsible.
     """
     provisioner = volume.metadata.annotations.get(PROVISIONED_BY, "")
     if volume.spec.csi is not None or (provisioner and not provisioner.startswith(IN_TREE)):
@@ -213,7 +217,7 @@ def fault_of_deletion(volume: PersistentVolume) -> str | None:
     return f"host_path deleter only supports {DELETABLE}/.+ but received provided {path}"
 
 
-# The objects after a step; each is the given one if nothing changes.
+# The following functions return an updated object, or the original object if nothing changes.
 
 
 def _annotated(obj: PersistentVolumeClaim, annotations: dict[str, str]) -> PersistentVolumeClaim:
@@ -224,7 +228,7 @@ def _annotated(obj: PersistentVolumeClaim, annotations: dict[str, str]) -> Persi
 
 
 def unbound_volume(volume: PersistentVolume) -> PersistentVolume:
-    """The volume without its claim, or without the claim's uid if its creator has chosen the claim."""
+    """Returns the volume without its claimRef. If a user pre-bound the volume, only the UID is cleared."""
     metadata, reference = volume.metadata, volume.spec.claim_ref
     if reference is None:
         return volume
@@ -244,14 +248,14 @@ def bound_claim(claim: PersistentVolumeClaim, volume: PersistentVolume) -> Persi
 
 
 def asking_claim(claim: PersistentVolumeClaim, provisioner: str) -> PersistentVolumeClaim:
-    """The claim with the request for a volume."""
+    """Returns the PVC with the annotations that request a volume from the provisioner."""
     return _annotated(claim, {LEGACY_STORAGE_PROVISIONER: provisioner, STORAGE_PROVISIONER: provisioner})
 
 
 def claim_in_phase(
     claim: PersistentVolumeClaim, phase: str, volume: PersistentVolume | None = None
 ) -> PersistentVolumeClaim:
-    """The claim with this phase, and with the properties of its volume."""
+    """Returns the PVC with this phase, and with its status fields copied from the volume."""
     status = claim.status
     if volume is None:
         status = replace(status, access_modes=(), capacity={}, current_volume_attributes_class_name=None)

@@ -1,5 +1,5 @@
-"""Makes the claims for pods with generic ephemeral volumes. The garbage collector deletes each with its pod.
-Semantics: pkg/controller/volume/ephemeral.
+"""Creates the PVCs for pods with generic ephemeral volumes. Each PVC is garbage collected with its pod.
+Modelled on pkg/controller/volume/ephemeral.
 """
 
 from collections.abc import Iterable, Sequence
@@ -19,7 +19,7 @@ from kube.controllers.volume.pods import BY_CLAIM, INDEX
 
 
 class ClaimError(NotYetError):
-    """The server refuses the claim, or another one has its name."""
+    """The server rejected the PVC, or an unrelated PVC already has its name."""
 
 
 def _pod_key(old: Pod | None, new: Pod | None) -> Iterable[str]:
@@ -29,7 +29,7 @@ def _pod_key(old: Pod | None, new: Pod | None) -> Iterable[str]:
 
 
 class EphemeralVolumeController:
-    """One key is ``namespace/name`` of a pod."""
+    """Creates ephemeral PVCs. Work queue keys are the pod's ``namespace/name``."""
 
     name = "ephemeral-volume"
     workers = 5
@@ -47,7 +47,7 @@ class EphemeralVolumeController:
     def _claim_keys(
         self, old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None
     ) -> Iterable[str]:
-        """The pods whose claim is gone."""
+        """Enqueues the pods that use a deleted PVC."""
         if old is None or new is not None:
             return ()
         return map(meta_namespace_key, self._pods.by_index(BY_CLAIM, meta_namespace_key(old)))
@@ -67,7 +67,7 @@ class EphemeralVolumeController:
         return Result()
 
     async def _ensure_claim(self, pod: Pod, volume: Volume) -> None:
-        """Raises ClaimError."""
+        """Creates the volume's PVC unless it exists. Raises ``ClaimError``."""
         namespace, name = pod.metadata.namespace, f"{pod.metadata.name}-{volume.name}"
         held = self._claims.get(namespace, name)
         if held is not None:

@@ -1,7 +1,7 @@
-"""Asks the drivers of volumes to make them larger when their claims want that.
+"""Hands PVC expansion requests over to the volume's driver.
 
-A CSI driver's external-resizer does the work, and ``local_path_provisioner`` does it for the default class.
-Semantics: pkg/controller/volume/expand.
+A CSI driver's external-resizer does the resizing, or ``local_path_provisioner`` for the default StorageClass.
+Modelled on pkg/controller/volume/expand.
 """
 
 from collections.abc import Iterable, Sequence
@@ -16,7 +16,7 @@ from kube.client.workqueue import NotYetError
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 
 RESIZER: Final = "volume.kubernetes.io/storage-resizer"
-"""The annotation of a claim with the driver that has to resize its volume."""
+"""The PVC annotation that names the driver responsible for resizing its volume."""
 
 
 def _size(claim: PersistentVolumeClaim) -> int:
@@ -24,14 +24,14 @@ def _size(claim: PersistentVolumeClaim) -> int:
 
 
 def _larger(old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> Iterable[str]:
-    """The key of a claim that wants more than it did before."""
+    """Enqueues a bound PVC whose storage request has increased."""
     if new is None or new.status.phase != BOUND or request(new) <= _size(new):
         return ()
     return () if old is not None and request(new) <= request(old) else own_key(old, new)
 
 
 class ExpandController:
-    """One key is ``namespace/name`` of a claim."""
+    """Handles PVC expansion. Work queue keys are the PVC's ``namespace/name``."""
 
     name = "persistentvolume-expander"
     workers = 1

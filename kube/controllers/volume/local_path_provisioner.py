@@ -1,8 +1,7 @@
-"""Makes the volumes that claims ask for, as the provisioners of kind, k3s and minikube do, and deletes released ones.
-Real nodes make and remove their folders (``kube.kubelet.volumes.provisioned``).
+"""Provisions hostPath volumes for PVCs and deletes released ones, like the provisioners of kind, k3s and
+minikube. Real nodes create and remove the directories (``kube.kubelet.volumes.provisioned``).
 
-Semantics: sigs.k8s.io/sig-storage-lib-external-provisioner;
-github.com/rancher/local-path-provisioner.
+Modelled on sigs.k8s.io/sig-storage-lib-external-provisioner and github.com/rancher/local-path-provisioner.
 """
 
 from collections.abc import Iterable, Sequence
@@ -46,7 +45,7 @@ from kube.controllers.framework.interface import Environment, Result, Watch, del
 
 PROVISIONER: Final = "rancher.io/local-path"
 PROVISIONERS: Final = (PROVISIONER, "k8s.io/minikube-hostpath", "microk8s.io/hostpath", "docker.io/hostpath")
-"""The provisioners of local clusters, which many manifests name."""
+"""The provisioner names of common local clusters, which many manifests refer to."""
 
 STANDARD: Final = StorageClass(
     metadata=ObjectMeta(name="standard", annotations={DEFAULT_STORAGE_CLASS[0]: "true"}),
@@ -55,15 +54,17 @@ STANDARD: Final = StorageClass(
     volume_binding_mode=WAIT_FOR_FIRST_CONSUMER,
     allow_volume_expansion=True,
 )
-"""The default class of kind, whose volumes can also grow here."""
+"""The same default StorageClass as in kind, except that it allows volume expansion."""
 
 SHARED: Final = {"ReadWriteMany", "ReadOnlyMany"}
-"""The access modes of volumes that pods on several nodes can use. A real local path can't have them."""
+"""The access modes that let pods on several nodes use a volume. The real local-path provisioner does not
+support them.
+"""
 
 
 def is_asked_for(claim: PersistentVolumeClaim, storage_class: StorageClass | None) -> bool:
-    """Whether the claim waits for one of these provisioners. If the class wants a node, the scheduler must have
-    chosen one.
+    """Returns whether the PVC is waiting for this provisioner. With WaitForFirstConsumer, the scheduler must
+    have selected a node.
     """
     annotations = claim.metadata.annotations
     if (
@@ -80,7 +81,7 @@ def is_asked_for(claim: PersistentVolumeClaim, storage_class: StorageClass | Non
 def new_volume(
     claim: PersistentVolumeClaim, storage_class: StorageClass, node: Node | None
 ) -> PersistentVolume:
-    """A volume for the claim. It belongs to the node, unless pods of other nodes may use it, too."""
+    """Builds a volume for the PVC. It is pinned to the node unless its access modes allow several nodes."""
     metadata, spec = claim.metadata, claim.spec
     name = f"pvc-{metadata.uid}"
     path = f"{LOCAL_PATH}/{name}_{metadata.namespace}_{metadata.name}"
@@ -104,7 +105,9 @@ def new_volume(
 
 
 class LocalPathProvisioner:
-    """One key is ``namespace/name`` of a claim, the name of a volume, or empty for the default class."""
+    """Work queue keys are a PVC's ``namespace/name``, a PersistentVolume's name, or "" for installing the
+    default StorageClass.
+    """
 
     name = "local-path-provisioner"
     workers = 4
@@ -147,7 +150,7 @@ class LocalPathProvisioner:
         return Result()
 
     async def _install(self) -> None:
-        """Make the default class, unless the cluster has classes of its own."""
+        """Creates the default StorageClass, unless the cluster already has one or more classes."""
         if not any(True for _ in self._classes):
             with ignoring(is_already_exists):
                 await self._client.create(STANDARD)
@@ -175,7 +178,7 @@ class LocalPathProvisioner:
         self._recorder.event(claim, NORMAL, "ProvisioningSucceeded", text)
 
     async def _reschedule(self, claim: PersistentVolumeClaim, node: str) -> None:
-        """Have the scheduler choose another node, because this one is gone."""
+        """Clears the selected node, which does not exist, so that the scheduler picks another."""
         metadata = claim.metadata
         text = f'failed to get target node: node "{node}" not found'
         self._recorder.event(claim, WARNING, "ProvisioningFailed", text)
@@ -185,7 +188,7 @@ class LocalPathProvisioner:
         )
 
     async def _grow(self, claim: PersistentVolumeClaim, volume: PersistentVolume) -> None:
-        """Give the claim the size that it asks for now."""
+        """Expands the volume and the PVC to the requested size."""
         size = {"storage": claim.spec.resources.requests["storage"]}
         if request(claim) <= parse_quantity(claim.status.capacity.get("storage", "0")):
             return
@@ -198,7 +201,7 @@ class LocalPathProvisioner:
 
 
 def _released(_: PersistentVolume | None, volume: PersistentVolume | None) -> tuple[str, ...]:
-    """The name of a volume that can be deleted."""
+    """Enqueues a released volume that this provisioner should delete."""
     if (
         volume is None
         or volume.metadata.annotations.get(PROVISIONED_BY) not in PROVISIONERS
@@ -211,12 +214,16 @@ def _released(_: PersistentVolume | None, volume: PersistentVolume | None) -> tu
 
 
 def _first_namespace(old: Namespace | None, new: Namespace | None) -> tuple[str, ...]:
-    """The start of the controller, at which it sees the namespace ``default`` for the first time."""
+    """Triggers the installation of the default StorageClass at startup, when the ``default`` namespace is
+    first seen.
+    """
     return ("",) if old is None and new is not None and new.metadata.name == "default" else ()
 
 
 def _only(node: Node) -> NodeSelectorTerm:
-    """The term that selects a node. One that a user has created may lack the label with its host name."""
+    """Returns a term that selects only this node. It matches by name if the node lacks the hostname label, as
+    user-created nodes may.
+    """
     hostname = node.metadata.labels.get(HOSTNAME_LABEL)
     if hostname is None:
         named = NodeSelectorRequirement(key="metadata.name", operator="In", values=(node.metadata.name,))

@@ -1,4 +1,6 @@
-"""Counts of volumes and claims by upstream's names. Semantics: pkg/controller/volume/persistentvolume/metrics."""
+"""Upstream's gauges that count PersistentVolumes and PVCs
+(pkg/controller/volume/persistentvolume/metrics).
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
@@ -17,7 +19,7 @@ _PLUGINS: Final = {
     "iscsi": "kubernetes.io/iscsi",
     "fc": "kubernetes.io/fc",
 }
-"""The plugin for each source of a volume that has no driver."""
+"""The plugin name for each non-CSI volume source."""
 
 
 def _plugin(volume: PersistentVolume) -> str:
@@ -39,7 +41,7 @@ def _labels_of(claim: PersistentVolumeClaim) -> tuple[str, str, str]:
 def _count(
     objects: Iterable[Any], labels: Callable[[Any], tuple[str, ...]], is_bound: bool | None
 ) -> list[tuple[tuple[str, ...], float]]:
-    """``is_bound``: count only those that are bound, or only the others; None for all."""
+    """Counts objects per label set. ``is_bound`` selects bound or unbound objects, and None selects all."""
     chosen = (each for each in objects if is_bound is None or (each.status.phase == BOUND) is is_bound)
     return list(Counter(map(labels, chosen)).items())
 

@@ -1,6 +1,6 @@
-"""Marks the claims and volumes of Kubernetes' own provisioners whose work CSI drivers do now.
+"""Annotates the PVCs and volumes of in-tree provisioners that have been migrated to CSI drivers.
 
-Semantics: updateMigrationAnnotations and modifyDeletionFinalizers of pkg/controller/volume/persistentvolume.
+Modelled on updateMigrationAnnotations and modifyDeletionFinalizers in pkg/controller/volume/persistentvolume.
 """
 
 from typing import Any, Final
@@ -12,16 +12,16 @@ from kube.api.helpers.volumes import LEGACY_STORAGE_PROVISIONER, PROVISIONED_BY,
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim
 
 MIGRATED_TO: Final = "pv.kubernetes.io/migrated-to"
-"""The CSI driver that creates and deletes the volume."""
+"""The annotation that names the CSI driver that now provisions and deletes the volume."""
 IN_TREE: Final = "kubernetes.io/"
-"""The prefix of the names of Kubernetes' own provisioners."""
+"""The name prefix of in-tree provisioners."""
 _OWN_FINALIZER: Final = "kubernetes.io/pv-controller"
-"""Keeps a volume until Kubernetes' own provisioner has deleted its content."""
+"""The finalizer that keeps a volume until the in-tree provisioner has deleted its storage."""
 _DRIVER_FINALIZER: Final = "external-provisioner.volume.kubernetes.io/finalizer"
 
 
 def marked_claim(claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
-    """Itself if nothing changes."""
+    """Returns the PVC with an up-to-date migrated-to annotation, or the same object if nothing changes."""
     annotations = claim.metadata.annotations
     provisioner = annotations.get(STORAGE_PROVISIONER, annotations.get(LEGACY_STORAGE_PROVISIONER))
     marked: PersistentVolumeClaim = _marked(claim, provisioner)
@@ -29,7 +29,9 @@ def marked_claim(claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
 
 
 def marked_volume(volume: PersistentVolume) -> PersistentVolume:
-    """Itself if nothing changes."""
+    """Returns the volume with an up-to-date migrated-to annotation and finalizers, or the same object if
+    nothing changes.
+    """
     provisioner = volume.metadata.annotations.get(PROVISIONED_BY)
     marked: PersistentVolume = _marked(volume, provisioner)
     kept = _finalizers(volume, provisioner or "")

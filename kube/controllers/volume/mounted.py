@@ -1,4 +1,4 @@
-"""Which volumes the nodes have mounted, as their kubelets say. These must not be detached."""
+"""Tracks the volumes that kubelets report as mounted, which must not be detached."""
 
 from collections.abc import Callable
 from typing import Final
@@ -9,27 +9,29 @@ from kube.api.types.core_v1 import Node
 from kube.client.cache.lister import Lister
 
 MAX_WAIT_FOR_UNMOUNT: Final = 360.0
-"""Seconds after which a volume is taken from a node that is not ready or gone, although it may still be in use there."""
+"""The seconds after which a volume is force-detached from a node that is not ready or was deleted."""
 
 
 class MountedVolumes:
     def __init__(self, nodes: Lister[Node]) -> None:
         self._nodes = nodes
         self._of_deleted: dict[str, tuple[str, ...]] = {}
-        """What deleted nodes had mounted, by their names."""
+        """The volumes that each deleted node had mounted, by node name."""
 
     def note_deleted(self, node: Node) -> None:
-        self._of_deleted.pop(node.metadata.name, None)  # an earlier node with this name
+        self._of_deleted.pop(node.metadata.name, None)  # drop the entry of an earlier node with this name
         if node.status.volumes_in_use:
             self._of_deleted[node.metadata.name] = node.status.volumes_in_use
 
     def forget(self, is_free: Callable[[str], bool]) -> None:
-        """``is_free`` says whether no volume is attached to the node with a name."""
+        """Drops the records of deleted nodes for which ``is_free`` reports that no volumes are attached."""
         for name in [name for name in self._of_deleted if is_free(name)]:
             del self._of_deleted[name]
 
     def must_stay(self, volume: str, node_name: str, since: float, now: float) -> bool:
-        """``volume`` is a unique name, and ``since`` the time at which its last pod on the node ended."""
+        """Returns whether the volume must stay attached. ``volume`` is its unique name, and ``since`` is when
+        its last pod on the node terminated.
+        """
         is_late = now >= since + MAX_WAIT_FOR_UNMOUNT
         node = self._nodes.get("", node_name)
         if node is None:

@@ -1,4 +1,4 @@
-"""Binds claims to volumes, and releases the volumes of deleted claims. Semantics:
+"""Binds PVCs to PersistentVolumes, and releases the volumes of deleted PVCs. Modelled on
 pkg/controller/volume/persistentvolume.
 """
 
@@ -41,13 +41,13 @@ from kube.controllers.volume.migration import MIGRATED_TO, marked_claim, marked_
 from kube.controllers.volume.pods import BY_CLAIM, INDEX, is_terminated, users_of
 
 UNBOUND = "unbound"
-"""Finds unbound claims by the volume that they name, or else by their class."""
+"""An index of unbound PVCs by their requested volume name, or else by their StorageClass."""
 OF_CLAIM = "claim"
-"""Finds volumes by the key of their claim."""
+"""An index of volumes by the key of their PVC."""
 FREE = "free"
-"""Finds volumes without a claim by their class."""
+"""An index of unclaimed volumes by their StorageClass."""
 RETRY_SECONDS = 15.0
-"""The time until a volume that pods still use is recycled."""
+"""The delay before recycling is retried for a volume that pods still use."""
 
 
 def _wanted(claim: PersistentVolumeClaim) -> Iterable[str]:
@@ -64,7 +64,7 @@ def _free_class(volume: PersistentVolume) -> tuple[str, ...]:
 
 
 class PersistentVolumeController:
-    """One key is ``namespace/name`` of a claim or the name of a volume."""
+    """Work queue keys are either a PVC's ``namespace/name`` or a PersistentVolume's name."""
 
     name = "persistentvolume-binder"
     workers = 1
@@ -122,7 +122,7 @@ class PersistentVolumeController:
             await self._sync_volume(volume)
         return Result()
 
-    # Claims
+    # PersistentVolumeClaims
 
     async def _sync_claim(self, claim: PersistentVolumeClaim) -> None:
         claim = await self._update(claim, marked_claim(claim))
@@ -146,7 +146,7 @@ class PersistentVolumeController:
             self._recorder.event(claim, *step.event)
 
     async def _give_class(self, claim: PersistentVolumeClaim, name: str) -> None:
-        """The claim is older than the default class."""
+        """Retroactively assigns the default StorageClass to a PVC that was created before that class."""
         self._meter.inc("total")
         try:
             await self._client.update(replace(claim, spec=replace(claim.spec, storage_class_name=name)))
@@ -155,13 +155,13 @@ class PersistentVolumeController:
             raise
 
     async def _bind(self, claim: PersistentVolumeClaim, volume: PersistentVolume) -> None:
-        """If one of the writes fails, the next try goes on from there."""
+        """Binds the PVC and the volume. Each write is idempotent, so a retry resumes after a failure."""
         volume = await self._update(volume, bound_volume(volume, claim))
         await self._set_phase(volume, BOUND)
         claim = await self._update(claim, bound_claim(claim, volume))
         await self._update_status(claim, claim_in_phase(claim, BOUND, volume))
 
-    # Volumes
+    # PersistentVolumes
 
     async def _sync_volume(self, volume: PersistentVolume) -> None:
         volume = await self._update(volume, marked_volume(volume))
@@ -180,7 +180,9 @@ class PersistentVolumeController:
             await self._set_phase(volume, phase)
 
     async def _claim_of(self, volume: PersistentVolume) -> PersistentVolumeClaim | None:
-        """The claim with the uid that the volume has. The server is asked before a volume counts as released."""
+        """Returns the PVC that matches the volume's claimRef UID. A cache miss is checked with the server
+        before the volume is released.
+        """
         reference = volume.spec.claim_ref
         if reference is None or not reference.uid:
             return None
@@ -215,7 +217,7 @@ class PersistentVolumeController:
 
     async def _reclaim(self, volume: PersistentVolume) -> None:
         if MIGRATED_TO in volume.metadata.annotations:
-            return  # the driver's provisioner does it
+            return  # the CSI driver's provisioner reclaims it
         policy = volume.spec.persistent_volume_reclaim_policy
         if policy == "Recycle":
             await self._recycle(volume)
@@ -227,7 +229,7 @@ class PersistentVolumeController:
                 await delete(self._client, volume)
 
     async def _recycle(self, volume: PersistentVolume) -> None:
-        """Simulated volumes have no content that a pod would have to remove."""
+        """Recycles a volume without running a recycler pod, because simulated volumes have no content."""
         users = self._users_after_claim(volume)
         if users:
             message = f"Volume is used by pods: {','.join(users)}"
@@ -241,7 +243,9 @@ class PersistentVolumeController:
         await self._unbind(volume)
 
     def _users_after_claim(self, volume: PersistentVolume) -> list[str]:
-        """The pods that use the volume although its claim is gone. Pods of a new claim with this name don't count."""
+        """Returns the pods that still use the volume after its PVC was deleted. Pods that use a new PVC of
+        the same name are ignored.
+        """
         (key,) = _claim_key(volume)
         if self._claims.get_by_key(key) is not None:
             return []

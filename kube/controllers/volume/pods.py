@@ -1,4 +1,4 @@
-"""The pods that use a claim."""
+"""Finds the pods that use a PVC."""
 
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
@@ -16,7 +16,7 @@ INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {BY_CLAIM: claim_ke
 
 
 def is_terminated(pod: Pod) -> bool:
-    """Whether the pod has ended, or is being deleted and none of its containers runs."""
+    """Returns whether the pod has terminated, or is being deleted and has no running containers."""
     if is_pod_terminal(pod):
         return True
     if pod.metadata.deletion_timestamp is None:
@@ -38,5 +38,7 @@ def users_of(claim: PersistentVolumeClaim, pods: Lister[Pod]) -> list[Pod]:
 
 
 def is_shut_down(pod: Pod) -> bool:
-    """Whether the pod's containers are gone and only the pod itself remains to be deleted."""
+    """Returns whether the pod's containers have stopped, so that only the API object remains to be
+    deleted.
+    """
     return pod.metadata.deletion_timestamp is not None and pod.metadata.deletion_grace_period_seconds == 0

@@ -1,9 +1,9 @@
-"""Keeps claims that pods use, volumes that claims use, and the attributes classes of both from being deleted.
-The condition ``Unused`` of a bound claim says whether any pod uses it, and since when none does.
+"""Blocks the deletion of PVCs, PersistentVolumes and VolumeAttributesClasses that are in use. Also maintains
+the ``Unused`` condition of bound PVCs, which shows whether and since when no pod has used them.
 
-Before a finalizer is removed, the server is asked, because the caches may lack its new users.
+Usage is checked with the server before a finalizer is removed, because the caches may be missing new users.
 
-Semantics: pkg/controller/volume/pvcprotection, pvprotection and vacprotection.
+Modelled on pkg/controller/volume/pvcprotection, pvprotection and vacprotection.
 """
 
 from collections.abc import Iterable, Sequence
@@ -42,7 +42,9 @@ _UNUSED: Final = PersistentVolumeClaimCondition(
 
 
 def _own_key(finalizer: str) -> Any:
-    """The key of an object that lacks the finalizer, or that is being deleted and has it."""
+    """Returns a ``Watch.keys`` function for objects that need the finalizer added, or that are being deleted
+    and still have it.
+    """
 
     def keys(old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
         if new is None:
@@ -54,7 +56,7 @@ def _own_key(finalizer: str) -> Any:
 
 
 def _protected(obj: Any, finalizer: str) -> Any:
-    """The object with the finalizer or, if it is being deleted, without it."""
+    """Returns the object with the finalizer added, or with it removed if the object is being deleted."""
     metadata = obj.metadata
     finalizers = tuple(each for each in metadata.finalizers if each != finalizer)
     if metadata.deletion_timestamp is None:
@@ -63,7 +65,7 @@ def _protected(obj: Any, finalizer: str) -> Any:
 
 
 class ClaimProtection:
-    """One key is ``namespace/name`` of a claim."""
+    """Manages the PVC protection finalizer. Work queue keys are ``namespace/name``."""
 
     name = "pvc-protection"
     workers = 1
@@ -81,7 +83,7 @@ class ClaimProtection:
         )
 
     def _pod_keys(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
-        """The claims of a pod that is new, has ended, or is gone."""
+        """Enqueues the PVCs of a pod that was added, has terminated or was deleted."""
         if old is None or new is None:
             pod = old or new
             assert pod is not None
@@ -107,7 +109,9 @@ class ClaimProtection:
         return Result()
 
     async def _report_use(self, key: str, claim: PersistentVolumeClaim) -> None:
-        """Claims that are not bound get no condition, because the write would conflict with those of the binder."""
+        """Updates the Unused condition. Unbound PVCs are skipped, because the write would conflict with the
+        binder's writes.
+        """
         if claim.metadata.deletion_timestamp is not None or claim.status.phase != BOUND:
             return
         is_used = any(_refers_to(pod, claim) for pod in self._pods.by_index(BY_CLAIM, key))
@@ -115,7 +119,7 @@ class ClaimProtection:
         held = find_condition(claim.status.conditions, wanted.type)
         if held is None or held.status != wanted.status:
             conditions = set_condition(claim.status.conditions, wanted, from_seconds(self._environment.now()))
-            # A cluster that does not have this condition gives no right to write it.
+            # A cluster that does not support this condition does not authorize the write.
             with ignoring(is_forbidden):
                 await self._client.update_status(
                     replace(claim, status=replace(claim.status, conditions=conditions))
@@ -123,7 +127,9 @@ class ClaimProtection:
 
 
 def _refers_to(pod: Pod, claim: PersistentVolumeClaim) -> bool:
-    """Whether the pod needs the claim now or later: one that waits for a node counts, and one that has ended doesn't."""
+    """Returns whether the pod needs the PVC now or later. Unscheduled pods count, but terminated pods do
+    not.
+    """
     return not is_terminated(pod) and any(
         name == claim.metadata.name and (not is_ephemeral or is_controlled_by(claim, pod))
         for name, is_ephemeral in claims_of(pod)
@@ -131,8 +137,8 @@ def _refers_to(pod: Pod, claim: PersistentVolumeClaim) -> bool:
 
 
 def _uses(pod: Pod, claim: PersistentVolumeClaim) -> bool:
-    """Whether a kubelet may have the volume mounted for the pod. An ended pod counts until it is deleted, unless the
-    claim belongs to the pod.
+    """Returns whether a kubelet may have the volume mounted for the pod. A terminated pod counts until it is
+    deleted, unless it owns the PVC.
     """
     return bool(pod.spec.node_name) and any(
         name == claim.metadata.name
@@ -142,7 +148,7 @@ def _uses(pod: Pod, claim: PersistentVolumeClaim) -> bool:
 
 
 class VolumeProtection:
-    """One key is the name of a volume."""
+    """Manages the PersistentVolume protection finalizer. Work queue keys are volume names."""
 
     name = "pv-protection"
     workers = 1
@@ -164,7 +170,7 @@ class VolumeProtection:
 
 
 class AttributesClassProtection:
-    """One key is the name of a VolumeAttributesClass."""
+    """Manages the VolumeAttributesClass protection finalizer. Work queue keys are class names."""
 
     name = "volumeattributesclass-protection"
     workers = 1
@@ -200,7 +206,7 @@ class AttributesClassProtection:
 
 
 def _classes_of(user: PersistentVolume | PersistentVolumeClaim) -> set[str]:
-    """The classes that a volume has, or that a claim has, had or will have."""
+    """Returns the VolumeAttributesClasses that a volume or PVC refers to in its spec or status."""
     names = {user.spec.volume_attributes_class_name}
     if isinstance(user, PersistentVolumeClaim):
         names.add(user.status.current_volume_attributes_class_name)

@@ -1,6 +1,7 @@
-"""The runtime ``containerd``: containers and images of any program that serves CRI v1 at a socket, such as containerd
+"""The ``containerd`` runtime, which works with any program that serves CRI v1 on a socket, such as containerd
 or CRI-O.
 
-``fields`` and ``messages`` convert the interface's types to CRI's messages and back. ``client`` makes the calls, and
-the other modules implement the services of ``kube.cri``. gRPC comes with the extra ``containerd``.
+``fields`` and ``messages`` convert between the interface's types and CRI messages. ``client`` makes the gRPC
+calls, and the other modules implement the services of ``kube.cri``. gRPC is installed with the ``containerd``
+extra.
 """

@@ -1,7 +1,7 @@
-"""Calls the services of a CRI socket.
+"""A gRPC client for a CRI socket.
 
-gRPC connects again by itself after a restart of the runtime; until then calls fail immediately, and the kubelet repeats
-them. Source of the deadlines and of the connection's parameters: k8s.io/cri-client.
+gRPC reconnects automatically after the runtime restarts. Until then, calls fail immediately and the kubelet
+retries them. The deadlines and connection parameters come from k8s.io/cri-client.
 """
 
 from collections.abc import AsyncIterator
@@ -21,10 +21,10 @@ REQUEST_SECONDS: Final = 120.0
 """The kubelet's runtimeRequestTimeout."""
 _MAX_MESSAGE: Final = 16 * 1024 * 1024
 _OPTIONS: Final = (
-    ("grpc.default_authority", "localhost"),  # Go's servers refuse the path of a socket
+    ("grpc.default_authority", "localhost"),  # Go servers reject a socket path as authority
     ("grpc.max_receive_message_length", _MAX_MESSAGE),
     ("grpc.initial_reconnect_backoff_ms", 100),
-    ("grpc.min_reconnect_backoff_ms", 5_000),  # the limit for an attempt to connect
+    ("grpc.min_reconnect_backoff_ms", 5_000),  # the timeout of one connection attempt
     ("grpc.max_reconnect_backoff_ms", 3_000),
     ("grpc.enable_http_proxy", 0),
     ("grpc.use_local_subchannel_pool", 1),  # each node has its own connection
@@ -32,7 +32,9 @@ _OPTIONS: Final = (
 
 
 class CallError(RuntimeServiceError):
-    """``code`` is the status as Go writes it, ``detail`` the runtime's own message."""
+    """A failed CRI call. ``code`` is the gRPC status as Go spells it, and ``detail`` is the runtime's
+    message.
+    """
 
     def __init__(self, code: str, detail: str) -> None:
         super().__init__(f"rpc error: code = {code} desc = {detail}")
@@ -49,19 +51,20 @@ class ContainerdClient:
         self._channel: grpc.aio.Channel | None = None
 
     def open(self, endpoint: str) -> None:
-        """Use the socket with this address: ``unix:///run/containerd/containerd.sock``. Connects with the
-        first call.
+        """Sets the endpoint, such as ``unix:///run/containerd/containerd.sock``. The first call connects to
+        it.
         """
         self._channel = grpc.aio.insecure_channel(endpoint, _OPTIONS)
 
     def _opened(self) -> "grpc.aio.Channel":
-        """Raises CallError before `open`."""
+        """Returns the gRPC channel. Raises CallError if `open` has not been called."""
         if self._channel is None:
             raise CallError("Unavailable", "the runtime has not been started")
         return self._channel
 
     async def call(self, method: str, *arguments: object, seconds: float | None = REQUEST_SECONDS) -> bytes:
-        """The response of ``Service/Method``. The arguments are the request's fields in the order of their numbers.
+        """Calls ``Service/Method`` and returns the encoded response. The arguments are the request's fields
+        in field number order.
 
         Raises CallError.
         """
@@ -73,7 +76,9 @@ class ContainerdClient:
         return response
 
     async def stream(self, method: str) -> AsyncIterator[bytes]:
-        """The messages that a method without parameters sends until the connection ends. Raises CallError."""
+        """Yields the messages of a parameterless streaming method until the connection closes. Raises
+        CallError.
+        """
         listen: Any = self._opened().unary_stream(f"/runtime.v1.{method}")
         call = listen(b"")
         try:

@@ -1,7 +1,8 @@
-"""Runs a containerd that belongs to one node, inside the node's own namespaces (``kube.cri.machine``).
+"""Runs a dedicated containerd for one node, inside the node's Linux namespaces (``kube.cri.machine``).
 
-In there it uses its usual places, so ``nsenter --target PID --all ctr --namespace k8s.io containers ls`` works without
-options. Pods get their network from CNI plugins: a link to the node with an address of its range, and host ports.
+containerd uses its default paths there, so ``nsenter --target PID --all ctr --namespace k8s.io containers
+ls`` needs no further options. CNI plugins give each pod a link to the node, an IP from the node's CIDR, and
+host ports.
 """
 
 import asyncio
@@ -25,7 +26,7 @@ assert sys.platform == "linux", "only Linux has namespaces"
 
 SOCKET: Final = "/run/containerd/containerd.sock"
 PLUGINS: Final = ("opt/cni/bin", "usr/lib/cni", "usr/libexec/cni")
-"""The folders in which CNI plugins are installed, below the root folder."""
+"""The directories in which CNI plugins may be installed, relative to the root directory."""
 _START_SECONDS: Final = 20.0
 _ENDED: Final = "containerd has ended"
 _UNUSED: Final = ("aufs", "btrfs", "devmapper", "zfs")
@@ -37,7 +38,7 @@ mkdir -p "$0"
 mount --no-canonicalize --bind /proc/self/fd/9 "$0"
 [ -e "${1:-$0}" ] || { mkdir -p "$1"; mount --no-canonicalize --bind /proc/self/fd/8 "$1"; }
 """
-"""CNI writes into /var/lib/cni, which has to be the node's own."""
+"""Gives the node a private /var/lib, because CNI stores its state in /var/lib/cni."""
 
 _RESOLVER: Final = """
 cat >/run/resolv.conf
@@ -45,13 +46,15 @@ file=$(readlink -m /etc/resolv.conf)
 case $file in /run/*) mkdir -p "${file%/*}"; touch "$file" ;; esac
 [ ! -e "$file" ] || [ "$file" -ef /run/resolv.conf ] || mount --bind /run/resolv.conf "$file"
 """
-"""With systemd-resolved, the file is a link into /run, of which the node has its own."""
+"""Installs the node's resolv.conf. With systemd-resolved, that file is a symlink into /run, which is private
+to the node.
+"""
 
 _RUN: Final = f"""
 cd "$0"
 setsid --fork sh -c 'while :; do containerd --config config.toml; echo {_ENDED}; sleep 0.5; done' >log 2>&1 </dev/null
 """
-"""containerd is started again when it has ended. Containers run on without it."""
+"""Restarts containerd whenever it exits. Containers keep running in the meantime."""
 
 _CONFIG: Final = """\
 version = 2
@@ -96,11 +99,11 @@ _NETWORK: Final = {
         {"type": "portmap", "capabilities": {"portMappings": True}},
     ],
 }
-"""containerd fills in the range when it gets the node's pod CIDR."""
+"""The CNI configuration template. containerd fills in the subnet when it receives the node's pod CIDR."""
 
 
 def missing_programs() -> list[str]:
-    """What containerd needs and this host lacks."""
+    """Returns the programs that containerd needs and that are not installed on this host."""
     names = programs.missing("containerd", "ctr", programs.ENGINE, path=os.environ.get("PATH", ""))
     if not has_static_busybox():
         names.append(programs.STATIC_BUSYBOX)
@@ -115,7 +118,7 @@ def _plugins() -> str:
 
 class Engine:
     def __init__(self, machine: Machine, clock: Clock, volumes: Path | None = None) -> None:
-        """``volumes`` is the folder with the data of claims."""
+        """``volumes`` is the directory that holds the data of PVCs."""
         self.machine = machine
         self._volumes = volumes
         self._clock = clock
@@ -125,7 +128,7 @@ class Engine:
 
     @property
     def _socket(self) -> str:
-        """As this process sees it."""
+        """The path of containerd's socket as seen from this process."""
         return f"/proc/{self.machine.pid}/root{SOCKET}"
 
     @property
@@ -133,15 +136,17 @@ class Engine:
         return f"unix://{self._socket}"
 
     async def start(self) -> None:
-        """Returns when containerd answers. Raises RuntimeServiceError if it ends before."""
+        """Starts containerd and waits until it accepts connections. Raises RuntimeServiceError if it exits or
+        times out first.
+        """
         await self.machine.start()
         if self._answers():
-            return  # a lasting machine of an earlier process
+            return  # still running from an earlier process
         self._folder.mkdir(exist_ok=True)
         self._write_config()
         visible = [str(each.absolute()) for each in (self.machine.folder, self._volumes) if each is not None]
         await self.machine.run("sh", "-ec", _OWN_STATE, *visible)
-        # Without pipes, because containerd would keep them open, and their readers would wait for it.
+        # Use no pipes, because containerd would keep them open and block their readers.
         starter = await self.machine.spawn(
             *("sh", "-c", _RUN, str(self._folder)), stdin=DEVNULL, stdout=DEVNULL, stderr=DEVNULL
         )
@@ -155,7 +160,9 @@ class Engine:
             await self._clock.sleep(0.01)
 
     async def resolve_with(self, resolv_conf: str) -> None:
-        """Give the node this ``/etc/resolv.conf``, by which containerd finds registries. Raises MachineError."""
+        """Installs the node's ``/etc/resolv.conf``, which containerd uses to resolve registries. Raises
+        MachineError.
+        """
         await self.machine.run("sh", "-ec", _RESOLVER, stdin=resolv_conf.encode())
 
     def _write_config(self) -> None:
@@ -176,10 +183,10 @@ class Engine:
         (self._folder / "config.toml").write_text(text, "utf-8")
 
     def configure(self, registry: str, settings: RegistrySettings) -> None:
-        """Write where a registry's images are fetched. containerd reads it for each pull. Raises OSError."""
+        """Writes a registry's ``hosts.toml``, which containerd reads for each pull. Raises OSError."""
         file = self._hosts / registry / "hosts.toml"
         file.parent.mkdir(parents=True, exist_ok=True)
-        draft = file.with_suffix(".new")  # another pull may be reading the file
+        draft = file.with_suffix(".new")  # a concurrent pull may be reading the file
         draft.write_text(settings.hosts_toml(registry), "utf-8")
         draft.replace(file)
 
@@ -192,7 +199,9 @@ class Engine:
         return True
 
     async def import_image(self, archive: Path) -> None:
-        """Load an image from a file such as ``docker save`` writes, with an absolute path. Raises MachineError."""
+        """Imports an image from a ``docker save`` archive, given by its absolute path. Raises
+        MachineError.
+        """
         await self.machine.run("ctr", "--namespace", "k8s.io", "images", "import", str(archive))
 
     async def add_pause_image(self) -> None:
@@ -202,11 +211,11 @@ class Engine:
         archive.unlink()
 
     async def aclose(self) -> None:
-        """End the machine, with containerd and all containers."""
+        """Stops the machine, including containerd and all containers."""
         await self.machine.close()
 
     async def dial(self, host: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        """Connect from the node's network. Raises OSError."""
+        """Opens a connection from the node's network namespace. Raises OSError."""
         connection = await self.machine.open_socket(socket.AF_INET6 if ":" in host else socket.AF_INET)
         try:
             await asyncio.get_running_loop().sock_connect(connection, (host, port))

@@ -1,7 +1,7 @@
-"""Reports the changes of containers: from the runtime's stream of events or, if it has none, by listing the containers
-every second.
+"""Reports container changes from the runtime's event stream, or by listing containers every second if the
+runtime has no such stream.
 
-Semantics: GetContainerEvents of CRI, and the generic and evented PLEG of pkg/kubelet/pleg.
+Modelled on CRI's GetContainerEvents, and on the generic and evented PLEG in pkg/kubelet/pleg.
 """
 
 from typing import Final
@@ -24,7 +24,7 @@ _TYPES: Final = {
     ContainerState.UNKNOWN: EventType.STOPPED,
 }
 Known = dict[str, tuple[str, EventType]]
-"""By container that exists: the pod's uid and the last event."""
+"""Maps the ID of each existing container to its pod's UID and its last event type."""
 
 
 class ContainerEvents:
@@ -46,7 +46,7 @@ class ContainerEvents:
             await self._tasks.aclose()
 
     async def _watch(self) -> None:
-        """After each break of the stream, a list shows the changes in between."""
+        """Follows the event stream, relisting after each interruption to catch up on missed changes."""
         known: Known = {}
         has_events = True
         while True:
@@ -72,7 +72,7 @@ class ContainerEvents:
         }
 
     def _compare(self, known: Known, found: Known) -> Known:
-        """Report the differences, and return the new content."""
+        """Emits an event for each difference between the two states, and returns ``found``."""
         now = self._clock.now()
         for container_id, (pod_uid, type_) in found.items():
             if known.get(container_id) != (pod_uid, type_):

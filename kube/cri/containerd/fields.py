@@ -1,10 +1,10 @@
-"""The numbers of CRI's fields (``api.proto`` of k8s.io/cri-api, package ``runtime.v1``).
+"""The protobuf field numbers of CRI messages (``api.proto`` in k8s.io/cri-api, package ``runtime.v1``).
 
-The name of a type is that of its message. If a type has no row here, its fields are the message's first ones in the
-same order, and are numbered from 1.
+Each type is named after its message. A type without an entry here has the message's leading fields in the
+same order, numbered from 1.
 
-In a row, ``uid=1.2`` is field 2 of the message in field 1. A list can collect several fields: ``ips=5.1,5.2.1``.
-Fields without a number are not sent.
+In an entry, ``uid=1.2`` means field 2 of the message in field 1. A list can combine several fields, as in
+``ips=5.1,5.2.1``. Fields without a number are not sent.
 """
 
 from collections.abc import Mapping
@@ -36,7 +36,7 @@ class StatusResponse(msgspec.Struct, frozen=True):
 
 
 class PodSandbox(msgspec.Struct, frozen=True):
-    """A sandbox as lists show it."""
+    """A sandbox as returned by ListPodSandbox."""
 
     id: str
     uid: str
@@ -44,7 +44,7 @@ class PodSandbox(msgspec.Struct, frozen=True):
 
 
 class Container(msgspec.Struct, frozen=True):
-    """A container as lists show it."""
+    """A container as returned by ListContainers."""
 
     id: str
     state: interface.ContainerState
@@ -103,4 +103,6 @@ NAMES: Final[Mapping[str, tuple[str, ...]]] = {
         "SIGRTMAX",
     ),
 }
-"""By field: the values that are text in ``kube.cri``, in the order of their numbers in CRI."""
+"""The enum fields that are strings in ``kube.cri``, each with its values in the order of their CRI
+numbers.
+"""

@@ -1,4 +1,4 @@
-"""The image service of a CRI socket. Source of the semantics: k8s.io/cri-client."""
+"""The client for the CRI image service. Modelled on k8s.io/cri-client."""
 
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -11,7 +11,7 @@ from kube.cri.stats import ImageFsInfo
 
 
 class CRIImages:
-    """Implements ImageService. ``before_pull`` is called with the name of each image that is to be pulled."""
+    """Implements ImageService. ``before_pull`` is called with the image name before each pull."""
 
     def __init__(
         self, client: ContainerdClient, before_pull: Callable[[str], Awaitable[None]] | None = None
@@ -24,7 +24,7 @@ class CRIImages:
         return image
 
     async def pull_image(self, spec: ImageSpec, auth: AuthConfig | None = None) -> Image:
-        """A pull has no deadline: the runtime gives up when no bytes arrive."""
+        """Pulls an image without a deadline, because the runtime aborts a stalled download itself."""
         if self._before_pull is not None:
             await self._before_pull(spec.image)
         try:

@@ -1,7 +1,8 @@
-"""Registries and proxies on this host's loopback interface, for a containerd that has a network of its own.
+"""Makes registries and proxies on the host's loopback interface reachable for a containerd in its own network
+namespace.
 
-Such a server gets a port with the same number on the node's loopback interface, and this process passes on what
-arrives there.
+This process listens on the same port on the node's loopback interface, and forwards connections to the host's
+server.
 """
 
 import asyncio
@@ -15,7 +16,7 @@ from kube.cri.relay import start_passing
 
 assert sys.platform == "linux", "only Linux has namespaces"
 
-from kube.cri.machine import Machine  # noqa: E402  # see the assertion
+from kube.cri.machine import Machine  # noqa: E402  # must follow the platform check
 
 
 class LoopbackRegistries:
@@ -26,7 +27,7 @@ class LoopbackRegistries:
         self._tasks = TaskOwner("registries", on_error=lambda *_: None)
 
     async def open(self, url: str) -> None:
-        """Make a server available to the node, if it is one of this host. Raises RuntimeServiceError."""
+        """Forwards the URL's port from the node if it is a loopback address. Raises RuntimeServiceError."""
         address = _address(url)
         if address is None or address in self._servers:
             return
@@ -34,7 +35,7 @@ class LoopbackRegistries:
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
             listening.bind(address)
-        except OSError:  # something on the node has the port already, and containerd will find that
+        except OSError:  # the port is in use on the node, so containerd connects to that server
             listening.close()
             return
 
@@ -50,7 +51,7 @@ class LoopbackRegistries:
 
 
 def _address(url: str) -> tuple[str, int] | None:
-    """Return None unless the server is on a loopback interface and its URL has a port."""
+    """Returns the host and port of a loopback URL with an explicit port, and otherwise None."""
     try:
         parts = urlsplit(url)
         host = "127.0.0.1" if parts.hostname == "localhost" else parts.hostname or ""

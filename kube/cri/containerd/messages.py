@@ -1,8 +1,8 @@
-"""Encodes and decodes CRI's messages. Pure.
+"""Encodes and decodes CRI's protobuf messages.
 
-The type of a field says how its value is written, and ``fields`` has its number. Times are seconds here and
-nanoseconds in CRI. The members of an enum are in the order of their numbers in CRI. An ``int | None`` is one of CRI's
-wrapper messages, which tell 0 from nothing.
+A field's Python type determines its encoding, and ``fields`` provides its number. Times are seconds here and
+nanoseconds in CRI. Enum members are declared in the order of their CRI numbers. ``int | None`` maps to CRI's
+wrapper messages, which distinguish 0 from unset.
 """
 
 from collections.abc import Iterator, Mapping
@@ -53,7 +53,7 @@ def _fields(kind: type[msgspec.Struct]) -> tuple[_Field, ...]:
 
 
 def request(*values: Any) -> bytes:
-    """A message whose fields 1, 2, 3, … have these values. None leaves a field out."""
+    """Encodes a message whose fields 1, 2, 3, … have these values. None omits a field."""
     return b"".join([_written(number, value) for number, value in enumerate(values, 1) if value is not None])
 
 
@@ -73,9 +73,9 @@ def encode(message: msgspec.Struct) -> bytes:
 
 
 def _written(number: int, value: Any) -> bytes:
-    """A field, or the fields of a list or map. Pairs are messages with two fields."""
+    """Encodes one field, repeating it for lists and maps. A pair is encoded as a message with two fields."""
     match value:
-        case str():  # containerd passes variables on in JSON, so it can't keep bytes that are not UTF-8
+        case str():  # replace invalid UTF-8, as containerd passes environment variables in JSON
             return string_field(number, value.encode("utf-8", "surrogateescape").decode("utf-8", "replace"))
         case bytes():
             return bytes_field(number, value)
@@ -97,12 +97,12 @@ def _written(number: int, value: Any) -> bytes:
 
 
 def answer(kind: Any, data: bytes) -> Any:
-    """The value of field 1, which has this type. Raises ValueError."""
+    """Decodes field 1 of a message as the type ``kind``. Raises ValueError."""
     return _read(kind, [value for number, value in fields(data) if number == 1])
 
 
 def decode(kind: type[M], data: bytes) -> M:
-    """The message as a Struct. Raises ValueError."""
+    """Decodes a message into a Struct. Raises ValueError."""
     found: dict[str, list[Value]] = {}
     for name, value in _walk(data, _plan(kind), ()):
         found.setdefault(name, []).append(value)
@@ -111,7 +111,7 @@ def decode(kind: type[M], data: bytes) -> M:
 
 @cache
 def _plan(kind: Any) -> Mapping[Path, str]:
-    """The name of the field at each path, and "" for the messages around it."""
+    """Maps each field number path to its field name, and the paths of enclosing messages to ""."""
     plan: dict[Path, str] = {}
     for name, _, paths in _fields(kind):
         for path in paths:
@@ -131,7 +131,7 @@ def _walk(data: bytes, plan: Mapping[Path, str], outer: Path) -> Iterator[tuple[
 
 
 def _read(kind: Any, values: list[Value]) -> Any:
-    """The value of a field from its occurrences. If a field with one value occurs again, the last one counts."""
+    """Decodes a field from all its occurrences. For a non-repeated field, the last occurrence wins."""
     arguments = get_args(kind)
     if get_origin(kind) is tuple:
         if arguments[0] is int:
@@ -148,7 +148,7 @@ def _read(kind: Any, values: list[Value]) -> Any:
 
 
 def _one(kind: Any, value: Value | None) -> Any:
-    """None is a field that is absent, which stands for the kind's zero."""
+    """Decodes a single value. None means that the field is absent, which gives the type's zero value."""
     if kind in (int, bool, float) or issubclass(kind, Enum):
         if isinstance(value, bytes):
             raise WireError("proto: wrong wireType")
@@ -170,7 +170,7 @@ def _message(value: Value) -> bytes:
 
 
 def _unpacked(value: Value) -> Iterator[int]:
-    """The numbers of a list, which may be packed into one field."""
+    """Yields the integers of a repeated field, which may be packed."""
     if isinstance(value, int):
         yield value
         return

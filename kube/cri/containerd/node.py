@@ -1,4 +1,6 @@
-"""The runtime ``containerd`` of one node, in the form that kubelets use (``kube.cri.node_runtime``)."""
+"""The ``containerd`` runtime of one node, which implements the kubelet's ``kube.cri.node_runtime``
+interface.
+"""
 
 import asyncio
 import os
@@ -23,21 +25,25 @@ from kube.cri.stream_client import Dial
 
 assert sys.platform == "linux", "only Linux has namespaces"
 
-from kube.cri.containerd.engine import Engine, missing_programs  # noqa: E402  # see the assertion
-from kube.cri.containerd.loopback import LoopbackRegistries  # noqa: E402  # as above
-from kube.cri.machine import Machine  # noqa: E402  # as above
-from kube.cri.network.node_network import NodeNetwork  # noqa: E402  # as above
+from kube.cri.containerd.engine import Engine, missing_programs  # noqa: E402  # must follow the platform check
+from kube.cri.containerd.loopback import LoopbackRegistries  # noqa: E402  # must follow the platform check
+from kube.cri.machine import Machine  # noqa: E402  # must follow the platform check
+from kube.cri.network.node_network import NodeNetwork  # noqa: E402  # must follow the platform check
 
 
 class ContainerdNode:
-    """Implements NodeRuntime. Without ``options.endpoint``, the node gets namespaces and a containerd of its own."""
+    """Implements NodeRuntime. Without ``options.endpoint``, the node gets its own Linux namespaces and
+    containerd.
+    """
 
     def __init__(self, options: NodeOptions) -> None:
         self._endpoint = options.endpoint
         self._lasting = options.lasting
         self._engine: Engine | None = None
         self.machine = Machine(options.name, options.root, lasting=options.lasting)
-        """It is started only for a containerd of the node's own. Others see no volumes yet that are mounts."""
+        """The machine is started only for a dedicated containerd. An external runtime cannot see mount-based
+        volumes yet.
+        """
         self.cgroup_root = self.node_ip = ""
         self._network = options.network
         self.resolv_conf = options.network.resolv_conf
@@ -59,7 +65,9 @@ class ContainerdNode:
         return self._network.route(pod_cidrs, self._ips)
 
     async def _before_pull(self, image: str) -> None:
-        """Give containerd the settings for the image's registry, and a way to the servers on this host."""
+        """Writes containerd's settings for the image's registry, and forwards any loopback ports that it
+        needs.
+        """
         name = parse_image_name(image)
         if name is None or self._engine is None:
             return
@@ -112,7 +120,9 @@ async def trial(folder: Path) -> str:
 
 
 async def _run_pod(node: ContainerdNode) -> None:
-    """Start a pod with an address, whose container has limits. Raises RuntimeServiceError."""
+    """Starts a test pod with an IP address and a container with resource limits. Raises
+    RuntimeServiceError.
+    """
     linux = LinuxPodSandboxConfig(cgroup_parent=f"{node.cgroup_root}/trial")
     pod = PodSandboxConfig("trial", "trial", "trial", linux=linux)
     node.runtime.set_pod_cidr("10.244.0.0/24")

@@ -1,6 +1,6 @@
-"""The image of sandboxes: a program that sleeps, and so holds the namespaces of a pod.
+"""The pause image, which only sleeps and thereby keeps a pod's namespaces alive.
 
-It is made of the host's busybox, so that a node needs no registry to start.
+It is built from the host's busybox, so that a node can start without a registry.
 """
 
 import json
@@ -18,13 +18,15 @@ _ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
 def has_static_busybox() -> bool:
-    """The image has no libraries. A program that needs some names their loader right after its headers."""
+    """Returns whether busybox is statically linked, as the image has no libraries. A dynamic binary names its
+    loader right after its headers.
+    """
     path = shutil.which("busybox")
     return path is not None and b"/ld-" not in Path(path).read_bytes()[:_HEADERS]
 
 
 def write_pause_image(target: Path) -> None:
-    """Write the image as ``docker save`` does."""
+    """Writes the pause image in the ``docker save`` format."""
     program = Path(shutil.which("busybox") or "busybox").read_bytes()
     layer = _archive({"bin/busybox": program})
     config = {

@@ -1,6 +1,6 @@
-"""The runtime service of a CRI socket.
+"""The client for the CRI runtime service.
 
-Source of the semantics: k8s.io/cri-client, and pkg/kubelet/kuberuntime for labels and messages.
+Modelled on k8s.io/cri-client, and on pkg/kubelet/kuberuntime for labels and messages.
 """
 
 import asyncio
@@ -53,8 +53,8 @@ _NOT_READY: Final = {
 
 
 class CRIRuntime:
-    """Implements RuntimeService. ``on_range`` is called with the ranges of the node's addresses before the runtime gets
-    them.
+    """Implements RuntimeService. ``on_range`` is called with the node's pod CIDRs before they are sent to the
+    runtime.
     """
 
     def __init__(
@@ -69,18 +69,22 @@ class CRIRuntime:
         self.name = ""
         self.version = ""
         self.handlers: tuple[RuntimeHandler, ...] = ()
-        """containerd 1 names none. It ignores requests for recursive read-only mounts and for user namespaces."""
+        """The runtime handlers. containerd 1.x reports none, and ignores requests for recursive read-only
+        mounts and user namespaces.
+        """
         self._pod_cidr = ""
-        """A range that the runtime does not know yet."""
+        """A pod CIDR that has not been sent to the runtime yet."""
         self.sandboxes: dict[str, str] = {}
-        """The newest sandbox of each pod, by the pod's uid."""
+        """The ID of each pod's newest sandbox, by pod UID."""
         self.containers: dict[str, ContainerStatus] = {}
         """The last known status of each container."""
         self._sandbox_of: dict[str, str] = {}
-        """The sandbox of each of these containers, whose removal ends them too."""
+        """The sandbox ID of each known container. Removing a sandbox also removes its containers."""
 
     async def start(self) -> None:
-        """Raises RuntimeServiceError if no program serves CRI v1 there."""
+        """Queries the runtime's version and handlers. Raises RuntimeServiceError if the socket does not serve
+        CRI v1.
+        """
         found = decode(VersionResponse, await self._call("Version", "v1"))
         self.name, self.version = found.runtime_name, found.runtime_version
 
@@ -111,7 +115,7 @@ class CRIRuntime:
 
     async def status(self) -> str:
         try:
-            await self._send_pod_cidr()  # without it, the network does not become ready
+            await self._send_pod_cidr()  # the network is not ready without a pod CIDR
             status = answer(bytes, await self._call("Status"))
         except CallError:
             return "container runtime is down"
@@ -168,7 +172,7 @@ class CRIRuntime:
     # Containers
 
     async def _container_status(self, container_id: str) -> ContainerStatus | None:
-        """None if the container has been removed."""
+        """Returns the container's status, or None if it has been removed."""
         try:
             response = await self._call("ContainerStatus", container_id)
         except NotFoundError:
@@ -201,7 +205,7 @@ class CRIRuntime:
         with _plain_errors():
             await self._call("StartContainer", container_id)
 
-    async def stop_container(self, container_id: str, timeout: float) -> None:  # noqa: ASYNC109  # CRI's own parameter
+    async def stop_container(self, container_id: str, timeout: float) -> None:  # noqa: ASYNC109  # CRI defines this parameter
         with suppress(NotFoundError):
             await self._call("StopContainer", container_id, ceil(timeout), seconds=REQUEST_SECONDS + timeout)
 
@@ -214,7 +218,7 @@ class CRIRuntime:
         self.containers.pop(container_id, None)
         self._sandbox_of.pop(container_id, None)
 
-    async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ASYNC109  # CRI's own parameter
+    async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ASYNC109  # CRI defines this parameter
         seconds = REQUEST_SECONDS + timeout if timeout else None
         try:
             response = await self._call("ExecSync", container_id, list(cmd), ceil(timeout), seconds=seconds)
@@ -249,7 +253,9 @@ def _labelled(config: PodSandboxConfig) -> PodSandboxConfig:
 
 @contextmanager
 def _plain_errors() -> Iterator[None]:
-    """For containers, the kubelet reports the runtime's message without its status code."""
+    """Strips the gRPC status code from errors, because the kubelet reports only the runtime's message for
+    containers.
+    """
     try:
         yield
     except CallError as error:
