@@ -56,7 +56,7 @@ async def request_certificate(
     try:
         request, key = signing_request(node, tuple(addresses))
     except ValueError as error:
-        raise RequestRefusedError(f"a certificate can't name the node {node}: {error}") from None
+        raise RequestRefusedError(f"cannot create a CSR for node {node}: {error}") from None
     spec = CertificateSigningRequestSpec(
         request=request, signer_name=purpose.signer, usages=("digital signature", purpose.usage)
     )

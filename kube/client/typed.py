@@ -61,7 +61,9 @@ def _selector_of(name: str, given: object, example: str) -> str:
     if name == "field_selector":
         return ",".join(fields.equals(key, value) for key, value in given.items())
     if any("," in f"{key}{value}" for key, value in given.items()):  # a comma separates requirements
-        raise ValueError(f'a label has no comma: select several values with "app in (a, b)", not {given!r}')
+        raise ValueError(
+            f'a label cannot contain a comma: select several values with "app in (a, b)", not {given!r}'
+        )
     return ",".join(f"{key}={value}" for key, value in given.items())
 
 

@@ -45,7 +45,7 @@ class Retries:
         if isinstance(error, ClientClosedError) or not (is_transient or is_starting):
             raise error
         if self.failure is None:
-            get_logger(__name__).warning("a wait's request failed, and is retried", error=str(error))
+            get_logger(__name__).warning("request failed while waiting, retrying", error=str(error))
         self.failure = error
 
     async def pause(self, *, saw_event: bool) -> None:

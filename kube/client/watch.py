@@ -41,7 +41,7 @@ class Watch(Generic[T]):
     ) -> None:
         """``request`` is a function if the kind has to be discovered first."""
         if buffer < 1:
-            raise ValueError(f"a watch buffers at least one event, not {buffer}")
+            raise ValueError(f"the buffer must hold at least one event, not {buffer}")
         self.resource_version = (
             resource_version if callable(request) else request.options.resource_version or ""
         )

@@ -112,9 +112,9 @@ _ATTACHMENTS: Final = ("storage.k8s.io", "v1", "volumeattachments")
 
 def _of_slices(prefix: str, manager: str, most: int) -> tuple[Read, ...]:
     table = (
-        ("num_endpoint_slices", "Slices.", len),
-        ("desired_endpoint_slices", "Slices that would be enough.", partial(_fewest, most)),
-        ("endpoints_desired", "Endpoints.", _endpoints),
+        ("num_endpoint_slices", "Number of EndpointSlices.", len),
+        ("desired_endpoint_slices", "Minimum number of EndpointSlices needed.", partial(_fewest, most)),
+        ("endpoints_desired", "Number of desired endpoints.", _endpoints),
     )
     return tuple(
         Read(f"{prefix}_{name}", text, _SLICES, partial(_slices, manager, count))
@@ -143,7 +143,7 @@ READ: Final[Mapping[str, tuple[Read, ...]]] = {
         *_of_slices("endpoint_slice_controller", SLICES_OF_SERVICES, MAX_ENDPOINTS),
         Read(
             "endpoint_slice_controller_services_count_by_traffic_distribution",
-            "Services that prefer some endpoints.",
+            "Services by traffic distribution.",
             ("", "v1", "services"),
             _distributions,
             ("traffic_distribution",),
@@ -153,13 +153,13 @@ READ: Final[Mapping[str, tuple[Read, ...]]] = {
     "horizontalpodautoscaling": (
         Read(
             "horizontal_pod_autoscaler_controller_num_horizontal_pod_autoscalers",
-            "Autoscalers.",
+            "Number of HorizontalPodAutoscalers.",
             _AUTOSCALERS,
             _number,
         ),
         Read(
             "horizontal_pod_autoscaler_controller_desired_replicas",
-            "Pods that an autoscaler wants.",
+            "Desired replicas of each HorizontalPodAutoscaler.",
             _AUTOSCALERS,
             _desired,
             ("namespace", "hpa_name"),

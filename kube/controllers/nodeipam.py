@@ -98,10 +98,10 @@ class CidrSet:
 
 
 _READINGS: Final[Mapping[str, tuple[str, Callable[[CidrSet], float]]]] = {
-    "cidrset_cidrs_allocations_total": ("Ranges that nodes got.", lambda cidrs: cidrs.allocations),
-    "cidrset_cidrs_releases_total": ("Ranges that nodes returned.", lambda cidrs: cidrs.releases),
-    "cirdset_max_cidrs": ("All ranges.", lambda cidrs: cidrs.size),  # the typo is upstream's
-    "cidrset_usage_cidrs": ("The share of ranges in use.", lambda cidrs: len(cidrs) / cidrs.size),
+    "cidrset_cidrs_allocations_total": ("CIDRs allocated to nodes.", lambda cidrs: cidrs.allocations),
+    "cidrset_cidrs_releases_total": ("CIDRs released by nodes.", lambda cidrs: cidrs.releases),
+    "cirdset_max_cidrs": ("Maximum number of CIDRs.", lambda cidrs: cidrs.size),  # the typo is upstream's
+    "cidrset_usage_cidrs": ("Fraction of CIDRs in use.", lambda cidrs: len(cidrs) / cidrs.size),
 }
 
 

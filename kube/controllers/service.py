@@ -12,7 +12,7 @@ from kube.client.events import WARNING
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 
 _MESSAGE: Final = (
-    "This cluster gives no addresses to load balancers: "
+    "This cluster does not assign addresses to load balancers: "
     "start it with kube up --load-balancers, or Cluster(load_balancers=True)"
 )
 

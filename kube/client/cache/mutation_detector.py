@@ -34,7 +34,7 @@ class MutationDetector:
 
     def __init__(self, capacity: int = DEFAULT_CAPACITY) -> None:
         if capacity < 1:
-            raise ValueError(f"a detector remembers at least one object, not {capacity}")
+            raise ValueError(f"the capacity must be at least one object, not {capacity}")
         self._capacity = capacity
         self._seen: dict[int, tuple[Any, bytes]] = {}
 

@@ -138,7 +138,7 @@ def decode_answer(request: Request, data: bytes) -> Any:
         subresource = resource.subresource(request.subresource) if request.subresource else None
         return (resource if subresource is None else subresource).objects.decode(data)
     except (serializer.DecodeError, msgspec.MsgspecError) as error:
-        message = f"the server's answer for {resource.group_resource} cannot be read: {error}"
+        message = f"the server's response for {resource.group_resource} cannot be read: {error}"
         raise ApiError(500, INTERNAL_ERROR, message) from None
 
 

@@ -65,7 +65,7 @@ class Identity:
 def _fault(token: str) -> str:
     if not token:
         return "it is empty"
-    return "it has more than a token: there are spaces or line breaks in it" if len(token.split()) > 1 else ""
+    return "the token has spaces or line breaks in it" if len(token.split()) > 1 else ""
 
 
 def basic(user: str, password: str) -> str:

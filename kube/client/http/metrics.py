@@ -26,7 +26,7 @@ class RestMetrics:
         )
         self._seconds = metrics.histogram(
             "rest_client_request_duration_seconds",
-            "Time until other servers answered.",
+            "Latency of requests to other servers.",
             ("verb", "host"),
             _SECONDS,
         )

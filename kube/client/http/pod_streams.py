@@ -121,7 +121,7 @@ def _exit_code(data: bytes) -> int:
     try:
         status = serializer.decode(Status, data)
     except serializer.DecodeError:
-        raise ConnectionFailedError("the connection was lost before the command had ended") from None
+        raise ConnectionFailedError("the connection was lost before the command exited") from None
     error = errors.ApiError(status.code or 500, status.reason, status.message, status.details)
     if status.status == "Success":
         return 0

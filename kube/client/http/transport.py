@@ -345,7 +345,7 @@ class HTTPTransport:
         if refused or isinstance(error, TimeoutError):
             what = "connection refused" if refused else "timed out"
         elif isinstance(cause, ConnectionResetError) and not cause.strerror:
-            what = "the connection was closed at once"
+            what = "the connection was closed immediately"
         via = f" through the proxy {urlsplit(self._proxy).netloc.rpartition('@')[2]}" if self._proxy else ""
         return ConnectionFailedError(
             f"{self._server}{via}: {what}", refused=refused, broken=_is_broken(error)

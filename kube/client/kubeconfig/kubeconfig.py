@@ -322,7 +322,7 @@ def _read(path: Path, *, alone: bool = False) -> tuple[Tree, Kubeconfig]:
     except documents.DocumentError as error:
         raise _malformed(path, " ".join(str(error).split())) from None
     if len(found) > 1:
-        why = f"line {found[1].line} begins a second document, which is no part of a kubeconfig"
+        why = f"line {found[1].line} begins a second document, but a kubeconfig has only one"
         if alone:
             raise _malformed(path, why)
         repeated.append(why)

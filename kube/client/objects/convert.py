@@ -54,7 +54,9 @@ def from_dict(data: Mapping[str, Any], kind: type[T] | None = None) -> T:
     kind in a built-in group.
     """
     if not hasattr(data, "keys"):
-        raise TypeError(f"pass a dict, not {type(data).__name__}: Client.apply takes texts, paths and lists")
+        raise TypeError(
+            f"pass a dict, not {type(data).__name__}: Client.apply takes strings, paths and lists"
+        )
     if not isinstance(cast("object", kind), type | None):
         raise TypeError(f"kind is a type such as Pod, not {kind!r}: leave it out if the dict names its kind")
     if kind is not None:

@@ -115,7 +115,7 @@ def _of_file(file: Any, name: str) -> Iterator[Item]:
         raise TypeError(f"{name} is an asynchronous file: pass its path, or `await file.read()`")
     text = file.read()
     if not text and getattr(file, "seekable", bool)() and file.tell():
-        raise bad_request(f"the file {name} is at its end, so it has no objects: call its seek(0) first")
+        raise bad_request(f"the file {name} is at EOF, so it has no objects: call its seek(0) first")
     return _of_text(text, name)
 
 
@@ -127,7 +127,7 @@ def _files(path: Path) -> list[Path]:
         return [path]
     files = sorted(each for each in path.iterdir() if each.suffix in _SUFFIXES and each.is_file())
     if not files:
-        raise bad_request(f"the folder {path} has no file that ends in {', '.join(_SUFFIXES)}")
+        raise bad_request(f"the directory {path} has no file that ends in {', '.join(_SUFFIXES)}")
     return files
 
 

@@ -50,7 +50,7 @@ async def _pod_of(client: TypedClient, obj: Any) -> Pod:
     what = f"{obj.kind} {obj.metadata.name}"
     given = getattr(getattr(obj, "spec", None), "selector", None)
     if not given:
-        raise bad_request(f"{what} has no selector of pods: name one of its pods")
+        raise bad_request(f"{what} has no pod selector: name one of its pods")
     selector = labels.from_set(given) if isinstance(given, Mapping) else labels.from_label_selector(given)
     pods = await client.list(Pod, namespace=obj.metadata.namespace, label_selector=str(selector))
     if not pods:

@@ -128,7 +128,7 @@ async def delete(client: TypedClient, obj: HasMetadata, **options: Any) -> None:
 
 def left_behind(keys: Iterable[str], lister: Lister[Any]) -> list[str]:
     """Returns a message for each key whose object has been deleted, for use in ``differences``."""
-    return [f"{key} is gone and not forgotten" for key in keys if lister.get_by_key(key) is None]
+    return [f"{key} was deleted but is still tracked" for key in keys if lister.get_by_key(key) is None]
 
 
 def own_key(old: HasMetadata | None, new: HasMetadata | None) -> tuple[str, ...]:

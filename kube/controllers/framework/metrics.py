@@ -37,7 +37,7 @@ COUNTED: Final[Mapping[str, Mapping[str, Counted]]] = {
         ),
     },
     "device_taint_eviction_controller": {
-        "pod_deletions_total": Counted("Pods that had to leave tainted devices."),
+        "pod_deletions_total": Counted("Pods deleted because of device taints."),
         "pod_deletion_duration_seconds": Counted(
             "Time from when a pod was due until it was deleted.", buckets=_EVICTION
         ),
@@ -45,30 +45,30 @@ COUNTED: Final[Mapping[str, Mapping[str, Counted]]] = {
     "endpoint_slice_controller": {
         "changes": Counted("Writes of slices.", ("operation",)),
         "syncs": Counted("Syncs of services.", ("result",)),
-        "endpoints_added_per_sync": Counted("New endpoints of a sync.", buckets=_SIZES),
+        "endpoints_added_per_sync": Counted("Endpoints added per sync.", buckets=_SIZES),
         "endpoints_removed_per_sync": Counted("Endpoints that a sync removed.", buckets=_SIZES),
         "endpointslices_changed_per_sync": Counted(
-            "Writes of a sync.", ("topology", "traffic_distribution"), DEFAULT_BUCKETS
+            "EndpointSlices changed per sync.", ("topology", "traffic_distribution"), DEFAULT_BUCKETS
         ),
     },
     "endpoint_slice_mirroring_controller": {
         "changes": Counted("Writes of slices.", ("operation",)),
-        "endpoints_added_per_sync": Counted("New endpoints of a sync.", buckets=_SIZES),
+        "endpoints_added_per_sync": Counted("Endpoints added per sync.", buckets=_SIZES),
         "endpoints_updated_per_sync": Counted("Endpoints that a sync changed.", buckets=_SIZES),
         "endpoints_removed_per_sync": Counted("Endpoints that a sync removed.", buckets=_SIZES),
         "addresses_skipped_per_sync": Counted("Addresses that were not copied.", buckets=_SIZES),
         "endpoints_sync_duration": Counted("Seconds that a sync took.", buckets=_MILLISECONDS),
     },
     "ephemeral_volume_controller": {
-        "create_total": Counted("Requests to create claims for pods' own volumes."),
-        "create_failures_total": Counted("Failed requests to create claims for pods' own volumes."),
+        "create_total": Counted("Requests to create ephemeral volume PVCs."),
+        "create_failures_total": Counted("Failed requests to create ephemeral volume PVCs."),
     },
     "horizontal_pod_autoscaler_controller": {
         "reconciliations_total": Counted("Reconciles of autoscalers.", _SCALING),
         "reconciliation_duration_seconds": Counted("Time of a reconcile.", _SCALING, _MILLISECONDS),
         "metric_computation_total": Counted("Queries of one metric.", (*_SCALING, "metric_type")),
         "metric_computation_duration_seconds": Counted(
-            "Time until one metric was known.", (*_SCALING, "metric_type"), _MILLISECONDS
+            "Duration of one metric computation.", (*_SCALING, "metric_type"), _MILLISECONDS
         ),
     },
     "job_controller": {
@@ -77,13 +77,15 @@ COUNTED: Final[Mapping[str, Mapping[str, Counted]]] = {
         "job_pods_finished_total": Counted("Pods that jobs have counted.", ("completion_mode", "result")),
         "job_sync_duration_seconds": Counted("Time of a sync.", _SYNC, _powers(0.004, 2, 15)),
         "job_syncs_total": Counted("Syncs of jobs.", _SYNC),
-        "jobs_by_external_controller_total": Counted("Jobs of other controllers.", ("controller_name",)),
+        "jobs_by_external_controller_total": Counted(
+            "Jobs managed by external controllers.", ("controller_name",)
+        ),
         "jobs_finished_total": Counted("Finished jobs.", ("completion_mode", "result", "reason")),
         "pod_failures_handled_by_failure_policy_total": Counted(
             "Failed pods that a rule of the failure policy matched.", ("action",)
         ),
         "terminated_pods_tracking_finalizer_total": Counted(
-            "Ended pods that came with the finalizer of jobs, and that lost it.", ("event",)
+            "Terminated pods that gained or lost the Job tracking finalizer.", ("event",)
         ),
     },
     "node_collector": {
@@ -97,7 +99,7 @@ COUNTED: Final[Mapping[str, Mapping[str, Counted]]] = {
     },
     "node_ipam_controller": {
         "cidrset_allocation_tries_per_request": Counted(
-            "Ranges in use that an allocation skipped.", ("clusterCIDR",), _powers(1, 5, 5)
+            "Used CIDRs skipped per allocation.", ("clusterCIDR",), _powers(1, 5, 5)
         ),
     },
     "pod_gc_collector": {
@@ -106,7 +108,7 @@ COUNTED: Final[Mapping[str, Mapping[str, Counted]]] = {
     },
     "replicaset_controller": {
         "sorting_deletion_age_ratio": Counted(
-            "How many times as old as the youngest ready pod a deleted one was.", buckets=_powers(0.25, 2, 6)
+            "Ratio of a deleted pod's age to the youngest ready pod's age.", buckets=_powers(0.25, 2, 6)
         ),
     },
     "resourceclaim_controller": {
@@ -115,8 +117,8 @@ COUNTED: Final[Mapping[str, Mapping[str, Counted]]] = {
         ),
     },
     "retroactive_storageclass": {
-        "total": Counted("Claims that got the default class after their creation."),
-        "errors_total": Counted("Claims that should have got it."),
+        "total": Counted("Retroactive assignments of the default StorageClass."),
+        "errors_total": Counted("Failed retroactive assignments of the default StorageClass."),
     },
     "root_ca_cert_publisher": {
         "sync_total": Counted("Syncs of namespaces.", ("code",)),

@@ -58,14 +58,14 @@ _REMEDIES: Final = {
     "clusterexecs": "annotate the pods with sim.kube-actors.dev/exec",
     "portforwards": "start the cluster with --program IMAGE=HOST:PORT",
     "clusterportforwards": "start the cluster with --program IMAGE=HOST:PORT",
-    "metrics": "the pages /metrics/resource and /metrics/cadvisor of the nodes are there without it",
+    "metrics": "nodes always serve /metrics/resource and /metrics/cadvisor",
 }
 """The suggested alternative for each unsupported KWOK resource, by plural name."""
 _LEASE: Final = "lease "
 """The prefix of the work queue keys that renew a node's Lease."""
 
 
-_SLOW: Final = "the jq expressions take too long, so this Stage is left out"
+_SLOW: Final = "the jq expressions take too long, so this Stage is disabled"
 
 
 class Machines(Protocol):

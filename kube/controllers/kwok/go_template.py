@@ -33,7 +33,7 @@ def render(template: str, data: Any, functions: Functions) -> str:
     try:
         _compiled(template)(state)
     except (_Break, _Continue):
-        raise TemplateError("break and continue belong into a range") from None
+        raise TemplateError("break and continue are only allowed inside a range") from None
     except RecursionError:
         raise TemplateError("the template is nested too deeply") from None
     return "".join(state.output)
@@ -102,7 +102,7 @@ class _Parts:
             case "continue":
                 return lambda _: _raise(_Continue())
             case "define" | "template" | "block":
-                raise TemplateError(f"{word} is not known here")
+                raise TemplateError(f"{word} is not supported")
         names, value = Expression(text).pipeline()
         if names:
             return value

@@ -129,7 +129,7 @@ class UsageRules:
         """Raises EvaluationError."""
         result, _ = self._program(expression).evaluate(variables)
         if not isinstance(result, int | float) or not isfinite(result):
-            raise EvaluationError(f"{expression} is no finite number")
+            raise EvaluationError(f"{expression} is not a finite number")
         return float(result)
 
     def _read(self, tree: Any) -> UsageSpec:

@@ -341,7 +341,7 @@ class NodeLifecycleController:
         results = await self._environment.gather(calls)
         for result in results:
             if isinstance(result, Exception):
-                _LOG.warning("the reaction to a node's health failed", exc_info=result)
+                _LOG.warning("failed to handle a change in node health", exc_info=result)
         return results
 
 

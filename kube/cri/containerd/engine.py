@@ -156,7 +156,7 @@ class Engine:
             *_, last = ("", *self._log.read_text("utf-8", "replace").splitlines())
             if last == _ENDED or self._clock.monotonic() > deadline:
                 await self.machine.close()
-                raise RuntimeServiceError(f"containerd does not start: see {self._log}")
+                raise RuntimeServiceError(f"containerd failed to start: see {self._log}")
             await self._clock.sleep(0.01)
 
     async def resolve_with(self, resolv_conf: str) -> None:

@@ -209,7 +209,7 @@ async def test_an_answer_that_is_not_an_object_is_an_error(world):
         return web.Response(text="<html>")
 
     world.server.override = html
-    with pytest.raises(ApiError, match="the server's answer for pods cannot be read"):
+    with pytest.raises(ApiError, match="the server's response for pods cannot be read"):
         await world.client().get(Pod, "a")
 
 

@@ -60,8 +60,8 @@ def test_rendering(template, text):
         (f"{{{{ repeat {MAX_OUTPUT} `xy` }}}}", "gets too long"),
         (f"{{{{ indent {MAX_OUTPUT} `xy` }}}}", "gets too long"),
         (f"{{{{ printf `%{MAX_OUTPUT}d` 1 }}}}", "gets too long"),
-        ("{{ break }}", "belong into a range"),
-        ('{{ define "x" }}{{ end }}', "define is not known here"),
+        ("{{ break }}", "only allowed inside a range"),
+        ('{{ define "x" }}{{ end }}', "define is not supported"),
     ],
 )
 def test_mistakes(template, message):
