@@ -1,4 +1,4 @@
-"""Measures the space that a folder takes on its disk, as ``du`` does."""
+"""Measures the disk usage of a directory, like ``du``."""
 
 import os
 import sys
@@ -10,11 +10,11 @@ _BLOCK: Final = 512
 
 
 def disk_usage(folder: Path) -> tuple[int, int]:
-    """The bytes and the inodes of a folder with its content. Files with several names count once."""
+    """Returns the bytes and inodes that a directory tree uses. Hard-linked files count once."""
     sizes = {}
     for place, folders, files in os.walk(folder):
         for name in (".", *folders, *files):
-            with suppress(OSError):  # it may be gone by now
+            with suppress(OSError):  # the file may have been deleted
                 found = (Path(place) / name).lstat()
                 sizes[found.st_ino] = found.st_size
                 if sys.platform != "win32":

@@ -1,7 +1,7 @@
-"""Asks a gRPC server for its health, in the few frames of HTTP/2 that this takes.
+"""A minimal gRPC health check client that writes the HTTP/2 frames itself.
 
-Semantics: ``grpc.health.v1.Health/Check``, and pkg/probe/grpc. A gRPC library would have to open the connection itself,
-and can't do that in a pod's network.
+Follows ``grpc.health.v1.Health/Check`` and pkg/probe/grpc. A gRPC library is not used because it would open
+the connection itself, which it can't do inside a pod's network namespace.
 """
 
 import asyncio
@@ -21,7 +21,7 @@ _MAX_FRAME: Final = 1 << 20
 async def check(
     streams: tuple[asyncio.StreamReader, asyncio.StreamWriter], authority: str, service: str
 ) -> tuple[bool, str]:
-    """Whether the service is healthy, and a message. Raises OSError, EOFError."""
+    """Returns whether the service is healthy, and a message. Raises OSError or EOFError."""
     reader, writer = streams
     body = protowire.string_field(1, service) if service else b""
     message = b"\0" + struct.pack(">I", len(body)) + body
@@ -47,7 +47,9 @@ async def check(
 
 
 def _result(answer: bytes) -> tuple[bool, str]:
-    """Without a message, the server has answered with an error: it has no such service, or no health protocol."""
+    """Parses the health response. An empty body means that the server lacks the service or the health
+    protocol.
+    """
     if len(answer) < 5:
         return False, "error: health rpc probe failed: the server has no status for this service"
     status = next((int(value) for field, value in protowire.fields(answer[5:]) if field == 1), 0)
@@ -62,7 +64,7 @@ def _frame(type_: int, flags: int, stream: int, payload: bytes) -> bytes:
 
 
 def _request_headers(authority: str) -> bytes:
-    """The headers in HPACK's plainest form, which needs no table (RFC 7541, 6.2.2)."""
+    """Encodes the request headers as HPACK literals, which need no table (RFC 7541, 6.2.2)."""
     headers = (
         (":method", "POST"),
         (":scheme", "http"),

@@ -1,4 +1,6 @@
-"""The values of ``--host-image``: the images that this host stands in for. Pure."""
+"""Parses and matches ``--host-image`` rules, which name the images that run directly on the host. Does no
+I/O.
+"""
 
 import shlex
 from collections.abc import Iterable
@@ -15,7 +17,7 @@ class HostImageRule(NamedTuple):
 
 
 def parse_host_images(texts: Iterable[str]) -> tuple[HostImageRule, ...]:
-    """Each string is ``IMAGE`` or ``IMAGE=COMMAND``. Raises ValueError."""
+    """Parses strings of the form ``IMAGE`` or ``IMAGE=COMMAND``. Raises ValueError."""
     rules = []
     for text in texts:
         pattern, equals, command = text.partition("=")
@@ -30,7 +32,9 @@ def parse_host_images(texts: Iterable[str]) -> tuple[HostImageRule, ...]:
 
 
 def find_host_image(rules: Iterable[HostImageRule], image: str) -> HostImageRule | None:
-    """The first rule that matches any spelling of the name: ``python:*`` also matches ``docker.io/library/python``."""
+    """Returns the first rule that matches the image's short or full name. For example, ``python:*`` matches
+    ``docker.io/library/python``.
+    """
     if is_reference(image):
         return None
     names = {

@@ -1,10 +1,10 @@
 """The interfaces of a container runtime and an image store.
 
-Names and semantics: the Container Runtime Interface v1 (k8s.io/cri-api, ``RuntimeService`` and ``ImageService``).
-``kube.cri.linux`` has its options for Linux, ``kube.cri.stats`` its statistics, and ``kube.cri.streaming`` exec,
-attach and port-forward. Messages that consist of one field are left out: a container's ``metadata.name`` is its
-``name``. Times are wall seconds since the epoch, and 0 means "not yet". Every method may be a network call and
-raises only RuntimeServiceError.
+Follows the Container Runtime Interface v1 (k8s.io/cri-api, ``RuntimeService`` and ``ImageService``). Linux
+options are in ``kube.cri.linux``, statistics in ``kube.cri.stats``, and exec, attach and port-forward in
+``kube.cri.streaming``. Single-field messages are flattened, so a container's ``metadata.name`` is just
+``name``. Times are wall-clock seconds since the epoch, and 0 means "not yet". Any method may make a network
+call, and methods raise only RuntimeServiceError.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -28,9 +28,10 @@ from kube.cri.stats import ImageFsInfo, PodSandboxStats
 
 
 class RuntimeServiceError(Exception):
-    """An operation of the runtime has failed. Users see the message.
+    """A runtime operation failed. The message is shown to users.
 
-    ``reason`` is the waiting reason for the container's status, or "" for the operation's usual one.
+    ``reason`` is the waiting reason for the container's status. If it is empty, the operation's default
+    reason is used.
     """
 
     def __init__(self, message: str, reason: str = "") -> None:
@@ -39,7 +40,7 @@ class RuntimeServiceError(Exception):
 
 
 class RuntimeUnavailableError(Exception):
-    """The runtime that was asked for does not work on this host."""
+    """The requested runtime does not work on this host."""
 
 
 class NotFoundError(RuntimeServiceError):
@@ -50,7 +51,7 @@ _NO_HOST_USERS = "can't set `spec.hostUsers: false`, "
 
 
 class ExecTimeoutError(RuntimeServiceError):
-    """A command took longer than ``exec_sync`` allows, and was killed."""
+    """A command exceeded the ``exec_sync`` timeout and was killed."""
 
 
 class SandboxState(Enum):
@@ -74,7 +75,7 @@ class DNSConfig(msgspec.Struct, frozen=True):
 
 
 class PortMapping(msgspec.Struct, frozen=True):
-    """A port of the node that leads to one of the pod. ``protocol`` is TCP, UDP or SCTP."""
+    """Maps a host port to a pod port. ``protocol`` is TCP, UDP or SCTP."""
 
     container_port: int
     host_port: int
@@ -83,13 +84,14 @@ class PortMapping(msgspec.Struct, frozen=True):
 
 
 class PodSandboxConfig(msgspec.Struct, frozen=True):
-    """``annotations`` come from the pod. ``attempt`` counts the sandboxes of a pod from 0.
+    """The configuration of a pod sandbox. ``annotations`` come from the pod. ``attempt`` numbers a pod's
+    sandboxes, starting at 0.
 
-    ``log_directory`` is the folder in which the runtime writes the logs of the containers. If it is "", the runtime
-    keeps them itself. If ``dns_config`` is None, containers get the node's own ``/etc/resolv.conf``.
+    The runtime writes container logs to ``log_directory``, or stores them itself if that is empty. If
+    ``dns_config`` is None, containers get the node's ``/etc/resolv.conf``.
 
-    ``container_names`` does not exist in CRI. It is set if there are annotations, because some of them name a
-    container.
+    ``container_names`` is not part of CRI. It is set only if the pod has annotations, because some
+    annotations refer to a container by name.
     """
 
     name: str
@@ -111,7 +113,7 @@ class PodSandboxConfig(msgspec.Struct, frozen=True):
 
     @property
     def host_users(self) -> bool:
-        """Whether the pod's users are those of the host, rather than others in a user namespace."""
+        """Whether the pod uses the host's user namespace."""
         return self.linux.security_context.namespace_options.userns_options.mode is NamespaceMode.NODE
 
 
@@ -141,9 +143,10 @@ class AuthConfig(msgspec.Struct, frozen=True):
 
 
 class Image(msgspec.Struct, frozen=True):
-    """An image in the store. Containers report ``id`` as their image.
+    """An image in the store. Container statuses report ``id`` as the image ID.
 
-    Its containers run as ``uid``, or as ``username`` if the image names its user. If both are unset, they run as root.
+    Containers run as ``uid``, or as ``username`` if the image specifies its user by name. If neither is set,
+    they run as root.
     """
 
     id: str
@@ -153,7 +156,7 @@ class Image(msgspec.Struct, frozen=True):
     uid: int | None = None
     username: str = ""
     pinned: bool = False
-    """Garbage collection keeps the image."""
+    """A pinned image is never garbage collected."""
 
 
 class MountPropagation(Enum):
@@ -163,8 +166,8 @@ class MountPropagation(Enum):
 
 
 class Mount(msgspec.Struct, frozen=True):
-    """A file or folder of the host in a container, or the folder ``image_sub_path`` of an image, which is then always
-    read-only.
+    """Mounts a host file or directory into a container, or the directory ``image_sub_path`` of an image.
+    Image mounts are always read-only.
     """
 
     container_path: str
@@ -179,7 +182,7 @@ class Mount(msgspec.Struct, frozen=True):
 
 
 class Device(msgspec.Struct, frozen=True):
-    """A device of the host. ``permissions`` are those of the cgroup: ``rwm``."""
+    """A host device. ``permissions`` are the cgroup device permissions, such as ``rwm``."""
 
     container_path: str
     host_path: str
@@ -187,7 +190,8 @@ class Device(msgspec.Struct, frozen=True):
 
 
 class ContainerConfig(msgspec.Struct, frozen=True):
-    """``annotations`` are set by the kubelet (``CONTAINER_TYPE``, ``RESTART_POLICY``). ``image_ref`` is the image's id.
+    """The configuration of a container. The kubelet sets ``annotations`` (``CONTAINER_TYPE``,
+    ``RESTART_POLICY``). ``image_ref`` is the image ID.
 
     ``log_path`` is relative to the sandbox's ``log_directory``.
     """
@@ -209,23 +213,23 @@ class ContainerConfig(msgspec.Struct, frozen=True):
     labels: Mapping[str, str] = EMPTY_MAP
     stdin: bool = False
     stdin_once: bool = False
-    """Close the container's input when the first client that was attached leaves."""
+    """Closes the container's stdin when the first attached client disconnects."""
     tty: bool = False
     linux: LinuxContainerConfig = DEFAULT_CONTAINER
     stop_signal: str = ""
-    """The signal that asks the container to stop, such as ``SIGTERM``; "" for the image's own."""
+    """The signal that stops the container, such as ``SIGTERM``. If empty, the image's stop signal is used."""
 
 
 CONTAINER_TYPE = "io.kubernetes.container.type"
-"""``init``, ``sidecar``, ``regular`` or ``ephemeral``."""
+"""An annotation whose value is ``init``, ``sidecar``, ``regular`` or ``ephemeral``."""
 RESTART_POLICY = "io.kubernetes.pod.restartPolicy"
 
 
 class ContainerStatus(msgspec.Struct, frozen=True, gc=False):
     """``reason`` is set when the container has exited: Completed, Error, OOMKilled, ...
 
-    ``image`` is the runtime's name of the image, ``user_specified_image`` the name that the container was
-    created with, or "".
+    ``image`` is the runtime's name for the image. ``user_specified_image`` is the name that the container was
+    created with, and may be empty.
     """
 
     id: str
@@ -248,7 +252,7 @@ class ContainerStatus(msgspec.Struct, frozen=True, gc=False):
 
 
 class PodStatus(msgspec.Struct, frozen=True, gc=False):
-    """A pod's newest sandbox and its containers, the newest first."""
+    """A pod's newest sandbox and its containers, ordered from newest to oldest."""
 
     sandbox: PodSandboxStatus | None = None
     containers: tuple[ContainerStatus, ...] = ()
@@ -277,7 +281,7 @@ class EventType(Enum):
 
 
 class ContainerEvent(msgspec.Struct, frozen=True):
-    """A container has changed on its own, or has finished an earlier request."""
+    """Reports that a container changed state, either by itself or because an earlier request completed."""
 
     type: EventType
     container_id: str
@@ -289,7 +293,7 @@ EventListener = Callable[[ContainerEvent], None]
 
 
 class RuntimeHandler(msgspec.Struct, frozen=True):
-    """What a RuntimeClass can name. The usual one has the name ""."""
+    """A handler that a RuntimeClass can refer to. The default handler has an empty name."""
 
     name: str
     recursive_read_only_mounts: bool = False
@@ -308,7 +312,7 @@ class RuntimeService(Protocol):
 
     @property
     def name(self) -> str:
-        """The scheme of container ids as the API shows them: ``containerd``."""
+        """The scheme of container IDs in the API, such as ``containerd``."""
 
     @property
     def version(self) -> str: ...
@@ -319,72 +323,78 @@ class RuntimeService(Protocol):
 
     @property
     def handlers(self) -> tuple[RuntimeHandler, ...]:
-        """What ``run_pod_sandbox`` takes as its handler. () if that is unknown."""
+        """The handlers that ``run_pod_sandbox`` accepts. Empty if they are unknown."""
 
     def listen(self, listener: EventListener | None) -> None:
-        """Set the function that gets events on the event loop, or None (CRI's GetContainerEvents)."""
+        """Sets the callback for container events, or clears it with None (CRI's GetContainerEvents). The
+        callback runs on the event loop.
+        """
 
     def set_pod_cidr(self, pod_cidr: str) -> None:
-        """Set the range of the pods' addresses (CRI's UpdateRuntimeConfig). It counts from the next sandbox on, so a
-        runtime may send it to another process later.
+        """Sets the pod CIDR (CRI's UpdateRuntimeConfig). It applies only to new sandboxes, so a runtime may
+        delay sending it to another process.
         """
 
     async def status(self) -> str:
-        """Why the runtime can't run containers now, or "" (its conditions RuntimeReady and NetworkReady)."""
+        """Returns why the runtime can't run containers, or an empty string if it is ready (CRI's RuntimeReady
+        and NetworkReady conditions).
+        """
 
     async def list_pod_sandboxes(self) -> Mapping[str, str]:
-        """The ids of the newest sandboxes, by pod uid."""
+        """Returns a map from each pod UID to the ID of its newest sandbox."""
 
     async def run_pod_sandbox(self, config: PodSandboxConfig, runtime_handler: str = "") -> str:
-        """Create a pod's sandbox with its network; returns its id. The handler is that of the pod's RuntimeClass."""
+        """Creates a pod's sandbox and network, and returns the sandbox ID. ``runtime_handler`` comes from the
+        pod's RuntimeClass.
+        """
 
     async def stop_pod_sandbox(self, sandbox_id: str) -> None:
-        """Kill the containers and release the addresses. Idempotent, also for unknown ids."""
+        """Kills the containers and releases the pod IPs. Idempotent; unknown IDs are ignored."""
 
     async def remove_pod_sandbox(self, sandbox_id: str) -> None:
-        """Remove the sandbox and its containers. Idempotent, also for unknown ids."""
+        """Removes the sandbox and its containers. Idempotent; unknown IDs are ignored."""
 
     async def create_container(
         self, sandbox_id: str, config: ContainerConfig, sandbox_config: PodSandboxConfig | None = None
     ) -> str:
-        """Create a container without starting it; returns its id. ``sandbox_config`` is the one that the sandbox was
-        created with. Simulated pods leave it out.
+        """Creates a container without starting it, and returns its ID. ``sandbox_config`` is the config that
+        the sandbox was created with; simulated pods omit it.
         """
 
     async def start_container(self, container_id: str) -> None:
         """Start a created container. It may stay CREATED until its STARTED event."""
 
-    async def stop_container(self, container_id: str, timeout: float) -> None:  # noqa: ASYNC109  # CRI's own parameter
-        """Stop a container, by force after ``timeout`` seconds; returns when it has exited. Idempotent, also
-        for unknown ids.
+    async def stop_container(self, container_id: str, timeout: float) -> None:  # noqa: ASYNC109  # defined by CRI
+        """Stops a container and waits for it to exit, killing it after ``timeout`` seconds. Idempotent;
+        unknown IDs are ignored.
         """
 
     async def remove_container(self, container_id: str) -> None:
-        """Remove a container, and kill it if it runs. Idempotent, also for unknown ids."""
+        """Removes a container, killing it if it is running. Idempotent; unknown IDs are ignored."""
 
     async def pod_status(self, pod_uid: str) -> PodStatus:
-        """The status of a pod (CRI's list calls, filtered by the pod's uid)."""
+        """Returns the status of a pod (CRI's list calls, filtered by pod UID)."""
 
-    async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ASYNC109  # CRI's own parameter
-        """Run a command in a container until it ends. Raises ExecTimeoutError after ``timeout`` seconds; 0 means
-        forever.
+    async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ASYNC109  # defined by CRI
+        """Runs a command in a container and waits for it to exit. Raises ExecTimeoutError after ``timeout``
+        seconds; 0 means no timeout.
         """
 
     async def update_container_resources(self, container_id: str, resources: LinuxContainerResources) -> None:
         """Change the limits of a container without restarting it."""
 
     async def reopen_container_log(self, container_id: str) -> None:
-        """Write the log to a new file with the same path, because the old one was renamed."""
+        """Reopens the container's log file after log rotation has renamed it."""
 
     async def list_pod_sandbox_stats(self) -> tuple[PodSandboxStats, ...]:
-        """The use of resources by all pods that run."""
+        """Returns the resource usage of all running pods."""
 
 
 class ImageService(Protocol):
     """The images of one node."""
 
     async def image_status(self, spec: ImageSpec) -> Image | None:
-        """The image, or None if the node lacks it."""
+        """Returns the image, or None if it is not present on the node."""
 
     async def pull_image(self, spec: ImageSpec, auth: AuthConfig | None = None) -> Image:
         """Pull an image. Raises RuntimeServiceError with the registry's error."""
@@ -392,7 +402,7 @@ class ImageService(Protocol):
     async def list_images(self) -> tuple[Image, ...]: ...
 
     async def remove_image(self, spec: ImageSpec) -> None:
-        """Remove an image with all of its names. Idempotent, also for unknown images."""
+        """Removes an image and all of its names. Idempotent; unknown images are ignored."""
 
     async def image_fs_info(self) -> ImageFsInfo:
-        """The disk space that images and containers use."""
+        """Returns the disk space that images and containers use."""

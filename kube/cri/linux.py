@@ -1,6 +1,6 @@
 """The options of pods and containers on Linux: namespaces, users, privileges and limits.
 
-Names and semantics: the messages of the Container Runtime Interface v1 with the same names.
+The classes follow the CRI v1 messages of the same names.
 """
 
 from collections.abc import Mapping
@@ -15,11 +15,13 @@ class NamespaceMode(Enum):
     POD = "POD"
     """All containers of the pod share the namespace."""
     CONTAINER = "CONTAINER"
-    """The container has a namespace of its own."""
+    """The container has its own namespace."""
     NODE = "NODE"
-    """The namespace is that of the node."""
+    """The container uses the node's namespace."""
     TARGET = "TARGET"
-    """The namespace is that of the container ``target_id``. Ephemeral containers use it for processes."""
+    """The container joins the namespace of the container ``target_id``. Ephemeral containers use this for the
+    PID namespace.
+    """
 
 
 class IDMapping(msgspec.Struct, frozen=True):
@@ -29,7 +31,9 @@ class IDMapping(msgspec.Struct, frozen=True):
 
 
 class UserNamespace(msgspec.Struct, frozen=True):
-    """The mode is POD for a namespace with these mappings, and NODE for none."""
+    """User namespace options. Mode POD creates a namespace with these mappings, and mode NODE uses the
+    host's.
+    """
 
     mode: NamespaceMode = NamespaceMode.NODE
     uids: tuple[IDMapping, ...] = ()
@@ -39,14 +43,14 @@ class UserNamespace(msgspec.Struct, frozen=True):
 class NamespaceOption(msgspec.Struct, frozen=True):
     network: NamespaceMode = NamespaceMode.POD
     pid: NamespaceMode = NamespaceMode.CONTAINER
-    """CRI's own default is POD, so a runtime that speaks CRI has to send this value."""
+    """The default in CRI is POD, so a CRI client must send this value explicitly."""
     ipc: NamespaceMode = NamespaceMode.POD
     target_id: str = ""
     userns_options: UserNamespace = UserNamespace()
 
 
 class SupplementalGroupsPolicy(Enum):
-    """Whether the groups that the image's ``/etc/group`` gives to the user count too."""
+    """Whether the user's groups from the image's ``/etc/group`` are added to the supplemental groups."""
 
     MERGE = "Merge"
     STRICT = "Strict"
@@ -59,7 +63,9 @@ class ProfileType(Enum):
 
 
 class SecurityProfile(msgspec.Struct, frozen=True):
-    """``localhost_ref``: the absolute path of a seccomp profile, or the name of an AppArmor profile."""
+    """A seccomp or AppArmor profile. ``localhost_ref`` is the absolute path of a seccomp profile or the name
+    of an AppArmor profile.
+    """
 
     profile_type: ProfileType = ProfileType.UNCONFINED
     localhost_ref: str = ""
@@ -73,7 +79,7 @@ class SELinuxOption(msgspec.Struct, frozen=True):
 
 
 class Capability(msgspec.Struct, frozen=True):
-    """Names without ``CAP_``, or ``ALL``."""
+    """Capabilities to add and drop. Each entry is a name without the ``CAP_`` prefix, or ``ALL``."""
 
     add_capabilities: tuple[str, ...] = ()
     drop_capabilities: tuple[str, ...] = ()
@@ -87,7 +93,7 @@ class HugepageLimit(msgspec.Struct, frozen=True):
 
 
 class LinuxContainerResources(msgspec.Struct, frozen=True):
-    """The values of cgroup v1; a runtime converts them for v2. 0 means "not set"."""
+    """Resource limits in cgroup v1 units, which the runtime converts for v2. 0 means "not set"."""
 
     cpu_period: int = 0
     cpu_quota: int = 0
@@ -98,12 +104,12 @@ class LinuxContainerResources(msgspec.Struct, frozen=True):
     cpuset_mems: str = ""
     hugepage_limits: tuple[HugepageLimit, ...] = ()
     unified: Mapping[str, str] = EMPTY_MAP
-    """Files of cgroup v2 and their content, such as ``memory.high``. They win over the other fields."""
+    """Maps cgroup v2 file names, such as ``memory.high``, to values. These override the other fields."""
     memory_swap_limit_in_bytes: int = 0
 
 
 class LinuxSecurityContext(msgspec.Struct, frozen=True, kw_only=True):
-    """What the security contexts of sandboxes and containers have in common."""
+    """The fields shared by sandbox and container security contexts."""
 
     namespace_options: NamespaceOption = NamespaceOption()
     selinux_options: SELinuxOption | None = None
@@ -115,7 +121,9 @@ class LinuxSecurityContext(msgspec.Struct, frozen=True, kw_only=True):
     privileged: bool = False
     seccomp: SecurityProfile = SecurityProfile()
     apparmor: SecurityProfile | None = None
-    """None is the runtime's default profile if the host has AppArmor. Without AppArmor, a profile is an error."""
+    """None selects the runtime's default profile if the host has AppArmor. Setting a profile on a host
+    without AppArmor is an error.
+    """
 
 
 class LinuxSandboxSecurityContext(LinuxSecurityContext, frozen=True, kw_only=True):
@@ -123,7 +131,9 @@ class LinuxSandboxSecurityContext(LinuxSecurityContext, frozen=True, kw_only=Tru
 
 
 class LinuxContainerSecurityContext(LinuxSecurityContext, frozen=True, kw_only=True):
-    """``run_as_username`` is set only if there is no ``run_as_user``: the user's name in the image."""
+    """A container's security context. ``run_as_username`` is the image's user name, and is set only if
+    ``run_as_user`` is not.
+    """
 
     capabilities: Capability = Capability()
     run_as_username: str = ""
@@ -133,10 +143,10 @@ class LinuxContainerSecurityContext(LinuxSecurityContext, frozen=True, kw_only=T
 
 
 class LinuxPodSandboxConfig(msgspec.Struct, frozen=True):
-    """``cgroup_parent``: the cgroup in which the runtime makes the cgroups of the containers, as a path from the
-    root of each controller: ``/kubepods/burstable/pod1a2b``. The kubelet makes and removes it.
+    """A sandbox's Linux options. ``cgroup_parent`` is the parent of the containers' cgroups, relative to each
+    controller's root, such as ``/kubepods/burstable/pod1a2b``. The kubelet creates and removes it.
 
-    ``overhead`` and ``resources`` are those of the whole pod, for information.
+    ``overhead`` and ``resources`` describe the whole pod and are informational only.
     """
 
     cgroup_parent: str = ""
@@ -152,7 +162,7 @@ class LinuxContainerConfig(msgspec.Struct, frozen=True):
 
 
 class LinuxContainerUser(msgspec.Struct, frozen=True):
-    """The user that the container's first process has begun as."""
+    """The user that the container's init process started as."""
 
     uid: int
     gid: int
@@ -166,4 +176,4 @@ HOST_NETWORK = LinuxPodSandboxConfig(
         namespace_options=NamespaceOption(network=NamespaceMode.NODE)
     )
 )
-"""The options of a simulated pod in its node's network."""
+"""The sandbox options of a simulated pod with ``hostNetwork``."""

@@ -1,4 +1,4 @@
-"""Sockets between this process and the programs that it has started."""
+"""Sockets between this process and its child processes."""
 
 import asyncio
 import os
@@ -10,12 +10,13 @@ from pathlib import Path
 
 @asynccontextmanager
 async def answer_pipe() -> AsyncIterator[tuple[asyncio.StreamReader, int]]:
-    """A pipe for the answer of a program that daemonizes: the reader, and the end for the program.
+    """Creates a pipe for the reply of a program that daemonizes. Yields the reader and the file descriptor to
+    pass to the program.
 
-    The caller closes this end after the start of the program, so that the reader finds the end of the answer.
+    The caller must close the descriptor after starting the program, so that the reader sees EOF.
     """
-    # These are sockets because uvloop closes the descriptor of a pipe twice. Meanwhile a thread may have opened another
-    # file with the same number.
+    # Use a socket pair, because uvloop closes a pipe's descriptor twice, and a thread may have reused the
+    # number in between.
     own, other = socket.socketpair()
     reader, writer = await asyncio.open_connection(sock=own)
     try:
@@ -25,8 +26,8 @@ async def answer_pipe() -> AsyncIterator[tuple[asyncio.StreamReader, int]]:
 
 
 def connect(path: Path) -> socket.socket:
-    """Connect to a Unix socket for packets. Raises OSError."""
-    folder = os.open(path.parent, os.O_PATH)  # because the path of a Unix socket has at most 107 bytes
+    """Connects to a SOCK_SEQPACKET Unix socket. Raises OSError."""
+    folder = os.open(path.parent, os.O_PATH)  # Unix socket paths are limited to 107 bytes
     connection = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     try:
         connection.connect(f"/proc/self/fd/{folder}/{path.name}")

@@ -1,7 +1,7 @@
 """Reads the log file of a container while the runtime writes it.
 
-The format is that of CRI: ``2016-10-06T00:17:09.669794202Z stdout F a line``. A line with ``P`` instead of
-``F`` goes on in the next one.
+The file has the CRI log format: ``2016-10-06T00:17:09.669794202Z stdout F a line``. A line tagged ``P``
+instead of ``F`` is partial and continues on the next line.
 """
 
 import os
@@ -16,14 +16,14 @@ from typing import Final
 from kube.cri.streaming import LogLine
 
 PAUSE: Final = 0.05
-"""Seconds between two checks for new lines."""
+"""The polling interval for new lines, in seconds."""
 _PIECE: Final = 1 << 20
 
 
 class LogFile:
-    """Implements OpenLog. When the file is rotated, its line numbers continue in the new one.
+    """Implements OpenLog. Line numbers continue across log rotation.
 
-    ``is_running`` returns whether the container may still write. ``sleep`` is the clock's.
+    ``is_running`` returns whether the container may still write. ``sleep`` is the clock's sleep method.
     """
 
     def __init__(
@@ -34,13 +34,13 @@ class LogFile:
         self._sleep = sleep
         self._file: FileIO | None = None
         self._first = 0
-        """The number of the present file's first line."""
+        """The line number of the first line in the current file."""
         self._ends = array("q", (0,))
-        """Where each complete line of the file ends, after the 0 where the first one begins."""
+        """Byte offsets of line boundaries: 0, followed by the end of each complete line."""
         self._read = 0
 
     def close(self) -> None:
-        """Idempotent."""
+        """Closes the file. Safe to call more than once."""
         if self._file is not None:
             self._file.close()
             self._file = None
@@ -49,7 +49,7 @@ class LogFile:
 
     def _open(self) -> None:
         self.close()
-        with suppress(FileNotFoundError):  # the runtime makes it with the container's first output
+        with suppress(FileNotFoundError):  # the runtime creates the file on the first output
             self._file = FileIO(self._path)
 
     def _read_at(self, start: int, size: int) -> bytes:
@@ -91,7 +91,7 @@ class LogFile:
                 await self._sleep(PAUSE)
 
     def _is_rotated(self) -> bool:
-        """Whether the path leads to another file, which the runtime writes now."""
+        """Returns whether the path now refers to a different file than the open one."""
         try:
             new = self._path.stat()
         except FileNotFoundError:

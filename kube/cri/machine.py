@@ -1,10 +1,10 @@
-"""The namespaces of one node on this host, so that several nodes with real containers fit one machine.
+"""Isolates a node in Linux namespaces, so that several nodes with real containers can run on one host.
 
-A node has its own mounts, network, processes and host name, as if it were a machine of its own. Its first process
-(``machine_init``) holds the namespaces. When that process ends, the kernel ends all others and removes the mounts and
-network devices with them.
+A "machine" is a node's set of mount, network, PID, IPC and UTS namespaces. Its init process
+(``machine_init``) keeps them alive. When that process exits, the kernel kills all other processes and removes
+the mounts and network devices.
 
-To look around in a node, run ``nsenter --target PID --all``, with the process number that ``Machine.pid`` gives.
+To inspect a node, run ``nsenter --target PID --all`` with the PID from ``Machine.pid``.
 """
 
 import asyncio
@@ -41,7 +41,7 @@ _NEW: Final = (
     "slave",
 )
 LISTENER: Final = "machine.sock"
-"""The Unix socket of a machine's first process, in the machine's folder."""
+"""The file name of the init process's Unix socket in the machine's directory."""
 _SETUP: Final = """
 mount --make-rshared /      # containers can take part in later mounts of the node, but not this host
 exec 9<"$0"                 # the node's folder stays visible even if it lies below /run
@@ -60,8 +60,8 @@ if mountpoint -q /sys/fs/cgroup/unified; then
     mount -t tmpfs hidden /sys/fs/cgroup/unified
 fi
 """
-"""Beside the controllers of cgroup v1, an empty second hierarchy only confuses crun, which then starts no container.
-containerd writes there nevertheless, and without the new mount its files would stay on the host.
+"""A script that hides the empty cgroup v2 hierarchy on cgroup v1 hosts, where it prevents crun from starting
+containers. containerd still writes there, so a tmpfs keeps its files off the host.
 """
 _HIDE_CGROUPS: Final = """
 cd /sys/fs/cgroup
@@ -72,25 +72,27 @@ if [ ! -e cgroup.controllers ]; then
 fi
 mount -o remount,bind,ro /sys/fs/cgroup
 """
-"""Containers of ordinary users get no control groups. runc then needs a folder that can't be changed. With cgroup v1, crun
-needs one that looks as if there were none; with v2, runc needs the real one.
+"""A script that prepares /sys/fs/cgroup for rootless containers, which get no cgroups. runc needs the
+directory to be read-only. With cgroup v1, crun needs it to look as if no cgroups are mounted; with v2, runc
+needs the real mount.
 """
 _NO_REASON: Final = ("Command failed", "dmesg(1) may")
-"""The beginnings of lines that ``ip -batch`` and ``mount`` write below the reason for a failure."""
+"""Prefixes of the boilerplate lines that ``ip -batch`` and ``mount`` print after the real error."""
 
 
 class MachineError(RuntimeServiceError):
-    """A program inside the machine has failed. The message is the last line that it wrote."""
+    """A program inside the node's namespaces failed. The message is its last line of output."""
 
 
 class Machine:
-    """``folder`` belongs to this node alone, and names it: a machine that still runs there is taken over.
+    """The Linux namespaces of one node. ``folder`` is private to the node and identifies it: a machine that
+    is still running there is reused.
 
-    With ``lasting``, containers keep running after the end of this process, until the next one calls ``close``. Otherwise
-    the machine ends with this process, even if that is killed.
+    If ``lasting`` is true, containers keep running after this process exits, until a later process calls
+    ``close``. Otherwise the machine stops when this process exits or is killed.
 
-    Without root, a user namespace gives the rights. Network devices can't move between two of them, so machines that
-    are connected share one: that of the machine ``within``.
+    In rootless mode, a user namespace provides the privileges. Network devices can't move between user
+    namespaces, so connected machines share the user namespace of the machine ``within``.
     """
 
     def __init__(
@@ -99,18 +101,18 @@ class Machine:
         self.name = name
         self.folder = folder
         self.is_root = os.geteuid() == 0
-        """Without root, containers run without limits."""
+        """In rootless mode, containers run without resource limits."""
         self.cgroup = f"/kube-{name}-{_mark(folder)}"
-        """The node's control group, below the root of each hierarchy. The machine removes it at its end."""
+        """The node's cgroup, relative to the root of each hierarchy. It is removed when the machine stops."""
         self.pid = 0
-        """The first process, as this process sees it."""
+        """The PID of the init process, as seen from this process."""
         self._lasting = lasting
         self._within = within
         self._life: socket.socket | None = None
 
     @property
     def is_running(self) -> bool:
-        """Whether the first process lives."""
+        """Whether the init process is alive."""
         if self._life is None:
             return False
         try:
@@ -130,12 +132,14 @@ class Machine:
         return self.folder.absolute() / LISTENER
 
     async def start(self) -> bool:
-        """Returns False if the machine ran already. Raises MachineError if this host can't have one."""
+        """Starts the machine. Returns False if it was already running. Raises MachineError if this host can't
+        create the namespaces.
+        """
         self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         if await self._connect():
             if (self.root / _COMPLETE).exists():
                 return False
-            await self.close()  # the last process was killed before it had set the machine up
+            await self.close()  # the previous process was killed during setup
         await self._start_init()
         if not await self._connect():
             raise MachineError("the machine's first process has ended")
@@ -152,7 +156,9 @@ class Machine:
         return True
 
     async def _connect(self) -> bool:
-        """Connect to the first process. If it is ending, wait for that, and return False."""
+        """Connects to the init process. If that process is shutting down, waits for it to exit and returns
+        False.
+        """
         try:
             connection = connect(self._socket_path)
         except OSError:
@@ -202,31 +208,32 @@ class Machine:
 
     @property
     def root(self) -> Path:
-        """The machine's root folder, as this process sees it."""
+        """The machine's root directory, as seen from this process."""
         return Path(f"/proc/{self.pid}/root")
 
     def path(self, inside: Path | str) -> Path:
-        """An absolute path of the machine, as this process reaches it. The machine's ``/run`` is in memory, and ends
-        with it. Raises OSError if the machine has ended, because another process may have its number now.
+        """Translates an absolute path inside the machine to a path that this process can open. The machine's
+        ``/run`` is a tmpfs that disappears with it. Raises OSError if the machine has stopped, because its
+        PID may have been reused.
         """
         if not self.is_running:
             raise OSError(errno.ESRCH, ENDED)
         return self.root / Path(inside).relative_to("/")
 
     async def remove(self, *paths: Path) -> None:
-        """Remove folders with the files of all users of containers, but with nothing that is mounted in them. Raises
-        MachineError.
+        """Removes directories, including files owned by container users, without crossing mount points.
+        Raises MachineError.
         """
         await self.run("rm", "-rf", "--one-file-system", "--", *[str(each.absolute()) for each in paths])
 
     async def spawn(
         self, *command: str, cwd: Path | str = "/", namespace: str = "", **options: Any
     ) -> Process:
-        """Start a program inside. ``namespace`` is the path of a pod's network namespace inside the machine, and
-        ``options`` are those of ``subprocess.Popen``.
+        """Starts a program in the machine. ``namespace`` is the path of a pod's network namespace inside the
+        machine. ``options`` are passed to ``subprocess.Popen``.
 
-        The program leads a process group, so ``os.killpg(process.pid, ...)`` reaches it. Raises MachineError if the
-        machine has ended.
+        The program is a process group leader, so ``os.killpg(process.pid, ...)`` works. Raises MachineError
+        if the machine has stopped.
         """
         if not self.is_running:
             raise MachineError(ENDED)
@@ -234,7 +241,7 @@ class Machine:
             options["env"] = {**os.environ, "PATH": search_path()}
         if cwd != "/":  # nsenter has --wdns only since util-linux 2.38
             command = ("sh", "-c", 'cd "$0" && exec "$@"', str(cwd), *command)
-        # Not --all, because ordinary users can't enter a control group's namespace.
+        # Avoid --all, because unprivileged users can't enter a cgroup namespace.
         network = f"--net={self.root}{namespace}" if namespace else "--net"
         spaces = ("--mount", network, "--pid", "--ipc", "--uts", *(() if self.is_root else ("--user",)))
         return await start_process(
@@ -244,9 +251,10 @@ class Machine:
         )
 
     async def run(self, *command: str, stdin: bytes = b"", **options: Any) -> bytes:
-        """Run a program inside, and return its output. Raises MachineError if it fails. A cancellation kills it.
+        """Runs a program in the machine and returns its stdout. Raises MachineError if it fails. Cancellation
+        kills the program.
 
-        ``options`` are those of ``spawn``.
+        ``options`` are passed to ``spawn``.
         """
         with TemporaryFile() as given:
             given.write(stdin)
@@ -277,9 +285,10 @@ class Machine:
         *,
         namespace: str = "",
     ) -> socket.socket:
-        """A new socket of the machine's network, which this process can use like its own.
+        """Returns a new socket that belongs to the machine's network namespace and is usable in this process.
 
-        With ``namespace``, the path of a pod's network namespace inside the machine, it belongs to the pod's network.
+        To open the socket in a pod instead, set ``namespace`` to the path of the pod's network namespace
+        inside the machine.
         """
         request = f"{family} {kind} {protocol} {namespace}"
         opening = asyncio.get_running_loop().run_in_executor(None, self._request_socket, request)
@@ -297,18 +306,18 @@ class Machine:
         if not files:
             raise MachineError(answer.decode() or "the machine has ended")
         given = socket.socket(fileno=files[0])
-        given.set_inheritable(False)  # a program that has it would keep its address in use
+        given.set_inheritable(False)  # a child that inherited it would keep the address in use
         given.setblocking(False)
         return given
 
     def leave(self) -> None:
-        """Disconnect. A ``lasting`` machine runs on, until a process starts and closes it."""
+        """Disconnects. A ``lasting`` machine keeps running until a later process reconnects and closes it."""
         if self._life is not None:
             self._life.close()
             self._life = None
 
     async def close(self) -> None:
-        """End all processes of the machine, and remove what it has changed on the host except its folder."""
+        """Kills all processes in the machine and undoes its changes to the host. Its directory is kept."""
         if self._life is None:
             return
         was_killed = not self.is_running
@@ -326,7 +335,7 @@ def _close(opened: "asyncio.Future[socket.socket]") -> None:
 
 
 def remove_groups_of(folder: Path) -> None:
-    """Remove the control groups of the machine in a folder, whose first process was killed."""
+    """Removes the cgroups left behind by the machine in ``folder`` after its init process was killed."""
     name = f"kube-*-{_mark(folder)}"
     for group in {each.name for place in (name, f"*/{name}") for each in cgroups.ROOT.glob(place)}:
         machine_init.remove_groups(f"/{group}")

@@ -1,10 +1,12 @@
-"""The first process of a machine (``kube.cri.machine``): it holds the namespaces, and opens sockets in them for others.
+"""The init process of a machine (``kube.cri.machine``). It keeps the namespaces alive and opens sockets in
+them for clients.
 
-Programs connect to its Unix socket, and get READY. A message names a socket's family, type, protocol and network
-namespace, and the answer brings the open socket. The machine ends with SIGTERM, with the message END or, unless it is
-lasting, with the last connection. Then this script ends the other processes and removes the control groups.
+Clients connect to its Unix socket and receive READY. A request names a socket's family, type, protocol and
+network namespace, and the response carries the open socket. The process exits on SIGTERM, on the END message
+or, unless it is ``lasting``, when the last client disconnects. Before exiting, it kills the other processes
+and removes the cgroups.
 
-Arguments: the node's name, the path of the Unix socket, the node's control group, and ``lasting`` or nothing.
+Arguments: the node name, the Unix socket path, the node's cgroup, and ``lasting`` or an empty string.
 """
 
 import ctypes
@@ -26,20 +28,20 @@ _NEW_NETWORK: Final = 0x4000_0000
 _ATTEMPTS: Final = 5000
 _PAUSE: Final = 0.002
 _FIRST_SECONDS: Final = 10.0
-"""The time in which the process that has started the machine must connect."""
+"""How long to wait for the first connection, from the process that started the machine."""
 
 
 def main() -> None:
     name, path, cgroup, lasting = sys.argv[1:]
-    # With this, the kernel removes processes whose parents have ended.
+    # Ignoring SIGCHLD makes the kernel reap orphaned processes.
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     os.umask(0o077)
-    remove_groups(cgroup)  # those of a machine that was killed
+    remove_groups(cgroup)  # left over if a previous machine was killed
     with suppress(PermissionError):
         socket.sethostname(name)
     place = Path(path)
-    os.chdir(place.parent)  # because the path of a Unix socket has at most 107 bytes
+    os.chdir(place.parent)  # Unix socket paths are limited to 107 bytes
     place.unlink(missing_ok=True)
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     listener.bind(place.name)
@@ -52,7 +54,7 @@ def main() -> None:
     try:
         _serve(listener, connections, is_lasting=bool(lasting))
     finally:
-        # Programs that are connected, or connect now, see the end of this process, when all is removed.
+        # Keep the sockets open during cleanup, so that clients see EOF only after everything is removed.
         _end_inner_machines()
         _end_processes()
         remove_groups(cgroup)
@@ -113,7 +115,9 @@ def _enter(namespace: int) -> None:
 
 
 def _end_inner_machines() -> None:
-    """A program of this machine may have machines of its own, whose first processes have control groups to remove."""
+    """Sends SIGTERM to the init processes of nested machines and waits, so that they can remove their
+    cgroups.
+    """
     script = f"\0{__file__}\0".encode()
     inner = []
     for process in Path("/proc").glob("[0-9]*"):
@@ -121,7 +125,7 @@ def _end_inner_machines() -> None:
             if int(process.name) != os.getpid() and script in (process / "cmdline").read_bytes():
                 os.kill(int(process.name), signal.SIGTERM)
                 inner.append(process)
-    # Some of them are the parents of others, for which they wait.
+    # Poll until all have exited. Some are parents of others and wait for their children.
     for _ in range(_ATTEMPTS):
         if not any(process.exists() for process in inner):
             break
@@ -132,11 +136,11 @@ def _end_processes() -> None:
     with suppress(ProcessLookupError):
         os.kill(-1, signal.SIGKILL)  # all processes but this one
     with suppress(ChildProcessError):
-        os.waitpid(-1, 0)  # returns when all have ended, because SIGCHLD is ignored
+        os.waitpid(-1, 0)  # with SIGCHLD ignored, this waits for all children
 
 
 def remove_groups(cgroup: str) -> None:
-    """Remove a control group with those below it, from all hierarchies."""
+    """Removes a cgroup and its descendants from all hierarchies."""
     root = Path("/sys/fs/cgroup")
     attempts = _ATTEMPTS
     for top in (each for each in (root, *root.glob("*/")) if (each / "cgroup.procs").exists()):
@@ -145,7 +149,7 @@ def remove_groups(cgroup: str) -> None:
                 try:
                     Path(folder).rmdir()
                     break
-                except OSError:  # a process in it has not quite ended yet
+                except OSError:  # a process in the cgroup is still exiting
                     attempts -= 1
                     time.sleep(_PAUSE)
 

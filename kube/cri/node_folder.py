@@ -1,4 +1,4 @@
-"""The folder in which the real nodes of a cluster have their files on this host."""
+"""The host directory that holds the files of a cluster's real nodes."""
 
 import shutil
 from contextlib import suppress
@@ -14,8 +14,8 @@ _OWNER: Final = "process"
 
 
 class NodeFolder:
-    """``kept`` is a folder that the next cluster continues with. By default it is a new one, which ends with
-    the cluster.
+    """The parent directory of the nodes' files. ``kept`` is a persistent directory that a restarted cluster
+    reuses. By default, a temporary directory is used and deleted when the cluster stops.
     """
 
     def __init__(self, kept: Path | None = None) -> None:
@@ -23,7 +23,7 @@ class NodeFolder:
         self._temporary: Path | None = None
 
     def path(self, node: str) -> Path:
-        """The folder of a node, which exists. Raises OSError."""
+        """Returns a node's directory, creating it if needed. Raises OSError."""
         root = self.kept or self._temporary
         if root is None:
             _remove_abandoned()
@@ -31,11 +31,11 @@ class NodeFolder:
             (root / _OWNER).write_text(process_mark())
         folder = root / node
         folder.mkdir(parents=True, exist_ok=True)
-        folder.chmod(0o700)  # it has the logs and the volumes of pods
+        folder.chmod(0o700)  # it contains pod logs and volumes
         return folder
 
     def ending(self) -> list[Path]:
-        """The folders of nodes that end with the cluster."""
+        """Returns the node directories that are deleted when the cluster stops."""
         return [each for each in self._temporary.iterdir() if each.is_dir()] if self._temporary else []
 
     def close(self) -> None:
@@ -45,7 +45,9 @@ class NodeFolder:
 
 
 def _remove_abandoned() -> None:
-    """Remove the folders of processes that have crashed, and the control groups of machines that were killed too."""
+    """Removes the directories of crashed processes, and the cgroups of machines that were killed with
+    them.
+    """
     for folder in Path(gettempdir()).glob(f"{_PREFIX}*"):
         with suppress(OSError):
             if has_ended((folder / _OWNER).read_text()):

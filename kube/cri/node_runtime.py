@@ -1,10 +1,12 @@
-"""The container runtime of one node with everything that belongs to it, as the packages of real runtimes offer it.
+"""The interface that each real runtime package provides for one node: runtime, images, streams and
+namespaces.
 
-Each of these packages (``kube.cri.oci`` and others) has a module ``node`` with two functions::
+Each runtime package (such as ``kube.cri.oci``) has a module ``node`` with two functions::
 
     async def trial(folder: Path) -> str
-        '''Run a container, with the node's files in an empty folder. Returns the names and versions of what has run it.
-        Raises RuntimeServiceError, OSError.'''
+        '''Runs a test container, using an empty directory for the node's files. Returns the runtime's names
+        and versions.
+        Raises RuntimeServiceError or OSError.'''
 
     def make(options: NodeOptions) -> NodeRuntime
 """
@@ -31,35 +33,37 @@ TRIAL_LIMITS: Final = LinuxContainerConfig(
         cpu_shares=2, cpu_period=100_000, cpu_quota=100_000, memory_limit_in_bytes=64 << 20
     )
 )
-"""So that a host whose control groups can't limit containers is noticed."""
+"""Limits for the test container, to detect hosts whose cgroups can't limit containers."""
 
 
 class NodeOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """``root`` is a folder of this host that belongs to the node alone. After a crash the next process finds in it what
-    was left behind.
+    """Options for a node's runtime. ``root`` is a host directory private to the node. After a crash, the next
+    process recovers the node's state from it.
     """
 
     name: str
     root: Path
     clock: Clock
     images: Path
-    """The folder of the image store, which the nodes of a cluster share."""
+    """The image store directory, shared by all nodes of a cluster."""
     registries: "RegistrySettings | None" = None
-    """The mirrors, and the registries without TLS."""
+    """Registry mirrors and plain HTTP registries."""
     volumes: Path | None = None
-    """The folder with the data of claims, which they share too."""
+    """The directory for PersistentVolume data, shared by all nodes of a cluster."""
     number: int = 0
-    """It decides the node's address, so each node of a cluster needs another one."""
+    """Determines the node's IP, so it must be unique within the cluster."""
     network: "NodeNetwork"
-    """What connects the nodes of this process. It has started."""
+    """The network that connects this process's nodes. It must already be started."""
     programs: "HostPrograms | None" = None
-    """The programs of this host that pods may run, if the cluster's owner has named some."""
+    """The host programs that pods may run, if the user has configured any."""
     host_images: "tuple[HostImageRule, ...]" = ()
-    """The images that this host stands in for, with the runtimes ``oci`` and ``process``."""
+    """The images that run from the host's files instead, with the ``oci`` and ``process`` runtimes."""
     endpoint: str = ""
-    """The socket of a container engine that runs already: ``unix:///run/containerd/containerd.sock``."""
+    """The socket of an already running container runtime, such as
+    ``unix:///run/containerd/containerd.sock``.
+    """
     lasting: bool = False
-    """Containers keep running when the process ends, until the next one takes them over."""
+    """If true, containers keep running after this process exits, and the next process adopts them."""
 
 
 class NodeRuntime(Protocol):
@@ -67,21 +71,23 @@ class NodeRuntime(Protocol):
     images: ImageService
     streams: StreamingService
     machine: "Machine"
-    """The node's own namespaces. Volumes are mounted there, and Services get their rules there."""
+    """The node's Linux namespaces, where volumes are mounted and Service rules are installed."""
     cgroup_root: str
-    """The cgroup below which the kubelet makes those of its pods, as a path from the root of each controller. It is ""
-    if this process can't limit containers.
+    """The parent of the kubelet's pod cgroups, relative to each controller's root. Empty if this process
+    can't limit containers.
     """
     node_ip: str
-    """The node's address for pods and other nodes, once it has started; "" if it has none of its own."""
+    """The IP at which pods and other nodes reach this node, set by ``start``. Empty if the node has no IP of
+    its own.
+    """
 
     def resolv_conf(self) -> str:
-        """The content of ``/etc/resolv.conf`` for pods that use the name servers of their node."""
+        """Returns the ``/etc/resolv.conf`` content for pods that use their node's name servers."""
 
     async def start(self) -> None:
-        """Raises RuntimeServiceError if it can't work here."""
+        """Starts the runtime. Raises RuntimeServiceError if it can't run on this host."""
 
     async def aclose(self) -> None:
-        """Remove all containers unless they are ``lasting``, and everything that the runtime has changed on the host.
+        """Removes all containers unless they are ``lasting``, and undoes the runtime's changes to the host.
         Idempotent.
         """

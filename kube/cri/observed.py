@@ -1,4 +1,4 @@
-"""A service of the Container Runtime Interface whose calls are measured or traced."""
+"""Wraps a CRI service to record metrics or traces for its calls."""
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager
@@ -9,7 +9,9 @@ from typing import Any, TypeVar, cast
 S = TypeVar("S")
 
 Around = Callable[[str], AbstractContextManager[object] | None]
-"""Returns what a call of this method runs in, or None if the method is not observed."""
+"""Returns the context manager to wrap around calls to the named method, or None if the method is not
+instrumented.
+"""
 
 
 class _Observed:
@@ -34,5 +36,5 @@ class _Observed:
 
 
 def observed(service: S, around: Around) -> S:
-    """The same service, which looks up each method once."""
+    """Returns an instrumented proxy for ``service``. The proxy caches each wrapped method."""
     return cast("S", _Observed(service, around))

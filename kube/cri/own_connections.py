@@ -1,6 +1,6 @@
-"""Finds out whether the client of a TCP connection on the loopback interface is this process itself.
+"""Checks whether a loopback TCP connection was opened by this process.
 
-TCP has no credentials, so the client's end of the connection is looked for among the descriptors of this process.
+TCP has no peer credentials, so the check searches this process's file descriptors for the client socket.
 """
 
 import ctypes
@@ -11,15 +11,16 @@ from typing import Final
 
 _ADDRESS_BYTES: Final = 16
 _PORT_AND_HOST: Final = slice(2, 8)
-"""Their place in ``struct sockaddr_in``, on Linux and on macOS."""
+"""The position of the port and address in ``struct sockaddr_in`` on Linux and macOS."""
 
 CAN_TELL: Final = sys.platform != "win32"
-"""Windows does not list the descriptors of a process."""
+"""False on Windows, which can't list the file descriptors of a process."""
 
 
 def is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
     """Whether this process has a socket from ``client`` to ``server``. Both are IPv4 addresses with a port."""
-    # Python's socket objects would own the descriptors, which belong to other code and may be closed at any time.
+    # Use ctypes, because Python socket objects would take ownership of descriptors that other code may close
+    # at any time.
     library = ctypes.CDLL(None)
     ends = (library.getsockname, _packed(client)), (library.getpeername, _packed(server))
 

@@ -1,6 +1,6 @@
-"""Requests to the ports of pods that find out whether a container is healthy: HTTP, TCP and gRPC.
+"""HTTP, TCP and gRPC probes of containers.
 
-Semantics: pkg/probe. Certificates are not verified.
+Follows pkg/probe. Certificates are not verified.
 """
 
 import asyncio
@@ -26,7 +26,7 @@ Dial = Callable[[str, int], Awaitable[Streams]]
 
 
 async def probe_port(probe: Probe, pod_ip: str, dial: Dial) -> tuple[bool, str]:
-    """Whether the probe has succeeded, and its output."""
+    """Runs a network probe. Returns whether it succeeded, and its output."""
     seconds = probe.timeout_seconds or 1
     try:
         async with asyncio.timeout(seconds):
@@ -52,7 +52,9 @@ async def probe_port(probe: Probe, pod_ip: str, dial: Dial) -> tuple[bool, str]:
 
 
 async def http_get(action: HTTPGetAction, pod_ip: str, dial: Dial, purpose: str) -> int:
-    """The status of the answer. Redirects are followed while they lead to the same host. Raises OSError, ValueError."""
+    """Returns the HTTP status of the response, following only same-host redirects. Raises OSError or
+    ValueError.
+    """
     host, scheme = action.host or pod_ip, (action.scheme or "HTTP").lower()
     path = action.path if action.path.startswith("/") else f"/{action.path}"
     url = f"{scheme}://{join_host_port(host, _number(action.port))}{path}"
@@ -71,14 +73,14 @@ async def http_get(action: HTTPGetAction, pod_ip: str, dial: Dial, purpose: str)
 
 
 async def _get(url: str, headers: tuple[HTTPHeader, ...], dial: Dial, purpose: str) -> tuple[int, str]:
-    """The status and the header Location."""
+    """Sends one GET request and returns the status and the Location header."""
     parts = urlsplit(url)
     is_secure = parts.scheme == "https"
     streams = await _connect(parts.hostname or "", parts.port or (443 if is_secure else 80), dial)
     reader, writer = streams
     try:
         if is_secure:
-            # A default context would first read all of the host's certificates, and block the loop meanwhile.
+            # A default context would block the event loop while it loads the host's CA certificates.
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
             await writer.start_tls(context)
@@ -102,7 +104,7 @@ async def _get(url: str, headers: tuple[HTTPHeader, ...], dial: Dial, purpose: s
 
 
 async def _connect(host: str, port: int, dial: Dial) -> Streams:
-    """Raises OSError with the message that Go programs have."""
+    """Opens a TCP connection. Raises OSError with a Go-style message."""
     try:
         return await dial(host, port)
     except OSError as error:
@@ -117,7 +119,9 @@ async def _close(streams: Streams) -> None:
 
 
 def _number(port: int | str) -> int:
-    """Raises ValueError for a name, which the container's ports do not have."""
+    """Returns a numeric port. Raises ValueError for a port name, which at this point is one that the
+    container does not declare.
+    """
     if isinstance(port, int) or port.isdecimal():
         return int(port)
     raise ValueError(f'couldn\'t find port: "{port}"')

@@ -1,6 +1,6 @@
-"""Where the images of a registry are fetched: from its mirrors, and with or without TLS. Pure.
+"""Registry settings: which mirrors to use and which registries have no TLS. Does no I/O.
 
-Source of the semantics: containerd's configuration of hosts (core/remotes/docker/config).
+Follows containerd's hosts configuration (core/remotes/docker/config).
 """
 
 import ipaddress
@@ -20,10 +20,10 @@ _MAX_PORT: Final = 65535
 
 
 class RegistrySettings(msgspec.Struct, frozen=True):
-    """``plain_http`` names registries, as ``HOST`` or ``HOST:PORT``, that have no TLS. Those on the loopback
-    interface need no such entry. ``mirrors`` has pairs of a registry and a mirror's URL, in the order of use.
+    """``plain_http`` lists the registries without TLS, as ``HOST`` or ``HOST:PORT``. Loopback registries need
+    no entry. ``mirrors`` holds (registry, mirror URL) pairs in the order in which they are tried.
 
-    Raises ValueError.
+    Raises ValueError for an invalid entry.
     """
 
     plain_http: tuple[str, ...] = ()
@@ -48,14 +48,14 @@ class RegistrySettings(msgspec.Struct, frozen=True):
         return cls(tuple(plain_http), tuple((name, url) for name, urls in listed.items() for url in urls))
 
     def scheme(self, host: str) -> str:
-        """``host`` may have a port."""
+        """Returns "http" or "https" for a registry host, which may include a port."""
         name = host.rpartition(":")[0] if host.rpartition(":")[2].isdigit() else host
         if host in self.plain_http or name in self.plain_http or is_loopback(name.strip("[]")):
             return "http"
         return "https"
 
     def roots(self, registry: str) -> tuple[str, ...]:
-        """Return the URLs that a repository's path is added to: those of the mirrors, and last the registry's own."""
+        """Returns the base URLs to try for a registry: its mirrors first, then the registry itself."""
         names = _HUB_NAMES if registry == DOCKER_HUB else (registry,)
         mirrors = (mirror for name, mirror in self.mirrors if name in names)
         return tuple(map(self._root, (*mirrors, names[-1])))
@@ -67,7 +67,7 @@ class RegistrySettings(msgspec.Struct, frozen=True):
         return url if "v2" in urlsplit(url).path.split("/") else f"{url}/v2"
 
     def hosts_toml(self, registry: str) -> str:
-        """Return containerd's file ``hosts.toml`` with the same meaning as ``roots``."""
+        """Returns a containerd ``hosts.toml`` that is equivalent to ``roots``."""
 
         def options(root: str) -> str:
             is_local = is_loopback(urlsplit(root).hostname or "")

@@ -1,6 +1,6 @@
-"""Gives the ports of pods an address on this host, which only this process can use.
+"""Exposes pod ports on local addresses that only this process can connect to.
 
-Pods have a network of their own, which some libraries of this process can't enter.
+This is needed because pods have their own network namespaces, which some client libraries can't dial into.
 """
 
 import asyncio
@@ -30,23 +30,25 @@ class _Target(NamedTuple):
 
 
 class Relay:
-    """Listens at one port of 127.0.0.1 for each port of a pod that is asked for, and passes the connections of this
-    process on. Those of other processes are closed, because they have shown no credentials.
+    """Listens on a 127.0.0.1 port for each requested pod port, and forwards connections from this process.
+    Connections from other processes are closed, because they are not authenticated.
 
-    A port is closed when its pod is forgotten, or after ``idle_seconds`` without a request. Its connections stay open.
+    A listener is closed by ``forget``, or after ``idle_seconds`` without a request. Established connections
+    stay open.
     """
 
     def __init__(self, dial: Dial, idle_seconds: float = IDLE_SECONDS) -> None:
         self._dial = dial
         self._idle_seconds = idle_seconds
-        self._tasks = TaskOwner("relay", on_error=lambda *_: None)  # a client sees the closed connection
+        self._tasks = TaskOwner("relay", on_error=lambda *_: None)  # on error, the connection just closes
         self._servers: dict[_Target, asyncio.Server] = {}
         self._timeouts: dict[_Target, asyncio.TimerHandle] = {}
 
     async def address(self, pod_ip: str, port: int, pod: str = "") -> tuple[str, int]:
-        """Where a port of a pod can be reached on this host. Raises RuntimeServiceError if it is closed.
+        """Returns a local address that forwards to a pod's port. Raises RuntimeServiceError if the port is
+        closed.
 
-        ``pod`` is the name for `forget`, by default the pod's address.
+        ``pod`` is the key to pass to ``forget``, and defaults to the pod's IP.
         """
         if not CAN_TELL:
             raise RuntimeServiceError(
@@ -71,7 +73,9 @@ class Relay:
         return host, number
 
     def forget(self, pod_ip: str) -> None:
-        """A pod has ended, and another one may get its address. ``pod_ip`` is the ``pod`` of `address`."""
+        """Closes the listeners of a terminated pod, whose IP may be reused. ``pod_ip`` is the ``pod`` key
+        given to ``address``.
+        """
         for target in [each for each in self._servers if each.pod == pod_ip]:
             self._stop_listening(target)
 
@@ -88,7 +92,7 @@ class Relay:
         client, server = writer.get_extra_info("peername"), writer.get_extra_info("sockname")
 
         async def dial() -> Streams:
-            # in a thread, because a process may have thousands of descriptors
+            # Check in a thread, because the process may have thousands of descriptors.
             if client is None or not await asyncio.to_thread(is_own_connection, client, server):
                 raise PermissionError("the client is another process")
             return await self._dial(target.ip, target.port)
@@ -97,11 +101,11 @@ class Relay:
 
 
 class Passage:
-    """Passes the connections to open ports on. ``dial`` gets each client's socket, and connects with its server."""
+    """A TCP proxy. ``dial`` receives each client's socket and opens the upstream connection."""
 
     def __init__(self, name: str, dial: Callable[[socket], Awaitable[Streams]]) -> None:
         self._dial = dial
-        self._tasks = TaskOwner(name, on_error=lambda *_: None)  # as above
+        self._tasks = TaskOwner(name, on_error=lambda *_: None)  # on error, the connection just closes
         self._servers: list[asyncio.Server] = []
 
     async def serve(self, listening: socket) -> None:
@@ -118,7 +122,9 @@ class Passage:
 
 
 def start_passing(tasks: TaskOwner, client: Streams, dial: Callable[[], Awaitable[Streams]]) -> None:
-    """Pass a connection on in a task. The client is closed also if the tasks' owner ends before this one has begun."""
+    """Proxies a connection in a new task. The client is closed even if the task is cancelled before it
+    starts.
+    """
     if tasks.closed:
         client[1].close()
     else:
@@ -126,8 +132,8 @@ def start_passing(tasks: TaskOwner, client: Streams, dial: Callable[[], Awaitabl
 
 
 async def _pass_on(client: Streams, dial: Callable[[], Awaitable[Streams]]) -> None:
-    """Connect a client with the server that ``dial`` reaches, until both have sent all their data. If there is no
-    server, the client sees the closed connection.
+    """Copies data both ways between a client and the server that ``dial`` connects to, until both reach EOF.
+    If dialing fails, the client's connection is closed.
     """
     server: Streams | None = None
     try:
@@ -138,7 +144,7 @@ async def _pass_on(client: Streams, dial: Callable[[], Awaitable[Streams]]) -> N
     finally:
         writers = [client[1]] if server is None else [client[1], server[1]]
         for writer in writers:
-            writer.close()  # all of them before the first wait, which may be cancelled
+            writer.close()  # close all before the first await, which may be cancelled
         for writer in writers:
             await _close(writer)
 

@@ -1,4 +1,4 @@
-"""The runtimes that a node can have, and the choice of the best one that works on this host."""
+"""Lists the available node runtimes and selects the best one that works on this host."""
 
 import asyncio
 import platform
@@ -22,7 +22,9 @@ _MODULES: Final = {
     "containerd": "kube.cri.containerd.node",
     "process": "kube.cri.process.node",
 }
-"""The modules of the real runtimes, the best first. ``kube.cri.node_runtime`` says what they have."""
+"""The modules of the real runtimes, in order of preference. ``kube.cri.node_runtime`` describes their
+interface.
+"""
 NAMES: Final = (SIMULATED, *_MODULES, AUTO)
 _IS_LINUX: Final = platform.system() == "Linux"
 _TRIAL_SECONDS: Final = 120.0
@@ -30,25 +32,31 @@ _NO_ROOT: Final = "auto gives users other than root no real containers, because 
 
 
 class Choice(NamedTuple):
-    """``reason`` says why ``auto`` has chosen this runtime, or is "" if the user has."""
+    """A selected runtime. ``reason`` explains the choice made by ``auto``, and is empty if the user named the
+    runtime.
+    """
 
     name: str
     reason: str = ""
 
 
 class Verdict(NamedTuple):
-    """If the runtime ``works``, the finding says with which programs, and may still have a remedy for a shortcoming."""
+    """The result of testing a runtime. If it ``works``, the finding names the programs used and may still
+    suggest an improvement.
+    """
 
     works: bool
     finding: Finding
 
 
 def make(name: str, options: NodeOptions) -> NodeRuntime:
-    return import_module(_MODULES[name]).make(options)  # type: ignore[no-any-return]  # the module is chosen at run time
+    return import_module(_MODULES[name]).make(options)  # type: ignore[no-any-return]  # imported dynamically
 
 
 async def choose(name: str, folder: Path | None = None) -> Choice:
-    """The runtime to use for a name from ``NAMES``. ``folder`` is as for ``examine``. Raises RuntimeUnavailableError."""
+    """Resolves a name from ``NAMES`` to a working runtime. ``folder`` is passed to ``examine``. Raises
+    RuntimeUnavailableError.
+    """
     if name == AUTO:
         return await best(lambda each: examine(each, folder))
     works, finding = await examine(name, folder)
@@ -70,8 +78,8 @@ async def best(verdict_on: Callable[[str], Awaitable[Verdict]]) -> Choice:
 
 
 async def examine(name: str, folder: Path | None = None) -> Verdict:
-    """Let a runtime run a container, and remove all traces of it. ``folder`` is where the nodes will have their files;
-    by default they are temporary.
+    """Tests a runtime by running a container, then cleans up. ``folder`` is where the nodes will keep their
+    files, by default a temporary directory.
     """
     if name == SIMULATED:
         return Verdict(True, Finding("it runs no containers, and needs nothing"))
@@ -89,7 +97,7 @@ async def examine(name: str, folder: Path | None = None) -> Verdict:
 
 
 async def _trial(name: str, parent: Path | None) -> str:
-    """Raises UnfitHostError, OSError."""
+    """Runs a test container and returns a description of the runtime. Raises UnfitHostError or OSError."""
     if not _IS_LINUX:
         raise UnfitHostError(
             Finding("real containers need Linux", "Run kube in a virtual machine with Linux")

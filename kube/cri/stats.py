@@ -1,7 +1,7 @@
-"""The use of resources by pods, containers and images.
+"""Resource usage statistics for pods, containers and images.
 
-Names and semantics: the messages of the Container Runtime Interface v1. Times are wall seconds since the epoch. The
-runtime sets a field to None if it can't measure the value.
+The classes follow the CRI v1 messages. Times are wall-clock seconds since the epoch. A field is None if the
+runtime can't measure it.
 """
 
 from collections.abc import Mapping
@@ -12,9 +12,9 @@ from kube.apimachinery.meta.struct import EMPTY_MAP
 
 
 class CpuUsage(msgspec.Struct, frozen=True):
-    """``usage_core_nano_seconds`` is the sum since the start, ``usage_nano_cores`` the present use.
+    """``usage_core_nano_seconds`` is the cumulative CPU time, and ``usage_nano_cores`` is the current rate.
 
-    Where a limit is set, the kernel counts ``periods``, and those in which processes had to wait for the next one.
+    With a CPU limit, the kernel also counts CFS ``periods`` and how many of them were throttled.
     """
 
     timestamp: float
@@ -26,7 +26,7 @@ class CpuUsage(msgspec.Struct, frozen=True):
 
 
 class MemoryUsage(msgspec.Struct, frozen=True):
-    """``working_set_bytes`` is the use without inactive pages of files, which the kernel can take back."""
+    """Memory usage. ``working_set_bytes`` excludes inactive file pages, which the kernel can reclaim."""
 
     timestamp: float
     working_set_bytes: int | None = None
@@ -45,7 +45,9 @@ class SwapUsage(msgspec.Struct, frozen=True):
 
 
 class PsiData(msgspec.Struct, frozen=True):
-    """How long processes have waited for a resource: in microseconds, and as percentages of the last seconds."""
+    """Time stalled on a resource: the total in microseconds, and percentages over the last 10, 60 and 300
+    seconds.
+    """
 
     total: int
     avg10: float
@@ -54,7 +56,9 @@ class PsiData(msgspec.Struct, frozen=True):
 
 
 class PsiStats(msgspec.Struct, frozen=True):
-    """When all processes were waiting, and when some were."""
+    """Pressure stall information. ``full`` covers the time when all processes were stalled, and ``some`` when
+    at least one was.
+    """
 
     full: PsiData
     some: PsiData
@@ -68,7 +72,7 @@ class FilesystemUsage(msgspec.Struct, frozen=True):
 
 
 class DiskIo(msgspec.Struct, frozen=True):
-    """What was read from a disk and written to it, past the cache. ``device`` is a path such as ``/dev/sda``."""
+    """Disk I/O counters, excluding page cache hits. ``device`` is a path such as ``/dev/sda``."""
 
     device: str
     reads: int = 0
@@ -78,7 +82,9 @@ class DiskIo(msgspec.Struct, frozen=True):
 
 
 class ContainerStats(msgspec.Struct, frozen=True):
-    """``writable_layer``: the files that the container has written outside of its volumes."""
+    """A container's statistics. ``writable_layer`` measures the files that it has written outside of its
+    volumes.
+    """
 
     id: str
     name: str
@@ -88,7 +94,7 @@ class ContainerStats(msgspec.Struct, frozen=True):
     writable_layer: FilesystemUsage | None = None
     swap: SwapUsage | None = None
     pressure: Mapping[str, PsiStats] = EMPTY_MAP
-    """By resource: ``cpu``, ``memory`` and ``io``."""
+    """Pressure stall information, keyed by ``cpu``, ``memory`` and ``io``."""
     disks: tuple[DiskIo, ...] = ()
 
 
@@ -111,7 +117,7 @@ class NetworkUsage(msgspec.Struct, frozen=True):
 
 
 class PodSandboxStats(msgspec.Struct, frozen=True):
-    """The use of a whole pod, and that of its running containers."""
+    """The resource usage of a pod and of each of its running containers."""
 
     id: str
     uid: str
@@ -126,7 +132,7 @@ class PodSandboxStats(msgspec.Struct, frozen=True):
 
 
 class ImageFsInfo(msgspec.Struct, frozen=True):
-    """CRI's ImageFsInfoResponse: the file systems with images, and those with what containers write."""
+    """CRI's ImageFsInfoResponse: the usage of the file systems that hold images and writable layers."""
 
     image_filesystems: tuple[FilesystemUsage, ...] = ()
     container_filesystems: tuple[FilesystemUsage, ...] = ()

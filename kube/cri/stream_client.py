@@ -1,8 +1,8 @@
-"""The client's side of ``exec``, ``attach`` and ``port-forward``, for the streaming servers of container runtimes and
-the kubelets of other machines.
+"""A client for ``exec``, ``attach`` and ``port-forward``, used with the streaming servers of container
+runtimes and remote kubelets.
 
-Source of the semantics: k8s.io/cri-streaming/pkg/streaming. The client uses SPDY, because over a WebSocket these
-servers can't see that the input has ended.
+Follows k8s.io/cri-streaming/pkg/streaming. The client uses SPDY, because these servers can't detect stdin EOF
+over a WebSocket.
 """
 
 import asyncio
@@ -36,8 +36,9 @@ Dial = Callable[[str, int], Awaitable[Streams]]
 async def upgraded(
     url: str, protocol: str, headers: Mapping[str, str] = EMPTY_MAP, dial: Dial = asyncio.open_connection
 ) -> AsyncIterator[SpdyChannels]:
-    """Channels to the server at ``url`` for the time of the block. Raises OSError, and RuntimeServiceError with the
-    server's text if it refuses. For ``https``, ``dial`` has to add TLS.
+    """Upgrades a connection to ``url`` to SPDY and yields its channels. Raises OSError, or
+    RuntimeServiceError with the server's message if the upgrade is rejected. For ``https``, ``dial`` must set
+    up TLS.
     """
     parts = urlsplit(url)
     port = parts.port or (443 if parts.scheme == "https" else 80)
@@ -65,7 +66,7 @@ async def upgraded(
 
 
 async def _accepted(reader: asyncio.StreamReader) -> None:
-    """Read the answer to the upgrade. Raises RuntimeServiceError."""
+    """Reads the response to the upgrade request. Raises RuntimeServiceError unless the status is 101."""
     try:
         head = await reader.readuntil(b"\r\n\r\n")
     except (asyncio.IncompleteReadError, asyncio.LimitOverrunError):
@@ -77,7 +78,7 @@ async def _accepted(reader: asyncio.StreamReader) -> None:
 
 
 async def _body_size(head: bytes, reader: asyncio.StreamReader) -> int:
-    """Return how much of a refusal to read. The server may keep the connection open after it."""
+    """Returns how many bytes of an error response to read, since the server may keep the connection open."""
     size = _MAX_ANSWER
     if length := re.search(rb"(?i)\ncontent-length: *(\d{1,9})", head):
         size = int(length[1])
@@ -93,9 +94,9 @@ async def _receive(channels: SpdyChannels) -> None:
 
 
 async def run_command(channels: SpdyChannels, terminal: Terminal) -> int:
-    """Connect the terminal to a command or container until that ends; returns the exit code.
+    """Connects the terminal to a command or container until it exits, and returns the exit code.
 
-    Raises ConnectionError, and RuntimeServiceError with the server's message if the command could not run.
+    Raises ConnectionError, or RuntimeServiceError with the server's message if the command could not run.
     """
     error = await channels.open({"streamtype": "error"})
     lost: list[BaseException] = []
@@ -113,7 +114,7 @@ async def run_command(channels: SpdyChannels, terminal: Terminal) -> int:
         if terminal.is_tty:
             sizes = await channels.open({"streamtype": "resize"})
             tasks.start(_copy(lambda: _size(terminal), sizes), name="resize")
-        if typed is not None:  # only now: a long input would keep the server from seeing the other channels
+        if typed is not None:  # start stdin last, or large input would block the other channels
             tasks.start(_copy(terminal.read, typed), name="stdin")
         status = await read_all(error)
         for output in outputs:
@@ -148,7 +149,7 @@ async def read_all(channel: Channel) -> bytes:
 
 
 def exit_code(status: bytes) -> int:
-    """The exit code in the status that a server sends at the end. Raises RuntimeServiceError.
+    """Returns the exit code from the server's final status message. Raises RuntimeServiceError.
 
     >>> exit_code(b'{"status": "Success"}')
     0
@@ -169,9 +170,9 @@ def exit_code(status: bytes) -> int:
 async def forward(
     channels: SpdyChannels, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> None:
-    """Carry bytes between the streams and a port of a pod, until the program there closes the connection.
+    """Relays bytes between the streams and a pod's port until the pod closes the connection.
 
-    Raises ConnectionError, and RuntimeServiceError with the server's message if nothing listens there.
+    Raises ConnectionError, or RuntimeServiceError with the server's message if nothing listens on the port.
     """
     headers = {"port": str(port), "requestid": "0"}
     error = await channels.open({"streamtype": "error", **headers})

@@ -1,7 +1,7 @@
-"""The streams of containers: logs, commands and ports.
+"""Interfaces for container logs, exec, attach and port forwarding.
 
-In CRI v1 a runtime serves these over HTTP, and writes logs to files. Here they are objects, so that simulated
-containers need no server and no files. ``kube.cri.log_file`` reads the files of other containers.
+In CRI v1, a runtime serves streams over HTTP and writes logs to files. Here they are objects, so that
+simulated containers need no server or files. ``kube.cri.log_file`` reads the log files of real containers.
 """
 
 import asyncio
@@ -10,7 +10,9 @@ from typing import Literal, NamedTuple, Protocol, runtime_checkable
 
 
 class LogLine(NamedTuple):
-    """``time`` is in wall seconds. ``text`` ends with a line break, unless the next line continues it."""
+    """One log line. ``time`` is in seconds since the epoch. ``text`` ends with a newline, unless the next
+    line continues it.
+    """
 
     time: float
     text: bytes
@@ -18,10 +20,10 @@ class LogLine(NamedTuple):
 
 
 class ContainerLog(Protocol):
-    """The log of one run of a container. Its lines are numbered from 0, in the order of their times."""
+    """The log of one run of a container. Lines are numbered from 0 in chronological order."""
 
     def lines(self) -> range:
-        """The numbers of the lines that can be read now. The oldest lines may be gone."""
+        """Returns the range of line numbers that can be read now. The oldest lines may have been dropped."""
 
     def line(self, number: int) -> LogLine: ...
 
@@ -31,13 +33,13 @@ class ContainerLog(Protocol):
 
 @runtime_checkable
 class OpenLog(ContainerLog, Protocol):
-    """A log that has a file open from its first read on. Its reader closes it."""
+    """A log that keeps a file open after the first read. The reader must close it."""
 
     def close(self) -> None: ...
 
 
 class Terminal(Protocol):
-    """The client of a command that runs in a container, or of an attached container."""
+    """The client end of an exec or attach session."""
 
     @property
     def is_tty(self) -> bool: ...
@@ -47,7 +49,7 @@ class Terminal(Protocol):
         """Whether the client sends standard input. Otherwise `read` returns b"" immediately."""
 
     async def read(self) -> bytes:
-        """The next piece of standard input, or b"" at its end."""
+        """Returns the next chunk of stdin, or b"" at EOF."""
 
     async def write(self, data: bytes, *, error: bool = False) -> None:
         """Write to standard output or, with ``error``, to standard error. Waits while the client is slow, and
@@ -61,30 +63,36 @@ class Terminal(Protocol):
 
 
 Run = Callable[[Terminal], Awaitable[int]]
-"""Runs a command with its client, and returns the exit code."""
+"""Runs a command attached to a terminal and returns its exit code."""
 
 
 class StreamingService(Protocol):
-    """The streams of one node's containers. All methods raise RuntimeServiceError."""
+    """Logs, exec, attach and port forwarding for one node's containers. All methods may raise
+    RuntimeServiceError.
+    """
 
     def container_log(self, container_id: str) -> ContainerLog: ...
 
     async def exec(self, container_id: str, command: Sequence[str], terminal: Terminal) -> int:
-        """Run a command in a container; returns its exit code. A cancellation ends the command."""
+        """Runs a command in a container and returns its exit code. Cancellation kills the command."""
 
     async def port_address(self, pod_uid: str, port: int) -> tuple[str, int]:
-        """The host and port at which this process reaches a port of a pod. Other processes may be refused there."""
+        """Returns the host and port at which this process can reach a pod's port. Connections from other
+        processes may be rejected.
+        """
 
     def forget(self, pod_uid: str) -> None:
-        """Close the ports that `port_address` has opened for a pod, which has ended."""
+        """Closes the ports that ``port_address`` opened for a pod that has terminated."""
 
     async def connect(self, pod_uid: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        """Connect to a TCP port of a pod from inside, where the port may listen on localhost only. Raises
-        OSError too.
+        """Connects to a TCP port from inside the pod's network, so that localhost-only ports work. May also
+        raise OSError.
         """
 
     async def dial(self, host: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        """Connect to a TCP port from the node, which reaches each pod at the pod's own address. Raises OSError too."""
+        """Connects to a TCP address from the node's network, where pod IPs are reachable. May also raise
+        OSError.
+        """
 
     async def attach(self, container_id: str, terminal: Terminal) -> None:
-        """Connect to the container's own process, until that exits."""
+        """Attaches the terminal to the container's main process until it exits."""

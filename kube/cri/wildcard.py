@@ -1,6 +1,6 @@
-"""Patterns in which ``*`` stands for any text. Pure.
+"""Wildcard patterns in which ``*`` matches any text.
 
-Matching takes linear time, because users write the patterns and the texts.
+Matching takes linear time, because both patterns and strings come from users.
 """
 
 

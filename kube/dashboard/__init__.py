@@ -1,1 +1,1 @@
-"""The page of ``kube up --dashboard``. ``page`` has its files, which browsers get as they are."""
+"""The web page of ``kube up --dashboard``. The ``page`` directory holds its static files."""

@@ -1,4 +1,6 @@
-"""What the page reads about objects of any kind: the kinds, and an object with its owners and dependents."""
+"""The dashboard's data about arbitrary objects: the list of kinds, and an object with its owners and
+dependents.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -20,7 +22,9 @@ from kube.base.offload import offload
 from kube.client.typed import TypedClient
 
 SECRETS: Final = "/secrets"
-"""The path of the table of Secrets. The API server's own table has their annotations."""
+"""The dashboard's own path for the Secrets table. The API server's table is not used because it exposes
+annotations.
+"""
 HIDDEN: Final = "(hidden)"
 MOST_DEPENDENTS: Final = 200
 
@@ -29,11 +33,11 @@ class Kind(Struct, frozen=True):
     kind: str
     group: str
     path: str
-    """Where its table is."""
+    """The URL path of this kind's table."""
     namespaced: bool
     custom: bool
     count: int | None
-    """None if its objects can't be listed."""
+    """The number of objects, or None if they can't be listed."""
 
 
 class Relative(Struct, frozen=True):
@@ -45,7 +49,7 @@ class Relative(Struct, frozen=True):
     name: str
     uid: str
     depth: int = 0
-    """The number of steps from the object."""
+    """The number of owner references between this object and the one being described."""
     missing: bool = False
 
 
@@ -53,13 +57,13 @@ class Described(Struct, frozen=True):
     yaml: str
     status: Any
     owners: tuple[Relative, ...]
-    """Each is followed by its own owners, and each of the dependents by its own dependents."""
+    """The owners in depth-first order. ``dependents`` is ordered the same way."""
     dependents: tuple[Relative, ...]
     notes: tuple[str, ...]
 
 
 def listable(table: ResourceTable) -> list[Resource]:
-    """The stored kinds, each in its preferred version."""
+    """Returns the stored resources that support list, each in its preferred version."""
     found: dict[str, Resource] = {}
     for group, version in table.group_versions():
         for resource in table.in_group_version(group, version):
@@ -75,7 +79,7 @@ def table_path(resource: Resource) -> str:
 
 
 async def kinds(client: TypedClient, namespace: str) -> list[Kind]:
-    """Objects are counted in the namespace, or in all of them if it is empty."""
+    """Returns all kinds with their object counts in ``namespace``, or in all namespaces if it is empty."""
     found = []
     for each in listable(client.resources):
         try:
@@ -92,13 +96,15 @@ def _scope(resource: Resource, namespace: str) -> str | None:
 
 
 def without_annotations(secret: Secret) -> Secret:
-    """kubectl, kopf and other tools keep a copy of a Secret's values in its annotations."""
+    """Masks a Secret's annotation values, because kubectl, kopf and other tools copy the Secret's data
+    there.
+    """
     hidden = dict.fromkeys(secret.metadata.annotations, HIDDEN)
     return replace(secret, metadata=replace(secret.metadata, annotations=hidden))
 
 
 async def describe(client: TypedClient, group: str, kind: str, namespace: str, name: str) -> Described:
-    """Raises ApiError."""
+    """Returns an object with its owners and dependents. Raises ApiError."""
     resources = listable(client.resources)
     resource = next((each for each in resources if (each.group, each.kind) == (group, kind)), None)
     if resource is None or not name:
@@ -126,7 +132,7 @@ async def describe(client: TypedClient, group: str, kind: str, namespace: str, n
 
 
 def _printed(obj: Any) -> tuple[str, Any]:
-    """The object's YAML, without managed fields and without the values of a Secret, and its status."""
+    """Returns an object's YAML and its status. The YAML omits managed fields and Secret values."""
     is_secret = isinstance(obj, Secret)
     encoded = encode(without_annotations(obj) if is_secret else obj)
     spend(5 * len(encoded))
@@ -138,7 +144,7 @@ def _printed(obj: Any) -> tuple[str, Any]:
 
 
 class _Family:
-    """Objects by their owner references. References may form a cycle, so the walks skip the uids in ``seen``."""
+    """A graph of owner references. It may contain cycles, so traversals skip the UIDs in ``seen``."""
 
     def __init__(self) -> None:
         self._objects: dict[str, tuple[Resource, ObjectMeta]] = {}

@@ -1,8 +1,9 @@
-"""Serves the dashboard on this machine: the page, the parts of the API that it reads, objects and explanations.
+"""Serves the dashboard on localhost: the page, the API paths that it reads, object details and explanations.
 
-Other pages in the same browser must not use it. So each request needs a token, which is in the fragment of the link that
-``kube up`` prints: browsers send fragments to no server, and the page keeps the token for its own tab. A cookie would go
-to every server of this machine, whatever its port. The token allows only to read what the page shows.
+To keep other pages in the same browser out, each request needs a token. The token is in the URL fragment of
+the link that ``kube up`` prints, which browsers never send to a server, and the page stores it for its own
+tab. A cookie would be sent to every local server regardless of port. The token grants only read access to
+what the page shows.
 """
 
 import hmac
@@ -51,11 +52,11 @@ _HEADERS: Final = (
 _READABLE: Final = re.compile(
     r"/version|/api/v1/(nodes(/[^/]+)?|pods|events|namespaces/[^/]+/(events|pods/[^/]+(/log)?))"
 )
-"""The paths of the API that the page reads, besides the lists of all kinds but Secrets."""
+"""The API paths that the page may read, in addition to listing any kind except Secrets."""
 
 
 class Explained(msgspec.Struct, frozen=True):
-    """The answer to ``/why``."""
+    """The response body of ``/why``."""
 
     pod: PodAnswer | None
     deleted: tuple[Finding, ...]
@@ -63,7 +64,9 @@ class Explained(msgspec.Struct, frozen=True):
 
 
 class Dashboard:
-    """The web page of a running cluster that listens. Call ``start`` and ``stop`` on the cluster's loop."""
+    """The web dashboard of a running cluster that listens on a port. Call ``start`` and ``stop`` on the
+    cluster's event loop.
+    """
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -104,8 +107,8 @@ class Dashboard:
         return answer
 
     async def _answer(self, request: HttpRequest) -> Answer:
-        """Raises ApiError."""
-        # Against DNS rebinding: another host name for this address is another origin.
+        """Authenticates and routes a request. Raises ApiError."""
+        # Check the Host header to prevent DNS rebinding.
         if request.header("Host") != f"{HOST}:{self._server.port}":
             return text(421, "This server has another address.\n")
         if request.method != "GET" or request.upgrade:
@@ -120,7 +123,7 @@ class Dashboard:
         lists = map(objects.table_path, objects.listable(self._cluster.reader.resources))
         if not _READABLE.fullmatch(request.path) and request.path not in lists:
             return text(404, "The dashboard does not read this.\n")
-        # The API server sees the administrator, and of the browser's headers only this one.
+        # Forward the request as the cluster administrator, keeping only the browser's Accept header.
         request.headers = CIMultiDict(Accept=request.header("Accept"))
         administrator = self._cluster.kubeconfig().connection().client_certificate
         request.certificate = ssl.PEM_cert_to_DER_cert(administrator.decode())

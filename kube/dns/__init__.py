@@ -1,5 +1,5 @@
-"""Cluster DNS: names of Services and pods by version 1.1 of the Kubernetes DNS schema, and other names from the host's
-resolvers.
+"""Cluster DNS. Resolves Service and pod names per version 1.1 of the Kubernetes DNS schema, and forwards
+other names to the host's resolvers.
 
-``index`` and ``zone`` are plain data. Messages are encoded and decoded by dnspython.
+``index`` and ``zone`` do no I/O. Messages are encoded and decoded by dnspython.
 """

@@ -1,4 +1,4 @@
-"""Answers of other DNS servers, kept for a limited time."""
+"""A TTL cache for responses from upstream DNS servers."""
 
 from typing import Final
 
@@ -15,20 +15,24 @@ Question = tuple[Name, RdataType, bool]
 
 CAPACITY: Final = 10_000
 MAX_BYTES: Final = 1 << 20
-"""The size of all answers as messages. As objects they take some tens of times as much."""
+"""The maximum total wire size of the cached responses. As Python objects they take tens of times more
+memory.
+"""
 SHORTEST: Final = 5
 LONGEST: Final = 30
-"""Seconds, as in kubeadm's configuration of CoreDNS."""
+"""The maximum TTL in seconds, as in kubeadm's CoreDNS configuration."""
 _CACHED: Final = frozenset({dns.rcode.NOERROR, dns.rcode.NXDOMAIN})
 
 
 class Cache:
     def __init__(self) -> None:
         self._answers: LruCache[Question, tuple[Message, float, int]] = LruCache(CAPACITY, MAX_BYTES, _size)
-        """Each with the time at which it expires, and its size."""
+        """Maps each question to (response, expiry time, size)."""
 
     def get(self, question: Question, now: float) -> Message | None:
-        """The TTL of all records is the time that is left. A later call changes it in the same message."""
+        """Returns the cached response with all TTLs set to the remaining time, or None. Later calls modify
+        the same message object.
+        """
         answer, expires, _ = self._answers.get(question, (None, now, 0))
         if answer is None or expires <= now:
             return None
@@ -41,7 +45,7 @@ class Cache:
             ttls = [rrset.ttl for rrset in (*answer.answer, *answer.authority)]
             seconds = max(SHORTEST, min(LONGEST, *ttls)) if ttls else SHORTEST
             if question in self._answers:
-                del self._answers[question]  # the new answer may have another size
+                del self._answers[question]  # the new response may have a different size
             self._answers[question] = (
                 answer,
                 now + seconds,

@@ -1,6 +1,6 @@
-"""Asks other DNS servers for names outside of the cluster.
+"""Forwards queries for external names to upstream DNS servers.
 
-The numbers are those of CoreDNS' plugin ``forward`` with kubeadm's configuration.
+The limits match CoreDNS's ``forward`` plugin with kubeadm's configuration.
 """
 
 import asyncio
@@ -20,22 +20,23 @@ from kube.dns.server import Address
 
 DEADLINE: Final = 5.0
 SERVER_SECONDS: Final = 2.0
-"""How long one server may take before the next one is asked."""
+"""How long to wait for one server before trying the next."""
 MAX_CONCURRENT: Final = 1000
 
 
 class Forwarder:
     def __init__(self, servers: Sequence[Address], clock: Clock) -> None:
-        """The servers are asked in their order, until one answers."""
+        """The servers are tried in order until one responds."""
         self._servers = servers
         self._clock = clock
         self._cache = Cache()
         self._open = 0
 
     async def resolve(self, question: Question) -> Message:
-        """REFUSED if too many questions are open already, SERVFAIL without an answer.
+        """Resolves a question. The response is REFUSED if too many queries are in flight, or SERVFAIL if no
+        server responds.
 
-        The message may change with the next call.
+        A later call may modify the returned message.
         """
         answer = self._cache.get(question, self._clock.monotonic())
         if answer is not None:
@@ -73,7 +74,7 @@ def _failure(query: Message, rcode: dns.rcode.Rcode) -> Message:
 
 
 class _Answer(asyncio.DatagramProtocol):
-    """Waits for the answer to one query, and ignores all other packets."""
+    """Waits for the response to one query, and ignores all other packets."""
 
     def __init__(self, query: Message) -> None:
         self._query = query
@@ -93,7 +94,7 @@ class _Answer(asyncio.DatagramProtocol):
 
 
 async def _ask_by_udp(server: Address, query: Message) -> Message:
-    """Raises OSError."""
+    """Sends a query over UDP. Raises OSError."""
     loop = asyncio.get_running_loop()
     transport, protocol = await loop.create_datagram_endpoint(lambda: _Answer(query), remote_addr=server)
     try:
@@ -104,7 +105,7 @@ async def _ask_by_udp(server: Address, query: Message) -> Message:
 
 
 async def _ask_by_tcp(server: Address, query: Message) -> Message:
-    """Raises OSError, EOFError, DNSException."""
+    """Sends a query over TCP. Raises OSError, EOFError or DNSException."""
     reader, writer = await asyncio.open_connection(*server)
     try:
         writer.write(query.to_wire(prepend_length=True))

@@ -1,4 +1,5 @@
-"""What the cluster's names stand for: Services, ready endpoints, namespaces and pods, by name and by address.
+"""Indexes the objects that cluster DNS serves (Services, ready endpoints, namespaces and pods) by name and by
+IP.
 
 The cost of a change depends only on the size of the changed object.
 """
@@ -32,7 +33,7 @@ class Endpoints(NamedTuple):
     """The ready endpoints of one EndpointSlice."""
 
     hosts: Mapping[str, Sequence[str]]
-    """The addresses of each host name."""
+    """Maps each host name to its IPs."""
     ports: Sequence[Port]
 
 
@@ -41,18 +42,20 @@ class Index:
         self.services: dict[Key, Service] = {}
         self.namespaces: set[str] = set()
         self._slices: dict[Key, dict[str, Endpoints]] = {}
-        """The endpoints of each Service, by the name of their slice."""
+        """The endpoints of each Service, keyed by EndpointSlice name."""
         self._cluster_ips: dict[str, Key] = {}
         self._endpoint_names: dict[str, dict[tuple[Key, str], str]] = {}
-        """For each address the host names of its endpoints, by Service and slice."""
+        """Maps each IP to its endpoint host names, keyed by (Service, slice name)."""
         self._pods: dict[Key, int] = {}
-        """For a namespace and an address the number of pods. Those in the network of their node share one."""
+        """Counts the pods for each (namespace, IP). Host-network pods share an IP."""
 
     def endpoints(self, service: Key) -> Iterator[Endpoints]:
         yield from self._slices.get(service, {}).values()
 
     def names(self, ip: str) -> list[str]:
-        """The names of an address below ``svc``: of the Service that has it as a cluster IP, else of its endpoints."""
+        """Returns the names of an IP relative to ``svc``: the Service with that cluster IP, or else the
+        endpoints with that IP.
+        """
         if ip in self._cluster_ips:
             namespace, name = self._cluster_ips[ip]
             return [f"{name}.{namespace}"]
@@ -62,14 +65,14 @@ class Index:
     def has_pod(self, namespace: str, ip: str) -> bool:
         return (namespace, ip) in self._pods
 
-    # Changes, as an informer reports them: without ``old`` the object is new, without ``new`` it is deleted.
+    # Informer handlers. ``old`` is None for a created object, and ``new`` is None for a deleted object.
 
     def service_changed(self, old: Service | None, new: Service | None) -> None:
         if old is not None:
             key = old.metadata.namespace, old.metadata.name
             del self.services[key]
             for ip in valid_ips(old.spec.cluster_ips):
-                if self._cluster_ips.get(ip) == key:  # a new Service may have the address already
+                if self._cluster_ips.get(ip) == key:  # a new Service may already have taken the IP
                     del self._cluster_ips[ip]
         if new is not None:
             key = new.metadata.namespace, new.metadata.name
@@ -80,7 +83,7 @@ class Index:
         if old is not None and (service := _service_of(old)) in self._slices:
             slices = self._slices[service]
             hosts = slices.pop(old.metadata.name).hosts
-            for ip in {ip for ips in hosts.values() for ip in ips}:  # several endpoints may have one address
+            for ip in {ip for ips in hosts.values() for ip in ips}:  # several endpoints may share an IP
                 names = self._endpoint_names[ip]
                 del names[service, old.metadata.name]
                 if not names:
@@ -118,7 +121,9 @@ def _pod_keys(pod: Pod | None) -> list[Key]:
 
 
 def _endpoints(found: EndpointSlice) -> Endpoints:
-    """An endpoint whose readiness is unknown counts as ready. Slices of host names have no addresses."""
+    """Returns a slice's ready endpoints. Unknown readiness counts as ready. FQDN slices yield no
+    addresses.
+    """
     hosts: dict[str, list[str]] = {}
     for endpoint in () if found.address_type == "FQDN" else found.endpoints:
         if endpoint.conditions.ready is not False:
@@ -129,11 +134,11 @@ def _endpoints(found: EndpointSlice) -> Endpoints:
 
 
 def port_of(name: str | None, protocol: str | None, number: int | None) -> Port:
-    """A number that no port can have counts as none."""
+    """Builds a Port. A missing or out-of-range port number becomes 0."""
     return Port(name or "", (protocol or "").lower(), number if number and 0 < number <= _MAX_PORT else 0)
 
 
 def host_of(ip: str) -> str:
-    """The host name of an endpoint that has no other, such as ``10-244-0-7``."""
+    """Returns the default host name for an endpoint IP, such as ``10-244-0-7``."""
     dashed = ip.replace(".", "-").replace(":", "-")
     return f"{dashed}0" if dashed.endswith("-") else dashed

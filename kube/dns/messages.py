@@ -1,4 +1,4 @@
-"""DNS messages: records in dnspython's types, and answers that fit into a packet."""
+"""Converts records to dnspython types and encodes responses within a size limit."""
 
 import random
 from collections.abc import Callable, Iterable, Mapping
@@ -19,16 +19,16 @@ from dns.rrset import RRset
 from kube.dns.zone import Answer, Record
 
 MAX_PACKET: Final = 1232
-"""Bytes of a UDP packet that is not fragmented on the way: the value of DNS Flag Day 2020."""
+"""The largest UDP payload that avoids fragmentation, as recommended by DNS Flag Day 2020."""
 MAX_MESSAGE: Final = 65535
-"""Bytes of a message over TCP."""
+"""The maximum size of a message over TCP, in bytes."""
 
 _SHORTEST: Final = 16
-"""Bytes of an A record. All others are longer."""
+"""The size in bytes of an A record, the smallest record type."""
 _HEADER: Final = 12
 _RESPONSE: Final = 0x80
 _ECHOED: Final = 0x79
-"""The bits of the third byte that an answer repeats: opcode and recursion desired."""
+"""The bits of header byte 3 that a response copies from the query: opcode and recursion desired."""
 _data_type: Final[Callable[..., Any]] = dns.rdata.get_rdata_class
 _NAMES: Final[Mapping[str, tuple[int, ...]]] = {
     "CNAME": (0,),
@@ -37,17 +37,19 @@ _NAMES: Final[Mapping[str, tuple[int, ...]]] = {
     "SOA": (0, 1),
     "SRV": (3,),
 }
-"""Where the data of a record has names."""
+"""Maps each record type to the positions of the domain names in its data."""
 
 
 def name_text(name: Name) -> str:
-    """In lower case and without the last dot, as in a Record."""
+    """Returns a name in lower case and without the trailing dot, as used in Record."""
     text: str = name.to_text(omit_final_dot=True)
     return text.lower()
 
 
 def rrsets(records: Iterable[Record], asked: Name) -> list[RRset]:
-    """``asked`` is the name in the question, whose letters the answer repeats as they are."""
+    """Groups records into RRsets. ``asked`` is the name in the question, whose letter case the response
+    preserves.
+    """
     names = {name_text(asked): asked}
     found: dict[tuple[str, str], RRset] = {}
 
@@ -69,7 +71,7 @@ def rrsets(records: Iterable[Record], asked: Name) -> list[RRset]:
 
 
 def fill(message: Message, answer: Answer, size: int, chance: random.Random) -> None:
-    """Put the records of an answer into a message, except for those that certainly exceed ``size`` bytes."""
+    """Adds an answer's records to a message, dropping records that can't possibly fit in ``size`` bytes."""
     asked, most = message.question[0].name, size // _SHORTEST
     records, additional = answer.records, answer.additional
     if len(records) > most:
@@ -83,10 +85,10 @@ def fill(message: Message, answer: Answer, size: int, chance: random.Random) -> 
 
 
 def packed(message: Message, size: int, chance: random.Random) -> bytes:
-    """The message in at most so many bytes.
+    """Encodes a message in at most ``size`` bytes.
 
-    An answer that is too long keeps a random choice of its records: some clients, such as old versions of musl, never
-    ask again over TCP.
+    An oversized response keeps a random subset of its records, because some clients, such as old versions of
+    musl, never retry over TCP.
     """
     while True:
         try:
@@ -104,7 +106,7 @@ def packed(message: Message, size: int, chance: random.Random) -> bytes:
 
 
 def format_error(wire: bytes) -> bytes:
-    """The answer to a message that can't be read; b"" for an answer, or for bytes that are no message."""
+    """Returns a FORMERR response to an unparsable query, or b"" if the data is a response or is too short."""
     if len(wire) < _HEADER or wire[2] & _RESPONSE:
         return b""
     return wire[:2] + bytes((_RESPONSE | wire[2] & _ECHOED, dns.rcode.FORMERR)) + bytes(8)

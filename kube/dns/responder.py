@@ -1,4 +1,4 @@
-"""Answers queries from the cluster's zone, and forwards the others."""
+"""Answers queries for the cluster's zone, and forwards all other queries."""
 
 import random
 from collections.abc import Callable
@@ -27,14 +27,16 @@ class Responder:
     def __init__(
         self, zone: Zone, forwarder: Forwarder, chance: random.Random, is_complete: Callable[[], bool]
     ) -> None:
-        """``is_complete`` is whether the zone knows all Services. Until then a name that it lacks is an error."""
+        """``is_complete`` returns whether the zone has loaded all Services. Until then, unknown names get
+        SERVFAIL instead of NXDOMAIN.
+        """
         self._zone = zone
         self._forwarder = forwarder
         self._chance = chance
         self._is_complete = is_complete
 
     async def respond(self, wire: bytes, *, by_tcp: bool = False) -> bytes:
-        """The answer to a message, or b"" if it gets none."""
+        """Returns the response to a message, or b"" if no response should be sent."""
         try:
             query = dns.message.from_wire(wire)
             response = dns.message.make_response(
@@ -47,7 +49,7 @@ class Responder:
         if problem is None:
             try:
                 await self._answer(query, response, size)
-            except (dns.exception.SyntaxError, dns.name.NameTooLong):  # the API has names that DNS lacks
+            except (dns.exception.SyntaxError, dns.name.NameTooLong):  # a name in the API is not valid in DNS
                 problem = dns.rcode.SERVFAIL
         if problem is not None:
             response.set_rcode(problem)
@@ -77,7 +79,7 @@ class Responder:
 
 
 def _problem(query: Message) -> dns.rcode.Rcode | None:
-    """Why a well-formed query gets no answer."""
+    """Returns the error code for a well-formed but unsupported query, or None."""
     if query.opcode() != dns.opcode.QUERY:
         return dns.rcode.NOTIMP
     if query.edns > 0:

@@ -13,7 +13,7 @@ from kube.base.tasks import TaskOwner
 
 Address = tuple[str, int]
 Listen = Callable[[socket.SocketKind], Awaitable[Sequence[socket.socket]]]
-"""Opens the sockets of one kind, which then belong to the server. Raises OSError."""
+"""Opens the TCP or UDP sockets, which the server then owns. Raises OSError."""
 
 IDLE_SECONDS: Final = 10.0
 """How long a TCP connection may wait for its next query."""
@@ -23,11 +23,11 @@ _LOG: Final = get_logger(__name__)
 
 class Respond(Protocol):
     async def __call__(self, wire: bytes, *, by_tcp: bool = False) -> bytes:
-        """The answer to a message, or b"" if it gets none."""
+        """Returns the response to a message, or b"" if no response should be sent."""
 
 
 def listen_at(host: str, port: int) -> Listen:
-    """Listen at an address of this host. With port 0, a free one is chosen."""
+    """Returns a Listen function for a local address. With port 0, a free port is chosen."""
 
     async def listen(kind: socket.SocketKind) -> Sequence[socket.socket]:
         nonlocal port
@@ -60,8 +60,8 @@ class DnsServer:
         return self._acceptor.address
 
     async def start(self, listen: Listen) -> None:
-        """Raises OSError."""
-        for opened in await listen(socket.SOCK_STREAM):  # first, since free ports are rarer for TCP
+        """Starts serving on TCP and UDP. Raises OSError."""
+        for opened in await listen(socket.SOCK_STREAM):  # TCP first, because its free ports are scarcer
             self._acceptor.serve(opened)
         for opened in await listen(socket.SOCK_DGRAM):
             opened.setblocking(False)
@@ -83,7 +83,7 @@ class DnsServer:
         self._tasks.start(self._serve(reader, writer), name="connection")
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Answer one query after the other."""
+        """Answers the queries on a TCP connection sequentially."""
         try:
             with suppress(OSError, EOFError, TimeoutError):
                 while True:

@@ -1,4 +1,6 @@
-"""The Service ``kube-dns``, whose address pods have in their /etc/resolv.conf. Its endpoint is not a pod."""
+"""Publishes the ``kube-dns`` Service, whose IP is in the pods' /etc/resolv.conf. Its endpoint is the built-in
+DNS server, not a pod.
+"""
 
 from collections.abc import Mapping
 from ipaddress import ip_network
@@ -16,7 +18,7 @@ _PORTS: Final = (("dns", "UDP"), ("dns-tcp", "TCP"))
 
 
 def cluster_ip(service_cidr: str) -> str:
-    """The tenth address of the range, as kubeadm's GetDNSIP chooses it."""
+    """Returns the tenth address of the Service CIDR, like kubeadm's GetDNSIP."""
     return str(ip_network(service_cidr)[10])
 
 

@@ -1,7 +1,7 @@
-"""Answers by the Kubernetes DNS schema, version 1.1:
+"""Answers queries according to the Kubernetes DNS schema, version 1.1:
 https://github.com/kubernetes/dns/blob/master/docs/specification.md
 
-Where the schema leaves a choice, the answers are CoreDNS' with kubeadm's configuration.
+Where the schema allows a choice, the answers match CoreDNS with kubeadm's configuration.
 """
 
 from collections.abc import Sequence
@@ -20,7 +20,7 @@ _SERVER: Final = ("kube-system", "kube-dns")
 
 
 class Record(NamedTuple):
-    """Names have no dot at the end."""
+    """A resource record. Names have no trailing dot."""
 
     name: str
     type: str
@@ -30,18 +30,18 @@ class Record(NamedTuple):
 
 class Answer(NamedTuple):
     aliases: Sequence[Record] = ()
-    """The CNAME records that lead from the question to the others."""
+    """The CNAME chain from the queried name to ``records``."""
     records: Sequence[Record] = ()
     additional: Sequence[Record] = ()
     authority: Sequence[Record] = ()
     exists: bool = True
     """Whether the name has records of any type, or subdomains."""
     alias: str = ""
-    """A name outside of the cluster, whose records complete the answer."""
+    """An external CNAME target that must be resolved upstream to complete the answer."""
 
 
 class Target(NamedTuple):
-    """An address behind a name. The port is 0 for an address without a port."""
+    """An IP and port that a name resolves to. The port is 0 if it does not apply."""
 
     name: str
     ip: str
@@ -50,14 +50,14 @@ class Target(NamedTuple):
 
 class Zone:
     def __init__(self, index: Index, domain: str = "cluster.local", *, verify_pods: bool = False) -> None:
-        """With ``verify_pods``, only the addresses of existing pods have names in ``pod``."""
+        """With ``verify_pods``, names under ``pod`` resolve only for the IPs of existing pods."""
         self._index = index
         self._domain = domain
         self._verify_pods = verify_pods
         self.serial = 1
 
     def answer(self, name: str, kind: str) -> Answer | None:
-        """``name`` is in lower case. None if other servers have to answer."""
+        """Answers a query for a lower-case ``name``. Returns None if the query must be forwarded."""
         if kind == "PTR" and (ip := _reversed_address(name)):
             found = self._index.names(ip)
             return _pointers(name, [f"{each}.svc.{self._domain}" for each in found]) if found else None
@@ -73,7 +73,7 @@ class Zone:
         return Answer(chain, alias=name) if chain else None
 
     def _labels(self, name: str) -> list[str] | None:
-        """The part of a name before the cluster's domain."""
+        """Returns the labels before the cluster domain, or None if the name is outside of it."""
         if name == self._domain:
             return []
         inner = name.removesuffix(f".{self._domain}")
@@ -113,7 +113,7 @@ class Zone:
         return Record(self._domain, "SOA", TTL, (server, mailbox, self.serial, 7200, 1800, 86400, TTL))
 
     def _targets(self, labels: list[str]) -> Sequence[Target] | None:
-        """None if there is no such name."""
+        """Returns the addresses for a name, or None if the name does not exist."""
         match labels:
             case [] | ["svc"] | ["pod"] | ["dns"] | ["dns-version"]:
                 return ()
@@ -144,7 +144,9 @@ class Zone:
     def _service(
         self, key: Key, *, host: str = "", wanted: tuple[str, str] = ("", "")
     ) -> Sequence[Target] | None:
-        """``wanted`` is the name and the protocol of a port. A headless Service without ready endpoints has no name."""
+        """Returns a Service's addresses, filtered by ``wanted`` (port name, protocol). Returns None if the
+        name does not exist, as for a headless Service without ready endpoints.
+        """
         service = self._index.services.get(key)
         if service is None or service.spec.type == "ExternalName":
             return None
@@ -171,7 +173,9 @@ def _chosen(ports: Sequence[Port], wanted: tuple[str, str]) -> list[Port]:
 
 
 def _srv(name: str, targets: Sequence[Target]) -> tuple[list[Record], list[Record]]:
-    """The records, and the addresses of their targets. All have the same priority and share a weight of 100."""
+    """Returns the SRV records and the address records of their targets. All SRV records have the same
+    priority and share a total weight of 100.
+    """
     weight = max(1, 100 // max(1, len(targets)))
     found = [Record(name, "SRV", TTL, (0, weight, each.port, each.name)) for each in targets]
     return list(dict.fromkeys(found)), [_address(each.name, each.ip) for each in targets]
@@ -186,7 +190,7 @@ def _pointers(name: str, targets: Sequence[str]) -> Answer:
 
 
 def _reversed_address(name: str) -> str:
-    """The address that a name in ``in-addr.arpa`` or ``ip6.arpa`` stands for, or ""."""
+    """Returns the IP that a name in ``in-addr.arpa`` or ``ip6.arpa`` encodes, or an empty string."""
     match name.split(".")[::-1]:
         case ["arpa", "in-addr", *numbers] if len(numbers) == 4:
             ip = ".".join(numbers)

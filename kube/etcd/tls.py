@@ -1,4 +1,4 @@
-"""TLS for the ports of the store: for its clients, and between its members."""
+"""TLS for the store's client and peer ports."""
 
 import ssl
 from pathlib import Path
@@ -10,8 +10,8 @@ from kube.etcd.urls import AddressError
 
 
 class TLSFiles(msgspec.Struct, frozen=True):
-    """Paths of PEM files, as in etcd's flags. With ``client_cert_auth``, whoever connects must show a
-    certificate of the trusted authority, too.
+    """Paths of PEM files, as in etcd's flags. With ``client_cert_auth``, clients must present a certificate
+    signed by the trusted CA.
     """
 
     cert_file: Path
@@ -20,14 +20,14 @@ class TLSFiles(msgspec.Struct, frozen=True):
     client_cert_auth: bool = True
 
     def server_context(self) -> ssl.SSLContext:
-        """Raises AddressError."""
+        """Raises AddressError if a file can't be loaded."""
         context = self._loaded(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER))
         if self.client_cert_auth:
             context.verify_mode = ssl.CERT_REQUIRED
         return context
 
     def client_context(self) -> ssl.SSLContext:
-        """The address of the server must be among the names in its certificate. Raises AddressError."""
+        """Returns a client context that verifies the server's host name. Raises AddressError."""
         return self._loaded(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
 
     def _loaded(self, context: ssl.SSLContext) -> ssl.SSLContext:

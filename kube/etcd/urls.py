@@ -8,11 +8,11 @@ from kube.store.errors import BadMemberURLsError
 
 
 class AddressError(ValueError):
-    """The text is malformed; the message says why, in one line."""
+    """A URL, member list or TLS file is invalid."""
 
 
 class Address(NamedTuple):
-    """The parts of a URL. A ``port`` of 0 means a free one, where the program listens."""
+    """The parts of a URL. In a listen URL, ``port`` 0 selects a free port."""
 
     secure: bool
     host: str
@@ -20,15 +20,17 @@ class Address(NamedTuple):
 
 
 def parse_urls(text: str) -> tuple[str, ...]:
-    """``http://host:port`` and ``https://host:port``, separated by commas; sorted. Raises AddressError."""
+    """Parses comma-separated ``http://host:port`` or ``https://host:port`` URLs and returns them sorted.
+    Raises AddressError.
+    """
     return tuple(sorted(checked_url(each.strip()) for each in text.split(",")))
 
 
 def checked_url(url: str) -> str:
-    """The URL without a slash at its end. Raises AddressError."""
+    """Validates a URL and returns it without a trailing slash. Raises AddressError."""
     try:
         parts = urlsplit(url)
-    except ValueError as error:  # brackets without an address, or characters with a meaning in URLs
+    except ValueError as error:  # invalid brackets or reserved characters in the host
         raise AddressError(f"{url!r} is not a URL: {error}") from None
     if parts.scheme not in {"http", "https"}:
         raise AddressError(f"{url!r} is not a URL: write http://HOST:PORT or https://HOST:PORT")
@@ -39,7 +41,7 @@ def checked_url(url: str) -> str:
     if not parts.hostname or port is None:
         raise AddressError(f"{url!r} has no HOST:PORT")
     try:
-        parts.hostname.encode("idna")  # as a look-up of the name would
+        parts.hostname.encode("idna")  # the same check as in a DNS lookup
     except UnicodeError:
         raise AddressError(f"{url!r} has a host that is neither an address nor a name") from None
     if parts.path not in {"", "/"} or parts.query or parts.fragment or "@" in parts.netloc:
@@ -48,7 +50,7 @@ def checked_url(url: str) -> str:
 
 
 def address_of(url: str) -> Address:
-    """The parts of a URL that ``checked_url`` or ``parse_urls`` has returned."""
+    """Splits a URL that ``checked_url`` or ``parse_urls`` has already validated."""
     parts = urlsplit(url)
     assert parts.hostname is not None
     assert parts.port is not None
@@ -56,7 +58,7 @@ def address_of(url: str) -> Address:
 
 
 def checked_member_urls(urls: Iterable[str]) -> tuple[str, ...]:
-    """The sorted peer URLs for a member that is added or updated. Raises BadMemberURLsError."""
+    """Validates and sorts the peer URLs of a member that is added or updated. Raises BadMemberURLsError."""
     try:
         checked = tuple(sorted(map(checked_url, urls)))
     except AddressError:
@@ -67,7 +69,9 @@ def checked_member_urls(urls: Iterable[str]) -> tuple[str, ...]:
 
 
 def parse_initial_cluster(text: str) -> dict[str, tuple[str, ...]]:
-    """``name=url,name=url,…`` as name to sorted URLs; a name may come more than once. Raises AddressError."""
+    """Parses ``name=url,name=url,…`` into a map from name to sorted URLs. A name may be repeated. Raises
+    AddressError.
+    """
     found: dict[str, list[str]] = {}
     for part in text.split(","):
         name, equals, url = part.strip().partition("=")

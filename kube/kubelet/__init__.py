@@ -1,5 +1,5 @@
-"""The kubelet without its actor, which is in ``kube.actors.node``. Container runtimes are in ``kube.cri``.
+"""The kubelet's logic. Its actor is in ``kube.actors.node``, and container runtimes are in ``kube.cri``.
 
-Each package imports only from those after it: ``server``, ``stats``, ``runtimes``, ``pods``, ``node``, ``volumes``,
-``containers``, ``objects``. ``pods.worker`` is the place to start reading.
+Each package imports only from packages later in this list: ``server``, ``stats``, ``runtimes``, ``pods``,
+``node``, ``volumes``, ``containers``, ``objects``. Start reading at ``pods.worker``.
 """

@@ -1,7 +1,7 @@
-"""Exponential back-off per key. Pure; times are seconds on one clock.
+"""Exponential back-off per key. The caller passes in all times, as seconds on a single clock.
 
-Semantics: client-go's ``flowcontrol.Backoff`` as the kubelet uses it. The delay doubles up to the maximum. It
-starts over after a time without failures: twice the maximum for pulls, and 600 s for containers.
+Follows client-go's ``flowcontrol.Backoff`` as the kubelet uses it. The delay doubles up to the maximum. It
+resets after a period without failures: twice the maximum for image pulls, and 600 s for containers.
 """
 
 from typing import Final
@@ -9,11 +9,13 @@ from typing import Final
 INITIAL: Final = 10.0
 MAX: Final = 300.0
 RESTARTS_FORGOTTEN: Final = 600.0
-"""Seconds without a restart after which a container's back-off starts over."""
+"""A container's back-off resets after this many seconds without a restart."""
 
 
 class Backoff:
-    """``forgotten``: the seconds without a failure after which a key starts over, by default twice the maximum."""
+    """Per-key back-off. A key resets after ``forgotten`` seconds without a failure, by default twice the
+    maximum.
+    """
 
     def __init__(
         self, initial: float = INITIAL, maximum: float = MAX, *, forgotten: float | None = None
@@ -24,12 +26,12 @@ class Backoff:
         self._entries: dict[str, tuple[float, float]] = {}
 
     def get(self, key: str) -> float:
-        """The current delay in seconds, 0 if there is none."""
+        """Returns the current delay in seconds, or 0 for an unknown key."""
         entry = self._entries.get(key)
         return entry[0] if entry is not None else 0.0
 
     def next(self, key: str, event_time: float, now: float) -> None:
-        """Raise the delay: something that failed at ``event_time`` is tried again now."""
+        """Increases the delay when an operation that failed at ``event_time`` is retried."""
         entry = self._entries.get(key)
         if entry is None or self._expired(event_time, entry[1]):
             self._entries[key] = (self._initial, now)
@@ -37,14 +39,14 @@ class Backoff:
             self._entries[key] = (min(entry[0] * 2, self._max), now)
 
     def due(self, key: str, event_time: float) -> float:
-        """The time of the next try after a failure at ``event_time``. It may have passed."""
+        """Returns the time of the next attempt after a failure at ``event_time``. It may be in the past."""
         entry = self._entries.get(key)
         if entry is None or self._expired(event_time, entry[1]):
             return event_time
         return event_time + entry[0]
 
     def due_since_update(self, key: str, now: float) -> float:
-        """Like ``due``, but counted from the last try."""
+        """Returns the time of the next attempt, counted from the previous attempt."""
         entry = self._entries.get(key)
         if entry is None or self._expired(now, entry[1]):
             return now

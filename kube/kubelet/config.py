@@ -16,7 +16,7 @@ from kube.cri.interface import RuntimeHandler
 
 COMPONENT: Final = "kubelet"
 NODE_PREFIX: Final = "node-"
-"""The nodes that a cluster makes have numbers for names: ``node-0``."""
+"""The prefix of generated node names, such as ``node-0``."""
 DEFAULT_CAPACITY: Final[Mapping[str, str]] = {
     "cpu": "32",
     "memory": "256Gi",
@@ -33,11 +33,13 @@ DEFAULT_EVICTION_HARD: Final[Mapping[str, str]] = {
 }
 
 EVICTION_ON_SHARED_DISKS: Final[Mapping[str, str]] = {"nodefs.available": "1Gi", "imagefs.available": "1Gi"}
-"""The additions for nodes that share the disk with the other work of a machine, which may well be nearly full."""
+"""Absolute eviction thresholds for nodes that share a disk with the host, which may be nearly full for
+unrelated reasons.
+"""
 
 
 class ExtraMount(msgspec.Struct, frozen=True):
-    """For the hostPath and local volumes of a real node, ``node_path`` stands for ``host_path`` of this host."""
+    """Maps ``node_path`` on a real node to ``host_path`` on this host, for hostPath and local volumes."""
 
     node_path: str
     host_path: str
@@ -47,8 +49,8 @@ class ExtraMount(msgspec.Struct, frozen=True):
 class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     """Fields that also exist in KubeletConfiguration (kubelet.config.k8s.io/v1beta1) have the same meaning.
 
-    Periods are seconds. If ``pod_cidr`` is "", the node is not ready until a controller sets the Node's
-    ``spec.podCIDR``. Raises ValueError for values that an API server would refuse.
+    Periods are in seconds. If ``pod_cidr`` is empty, the node is not ready until a controller sets the Node's
+    ``spec.podCIDR``. Raises ValueError for values that an API server would reject.
     """
 
     node_name: str
@@ -56,10 +58,12 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     external_ip: str = ""
     """The address at which the API server reaches the kubelet, if it is not ``node_ip``."""
     runtime: str = ""
-    """What runs the containers: a name of ``kube.cri.runtimes``, or "" for the cluster's choice."""
+    """The container runtime: a name from ``kube.cri.runtimes``, or an empty string for the cluster's
+    default.
+    """
     pod_cidr: str = ""
     capacity: Mapping[str, str] = EMPTY_MAP
-    """Additions to DEFAULT_CAPACITY, and amounts that replace its own."""
+    """Resource amounts that add to or override DEFAULT_CAPACITY."""
     reserved: Mapping[str, str] = EMPTY_MAP
     """Resources that pods can't use: allocatable is capacity minus reserved."""
     labels: Mapping[str, str] = EMPTY_MAP
@@ -76,11 +80,13 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     os_image: str = ""
     kubelet_version: str = KUBERNETES_GIT_VERSION
     described: NodeStatus | None = None
-    """What a user's Node says about the machine. The addresses, allocatable amounts and fields of nodeInfo that it has
-    are reported in place of the kubelet's own.
+    """The status from a user-supplied Node. Its addresses, allocatable amounts and nodeInfo fields override
+    those that the kubelet would report.
     """
     port: int = 0
-    """That of the kubelet's server; 0 if it has none, so that only this process reaches the kubelet."""
+    """The port of the kubelet's server. With 0 there is no server, and only this process can reach the
+    kubelet.
+    """
     cluster_dns: tuple[str, ...] = ()
     """The addresses of the cluster's DNS servers, for pods with real containers."""
     cluster_domain: str = "cluster.local"
@@ -88,18 +94,16 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     node_status_update_frequency: float = 10.0
     """How often the status is computed, and written if it has changed."""
     node_status_report_frequency: float = 300.0
-    """How often the status is written although it has not changed."""
+    """How often the status is written even if it has not changed."""
     node_status_max_images: int = 50
     eviction_hard: Mapping[str, str] = EMPTY_MAP
-    """How much must be available on a real node, so that no pod is evicted. It replaces entries of
-    DEFAULT_EVICTION_HARD.
-    """
+    """Hard eviction thresholds for a real node, which override entries of DEFAULT_EVICTION_HARD."""
     runtime_handlers: tuple[RuntimeHandler, ...] = ()
     """The handlers that a RuntimeClass can name on a real node."""
     static_pod_path: str = ""
-    """A manifest of a pod that the node runs by itself, or a folder of such manifests."""
+    """The path of a static pod manifest, or of a directory of manifests."""
     allowed_unsafe_sysctls: tuple[str, ...] = ()
-    """Kernel settings that pods may have besides the safe ones. A name may end with ``*``."""
+    """Sysctls that pods may set in addition to the safe ones. A name may end with ``*``."""
     container_backoff_initial: float = 10.0
     container_backoff_max: float = 300.0
     extra_mounts: tuple[ExtraMount, ...] = ()
@@ -143,14 +147,14 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SteadyNodeConfig(KubeletConfig, frozen=True, kw_only=True):
-    """A node of a scenario that never fails. It sends a heartbeat only if its status has changed, and a cluster that
-    has it in its argument ``nodes`` does not monitor it.
+    """A scenario node that never fails. It sends a heartbeat only when its status changes, and a cluster that
+    receives it in ``nodes`` does not monitor it.
 
     This is a type and not a field, so that no file, snapshot or API object can switch off the node monitor.
     """
 
 
 def node_number(name: str) -> int | None:
-    """The number in the name of a node that a cluster has made; None for other names."""
+    """Returns the number in a generated node name such as ``node-3``, or None for other names."""
     digits = name.removeprefix(NODE_PREFIX)
     return int(digits) if name.startswith(NODE_PREFIX) and digits.isdecimal() and digits.isascii() else None

@@ -1,4 +1,4 @@
-"""What several parts of the kubelet need to know about containers and their statuses. Pure."""
+"""Helpers for containers and their statuses that are shared across the kubelet. Does no I/O."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -13,11 +13,13 @@ RECURSIVE: Final = ("Enabled", "IfPossible")
 
 
 class VolumeError(Exception):
-    """A volume can't be set up. Its pod waits, and the event FailedMount has the message."""
+    """A volume can't be set up. The pod waits, and the message is reported in a FailedMount event."""
 
 
 class ClaimError(Exception):
-    """A ResourceClaim can't be prepared. Its pod waits, and the event FailedPrepareDynamicResources has the message."""
+    """A ResourceClaim can't be prepared. The pod waits, and the message is reported in a
+    FailedPrepareDynamicResources event.
+    """
 
 
 def is_sidecar(container: Container) -> bool:
@@ -32,7 +34,7 @@ def all_containers(spec: PodSpec) -> tuple[Container, ...]:
 
 
 def ephemeral_containers(spec: PodSpec) -> tuple[Container, ...]:
-    """They have all fields of other containers, and one more: ``target_container_name``."""
+    """Returns the ephemeral containers as plain Containers, dropping ``target_container_name``."""
     names = Container.__struct_fields__
     return tuple(
         Container(**{name: getattr(each, name) for name in names}) for each in spec.ephemeral_containers

@@ -1,4 +1,4 @@
-"""Logs, commands and ports of a CRI socket's containers.
+"""Logs, exec, attach and port forwarding for containers behind a CRI socket.
 
 The runtime has an HTTP server for streams. For each stream, CRI returns a URL that can be used once.
 """
@@ -22,7 +22,9 @@ from kube.cri.streaming import ContainerLog, Terminal
 
 
 class CRIStreams:
-    """Implements StreamingService. ``dial`` connects from the network in which the runtime and its pods are."""
+    """Implements StreamingService. ``dial`` opens connections from the network namespace of the runtime and
+    its pods.
+    """
 
     def __init__(self, client: ContainerdClient, runtime: CRIRuntime, clock: Clock, dial: Dial) -> None:
         self._client = client
@@ -75,7 +77,9 @@ class CRIStreams:
         self._relay.forget(pod_uid)
 
     async def connect(self, pod_uid: str, port: int) -> Streams:
-        """If nothing listens at the port, the reader raises RuntimeServiceError."""
+        """Connects to a port of the pod. If nothing listens there, the returned reader raises
+        RuntimeServiceError.
+        """
         sandbox_id = self._runtime.sandboxes.get(pod_uid)
         if sandbox_id is None:
             raise NotFoundError(f"there is no sandbox of pod {pod_uid}")

@@ -1,4 +1,4 @@
-"""What real containers need of this host, and what its owner can do if something is missing.
+"""Checks whether this host can run real containers, and suggests fixes if it can't.
 
-The trials that run a container belong to the runtimes beside this folder.
+Checks that start a test container live in the runtime packages, not here.
 """

@@ -1,4 +1,4 @@
-"""Whether root can limit containers on this host. Semantics: the kernel's admin-guide/cgroup-v2."""
+"""Checks whether root can set resource limits on containers. See the kernel's admin-guide/cgroup-v2."""
 
 import os
 from collections.abc import Iterator
@@ -14,7 +14,9 @@ _MOVE_PROCESSES: Final = (
     "(cd /sys/fs/cgroup && mkdir -p init && for p in $(cat cgroup.procs); do echo $p 2>/dev/null >init/cgroup.procs; done;"
     " echo +cpu +memory >cgroup.subtree_control)"
 )
-"""Once the group passes controllers on, ``docker exec`` no longer puts processes into it."""
+"""A shell command that moves all processes into a child cgroup. Once a cgroup delegates controllers, ``docker
+exec`` stops adding processes to it.
+"""
 
 
 def is_unified() -> bool:
@@ -23,14 +25,16 @@ def is_unified() -> bool:
 
 
 def require_limits() -> None:
-    """Raises UnfitHostError. It only reads: an engine that tried its luck in a container would turn the container's
-    group into a threaded one, in which no later engine can limit memory.
+    """Raises UnfitHostError if cgroups can't limit CPU and memory.
+
+    The check is read-only. A failed attempt by an OCI runtime inside a container would turn that container's
+    cgroup into a threaded cgroup, where memory can never be limited again.
     """
     if is_unified():
         folders = dict.fromkeys(_words("cgroup.controllers"), ROOT)
     else:
         folders = {name: ROOT / name for name in _NEEDED if (ROOT / name / "cgroup.procs").exists()}
-    is_nested = (ROOT / "cgroup.type").exists()  # only the machine's own root has no type
+    is_nested = (ROOT / "cgroup.type").exists()  # only the host's root cgroup has no cgroup.type
     if absent := [name for name in _NEEDED if name not in folders]:
         remedy = "Mount the cgroups there, and boot without cgroup_disable (on a Raspberry Pi, with cgroup_enable=memory)"
         if is_nested:
@@ -49,15 +53,15 @@ def require_limits() -> None:
 
 @contextmanager
 def controllers_restored() -> Iterator[None]:
-    """Engines enable all controllers of cgroup v2 at its root. This disables those again that the block has enabled."""
+    """On exit, disables the root cgroup v2 controllers that were enabled inside the block. OCI runtimes
+    enable all of them.
+    """
     before = _words("cgroup.subtree_control")
     try:
         yield
     finally:
         for name in _words("cgroup.subtree_control") - before:
-            with suppress(
-                OSError
-            ):  # the kernel refuses it if another program has begun to use the controller
+            with suppress(OSError):  # fails if another program has started to use the controller
                 (ROOT / "cgroup.subtree_control").write_text(f"-{name}")
 
 

@@ -1,4 +1,6 @@
-"""Finds the cause of a failed trial or unpacking, whose own message is that of a program that the user has not called."""
+"""Translates the error output of helper programs into advice when a test container or a layer extraction
+fails.
+"""
 
 from pathlib import Path
 from typing import Final
@@ -8,12 +10,12 @@ from kube.cri.host.user_namespace import why_refused
 
 _SYS_ADMIN: Final = 1 << 21
 _NO_UPPER_LAYER: Final = ("overlay", "nfs", "cifs", "9p", "virtiofs", "fuse", "ecryptfs")
-"""The beginnings of the types of file systems on which overlayfs can't keep what a container writes."""
+"""Prefixes of the file system types that overlayfs can't use for a writable layer."""
 _IN_MEMORY: Final = "/mnt/kube"
 
 
 def require_rights() -> None:
-    """Raises UnfitHostError if root can't make namespaces."""
+    """Raises UnfitHostError if root can't create namespaces."""
     status = dict(line.split(":", 1) for line in Path("/proc/self/status").read_text().splitlines())
     if not int(status["CapEff"], 16) & _SYS_ADMIN:
         remedy = "In a container, start that with --privileged"
@@ -21,13 +23,13 @@ def require_rights() -> None:
 
 
 def diagnose(message: str, folder: Path) -> Finding:
-    """``folder`` is where the trial had its files."""
+    """Returns the likely cause of an error message. ``folder`` is the test container's directory."""
     of_overlay = unfit_folder(folder) if "overlay" in message else None
     return of_overlay or why_refused(message) or _only_root(message) or Finding(message)
 
 
 def unfit_folder(folder: Path) -> Finding | None:
-    """Returns None unless the folder's file system can't hold the layers of containers."""
+    """Returns a finding if the directory's file system can't hold container layers, otherwise None."""
     kind = _file_system(folder)
     if not kind.startswith(_NO_UPPER_LAYER):
         return None

@@ -1,4 +1,4 @@
-"""What an examination of this host has found."""
+"""The result of a host check: a problem and how to fix it."""
 
 import os
 import shlex
@@ -9,8 +9,8 @@ from kube.cri.interface import RuntimeServiceError
 
 
 class Finding(NamedTuple):
-    """``remedy`` is a sentence without its full stop, and ``command`` a line for the shell that carries it out. Both
-    may be "".
+    """The result of a host check. ``remedy`` describes the fix, without a final period, and ``command`` is a
+    shell command that applies it. Both may be empty.
     """
 
     text: str
@@ -29,7 +29,7 @@ class UnfitHostError(RuntimeServiceError):
 
 
 def is_root() -> bool:
-    """Root of a user namespace counts too."""
+    """Returns True for UID 0, including inside a user namespace."""
     return sys.platform != "win32" and os.geteuid() == 0
 
 

@@ -1,4 +1,4 @@
-"""The programs that real nodes run, and the packages that have them."""
+"""The programs that real nodes need, and the OS packages that provide them."""
 
 import os
 import shutil
@@ -11,7 +11,7 @@ ENGINE: Final = "crun or runc"
 STATIC_BUSYBOX: Final = "a static busybox"
 CNI_PLUGINS: Final = "the CNI plugins"
 _SYSTEM_FOLDERS: Final = ("/usr/local/sbin", "/usr/sbin", "/sbin")
-"""Ordinary users don't have them on their PATH. ``nft`` and ``tc`` are there."""
+"""Directories with ``nft`` and ``tc``, which are not on the PATH of ordinary users."""
 _OF_NODES: Final = ("unshare", "nsenter", "setsid", "mount", "ip")
 _OF_USERS: Final = ("newuidmap", "newgidmap")
 _INSTALLERS: Final = ("apt-get", "dnf")
@@ -26,22 +26,26 @@ _PACKAGES: Final = {
     ENGINE: ("crun", "crun"),
     CNI_PLUGINS: ("containernetworking-plugins", "containernetworking-plugins"),
 }
-"""For each of the installers. Other programs have a package of their own name."""
+"""Maps each program to its apt and dnf package names. For unlisted programs, the package has the program's
+name.
+"""
 
 
 def search_path() -> str:
-    """The PATH of programs in a node."""
+    """Returns the PATH for programs that run inside a node."""
     return os.pathsep.join((*os.get_exec_path(), *_SYSTEM_FOLDERS))
 
 
 def missing(*names: str, path: str = "") -> list[str]:
-    """The programs that are not on ``path``, by default that of a node. A name may be ``ENGINE``."""
+    """Returns the programs that are not on ``path``, which defaults to a node's PATH. A name may list
+    alternatives, as in "crun or runc".
+    """
     path = path or search_path()
     return [name for name in names if not any(shutil.which(each, path=path) for each in name.split(" or "))]
 
 
 def require(lacking: Sequence[str]) -> None:
-    """Raises UnfitHostError if a runtime is ``lacking`` programs of its own, or those that every node needs."""
+    """Raises UnfitHostError if ``lacking`` is not empty or if a program that every node needs is missing."""
     if names := [*lacking, *missing(*_OF_NODES, *(() if is_root() else _OF_USERS))]:
         raise UnfitHostError(to_install(f"this host lacks {', '.join(names)}", *names, *missing("nft")))
 

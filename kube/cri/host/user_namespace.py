@@ -1,4 +1,6 @@
-"""The user namespace in which an ordinary user is root, and files and processes can belong to other users."""
+"""Support for the user namespace of rootless mode, which maps the user to root and subordinate IDs to other
+users.
+"""
 
 import getpass
 from pathlib import Path
@@ -8,15 +10,15 @@ from kube.cri.host.finding import Finding, is_root, needs_root
 from kube.cri.host.programs import missing, to_install
 
 NEW_USER: Final = ("--user", "--map-root-user", "--map-auto")
-"""The options of ``unshare`` for such a namespace."""
+"""The ``unshare`` options that create the rootless user namespace."""
 _SETTINGS: Final = Path("/proc/sys")
 _SWITCHES: Final = (
     ("user.max_user_namespaces", "0", "15000"),
     ("kernel.unprivileged_userns_clone", "0", "1"),
     ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),
 )
-"""Settings of the kernel, each with the value that forbids such namespaces and one that allows them. Ubuntu has the last
-since 23.10: it lets users make the namespace, but gives them no rights in it.
+"""Sysctls that control user namespaces, as (name, forbidding value, allowing value). Ubuntu 23.10 and later
+set the AppArmor sysctl, which lets users create a namespace but gives them no capabilities in it.
 """
 _RANGES: Final = (Path("/etc/subuid"), Path("/etc/subgid"))
 _IDS: Final = 65536
@@ -24,15 +26,15 @@ _FIRST_ID: Final = 100_000
 
 
 def in_user_namespace() -> bool:
-    """Whether this process has only some of the host's users, as in unprivileged LXC or rootless Docker."""
+    """Returns whether this process runs in a user namespace, as in unprivileged LXC or rootless Docker."""
     return Path("/proc/self/uid_map").read_bytes().split() != [b"0", b"0", b"4294967295"]
 
 
 def why_refused(message: str) -> Finding | None:
-    """Explain the last line of a program that has failed in such a namespace, or of ``unshare`` itself. Returns None
-    if the namespace is not to blame.
+    """Explains the last error line of ``unshare``, or of a program that failed in the user namespace. Returns
+    None if the namespace is not the cause.
     """
-    if "unshare --help" in message:  # it does not know --map-auto
+    if "unshare --help" in message:  # this unshare has no --map-auto
         return needs_root("users other than root need util-linux 2.38 or later")
     is_of_unshare = message.startswith(("unshare:", "newuidmap:", "newgidmap:"))
     if is_root() or not (is_of_unshare or "not permitted" in message or "ermission denied" in message):
@@ -50,7 +52,7 @@ def why_refused(message: str) -> Finding | None:
 
 
 def _without_ranges() -> Finding | None:
-    """Returns None if the user has subordinate IDs."""
+    """Returns a finding if the user has no subordinate IDs, otherwise None."""
     try:
         user = getpass.getuser()
     except (KeyError, OSError):

@@ -1,5 +1,5 @@
-"""The images of real containers: pulled from registries or imported, unpacked once for each layer, and kept on disk.
+"""Container images: pulling from registries, importing archives, and storing unpacked layers on disk.
 
-``store`` implements the CRI's ImageService, and gives runtimes the root file systems. Starting containers belongs to
-the runtimes beside this folder.
+``store`` implements the CRI ImageService and provides root file systems. The runtime packages start the
+containers.
 """

@@ -1,6 +1,6 @@
 """Reads images from an archive, as ``docker save`` or an OCI tool writes it.
 
-Every function reads a file, and raises ImageError or OSError.
+All functions do blocking file I/O and may raise ImageError or OSError.
 """
 
 import shutil
@@ -30,11 +30,15 @@ from kube.cri.images.unpack import BoundedHeader
 _REF_NAME: Final = "org.opencontainers.image.ref.name"
 _FULL_NAMES: Final = ("io.containerd.image.name", "com.docker.official-images.full-name")
 _MAX_METADATA: Final = 32 << 20
-"""Headers and manifests stay in memory, and a compressed archive can have any number of them."""
+"""Limits the total size of the headers and manifests kept in memory, since a compressed archive can hold any
+number of them.
+"""
 
 
 class ArchivedImage(msgspec.Struct, frozen=True):
-    """``layers`` are the names of files in the archive, the lowest first. ``digest`` is that of the manifest, or ""."""
+    """An image in an archive. ``layers`` are file names in the archive, bottom layer first. ``digest`` is the
+    manifest digest, or empty.
+    """
 
     id: str
     configuration: Configuration
@@ -50,7 +54,7 @@ class Archive:
         self._members: dict[str, tarfile.TarInfo] = {}
         self._room = _MAX_METADATA
         for each in archive:
-            if each.issparse():  # it could fill the disk with zeros
+            if each.issparse():  # a sparse file could fill the disk with zeros
                 raise ImageError(f"{each.name} is a sparse file: pack the archive without --sparse")
             attributes = sum(100 + len(key) + len(value) for key, value in each.pax_headers.items())
             self._count(tarfile.BLOCKSIZE + len(each.name) + len(each.linkname) + attributes)
@@ -63,7 +67,9 @@ class Archive:
             raise ImageError(f"the archive has more than {_MAX_METADATA >> 20} MiB of headers and manifests")
 
     def images(self) -> tuple[ArchivedImage, ...]:
-        """``docker save`` writes both formats, and names images only in its own."""
+        """Returns the archive's images. Prefers Docker's format, because ``docker save`` writes both formats
+        but omits image names from the OCI index.
+        """
         if "manifest.json" in self._members:
             entries = self._json("manifest.json", tuple[dict[str, Any], ...])
             return tuple(self._docker_image(each) for each in entries)
@@ -155,7 +161,9 @@ def open_archive(source: Path | IO[bytes]) -> Iterator[Archive]:
 
 
 def archived_name(name: str, given: str = "") -> str:
-    """The whole name for an archived image: the one that is given, else the archive's own. Raises ImageError."""
+    """Returns the fully qualified form of ``given``, or of the archive's ``name`` if ``given`` is empty.
+    Raises ImageError.
+    """
     if not given and ":" not in name and "/" not in name:  # some tools write only a tag
         raise ImageError("the archive does not name its image, so a name has to be given (--name)")
     parsed = parse_image_name(given or name)

@@ -1,6 +1,6 @@
-"""Authentication at a registry: the answer to its challenge, basic or with a bearer token.
+"""Registry authentication: responds to basic and bearer token challenges.
 
-Source of the semantics: the distribution project's token specification, and containerd for messages.
+Follows the distribution project's token specification. Error messages match containerd's.
 """
 
 import base64
@@ -21,7 +21,7 @@ _TOKEN_MAX: Final = 1024 * 1024
 
 
 class AccessDeniedError(ImageError):
-    """The registry has refused the credentials, or it requires credentials and the request had none."""
+    """The registry rejected the credentials, or it requires credentials and the request was anonymous."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(
@@ -30,14 +30,14 @@ class AccessDeniedError(ImageError):
 
 
 class Challenge(msgspec.Struct, frozen=True):
-    """What a registry asks for: the scheme, ``basic`` or ``bearer``, and its parameters."""
+    """A registry's authentication challenge: the scheme (``basic`` or ``bearer``) and its parameters."""
 
     scheme: str
     parameters: Mapping[str, str]
 
 
 def parse_challenge(headers: Iterable[str]) -> Challenge | None:
-    """The first ``WWW-Authenticate`` header with a supported scheme."""
+    """Parses the first ``WWW-Authenticate`` header that has a supported scheme."""
     for header in headers:
         scheme, _, rest = header.strip().partition(" ")
         if scheme.lower() in {"basic", "bearer"}:
@@ -47,7 +47,9 @@ def parse_challenge(headers: Iterable[str]) -> Challenge | None:
 
 
 async def authorization(sender: Sender, challenge: Challenge, auth: AuthConfig, path: str) -> str:
-    """The ``Authorization`` header that answers a challenge for the repository at ``path``. Raises ImageError."""
+    """Returns the ``Authorization`` header that satisfies a challenge for the repository at ``path``. Raises
+    ImageError.
+    """
     if challenge.scheme == "basic":
         if not auth.username or not auth.password:
             raise AccessDeniedError("authorization failed: no basic auth credentials")

@@ -1,6 +1,6 @@
-"""Asks the program in which ``docker login`` keeps passwords.
+"""Queries the Docker credential helpers in which ``docker login`` stores passwords.
 
-Source of the semantics: docker/cli (cli/config/credentials) and the protocol of docker-credential-helpers.
+Follows docker/cli (cli/config/credentials) and the docker-credential-helpers protocol.
 """
 
 import shutil
@@ -22,7 +22,7 @@ class _Answer(msgspec.Struct, rename="pascal"):
 
 
 def helper_credentials(helper: str, server: str) -> tuple[AuthConfig, ...]:
-    """Return the credentials that a helper has for a server: one entry, or none. Raises KeyringError.
+    """Returns the helper's credentials for a server, as a tuple with at most one entry. Raises KeyringError.
 
     There is no timeout, because the helper may ask the user to unlock a keychain.
     """
@@ -31,7 +31,7 @@ def helper_credentials(helper: str, server: str) -> tuple[AuthConfig, ...]:
     if program is None:
         raise KeyringError(f"the credential helper {name} is not on the PATH")
     try:
-        done = subprocess.run([program, "get"], input=server.encode(), stdout=subprocess.PIPE, check=False)  # noqa: S603  # the user's own file names it
+        done = subprocess.run([program, "get"], input=server.encode(), stdout=subprocess.PIPE, check=False)  # noqa: S603  # the helper comes from the user's own config
     except OSError as error:
         raise KeyringError(f"the credential helper {name} does not start: {error.strerror}") from None
     said = done.stdout.decode(errors="replace").strip()

@@ -1,7 +1,7 @@
-"""The documents that describe an image in a registry or archive: index, manifest and configuration. Pure.
+"""The JSON documents that describe an image: index, manifest and configuration. Does no I/O.
 
-Source of the semantics: the OCI image specification, Docker's manifest version 2 schema 2, and for the choice among
-platforms github.com/containerd/platforms.
+Follows the OCI image specification and Docker's manifest version 2 schema 2. Platform matching follows
+github.com/containerd/platforms.
 """
 
 import hashlib
@@ -19,7 +19,7 @@ DOCKER_LIST: Final = "application/vnd.docker.distribution.manifest.list.v2+json"
 DOCKER_MANIFEST: Final = "application/vnd.docker.distribution.manifest.v2+json"
 MANIFEST_TYPES: Final = (DOCKER_MANIFEST, DOCKER_LIST, OCI_MANIFEST, OCI_INDEX)
 DOCUMENT_MAX: Final = 4 * 1024 * 1024
-"""The largest document in bytes that is read into memory."""
+"""The maximum size in bytes of a document that is read into memory."""
 
 _DIGEST: Final = re.compile("sha256:[a-f0-9]{64}|sha512:[a-f0-9]{128}")
 _ARCHITECTURES: Final = {
@@ -37,12 +37,14 @@ _RUNS: Final = {
     "arm64": (("arm64", ""), ("arm", "v8"), ("arm", "v7"), ("arm", "v6"), ("arm", "v5")),
     "arm": (("arm", "v7"), ("arm", "v6"), ("arm", "v5")),
 }
-"""The architectures and variants whose programs a machine runs, the best first."""
+"""Maps each host architecture to the (architecture, variant) pairs that it can run, in order of
+preference.
+"""
 _VARIANTS: Final = {("arm64", "v8"): "", ("arm64", "8"): "", ("amd64", "v1"): "", ("arm", ""): "v7"}
 
 
 class ImageError(Exception):
-    """An image can't be used. The message is containerd's, where it has one."""
+    """An image can't be used. The message matches containerd's where an equivalent exists."""
 
 
 class Platform(msgspec.Struct, frozen=True):
@@ -52,7 +54,7 @@ class Platform(msgspec.Struct, frozen=True):
 
 
 class Descriptor(msgspec.Struct, frozen=True, rename="camel"):
-    """Names a document or layer by its content."""
+    """An OCI content descriptor, which identifies a document or layer by its digest."""
 
     digest: str
     size: int
@@ -81,14 +83,14 @@ class Index(msgspec.Struct, frozen=True):
 
 
 class Configuration(msgspec.Struct, frozen=True):
-    """``diff_ids`` are the digests of the uncompressed layers, the lowest first."""
+    """An image configuration. ``diff_ids`` are the digests of the uncompressed layers, bottom layer first."""
 
     config: ImageConfig
     diff_ids: tuple[str, ...]
 
 
 def check(descriptor: Descriptor, content: bytes) -> bytes:
-    """Return the content if it is what the descriptor names. Raises ImageError."""
+    """Returns the content if its size and digest match the descriptor. Raises ImageError otherwise."""
     if len(content) != descriptor.size:
         raise ImageError(
             f"unexpected commit size {len(content)}, expected {descriptor.size}: failed precondition"
@@ -108,7 +110,9 @@ def digest_of(content: bytes, algorithm: str = "sha256") -> str:
 
 
 def read_manifest(content: bytes) -> Manifest | Index:
-    """Raises ImageError. The fields distinguish an index from a manifest, because old ones have no media type."""
+    """Parses a manifest or an index. They are distinguished by their fields, because old documents have no
+    media type. Raises ImageError.
+    """
     document = _read(content)
     if document.get("schemaVersion") == 1:
         raise ImageError(
@@ -124,7 +128,7 @@ def read_manifest(content: bytes) -> Manifest | Index:
 
 
 def read_configuration(content: bytes) -> Configuration:
-    """Raises ImageError."""
+    """Raises ImageError if the configuration is invalid."""
     document = _read(content)
     try:
         config = image_config(document.get("config") or {})
@@ -138,7 +142,7 @@ def read_configuration(content: bytes) -> Configuration:
 
 
 def check_layers(configuration: Configuration, layers: int) -> None:
-    """Raises ImageError if the configuration is that of another number of layers."""
+    """Raises ImageError if the configuration lists a different number of layers."""
     if len(configuration.diff_ids) != layers:
         raise ImageError(
             f"mismatched image rootfs and manifest layers: {len(configuration.diff_ids)} and {layers}"
@@ -153,7 +157,7 @@ def _read(content: bytes) -> dict[str, Any]:
 
 
 def choose(index: Index, machine: str = "") -> Descriptor:
-    """The manifest that fits a machine best (by default this one). Raises ImageError."""
+    """Returns the manifest that best matches an architecture, by default the host's. Raises ImageError."""
     machine = machine or platform.machine().lower()
     architecture = _ARCHITECTURES.get(machine, machine)
     runs = _RUNS.get(architecture, ((architecture, ""),))
@@ -164,7 +168,9 @@ def choose(index: Index, machine: str = "") -> Descriptor:
 
 
 def _rank(found: Platform | None, runs: tuple[tuple[str, str], ...]) -> int | None:
-    """The place of a platform among those that the machine runs. One that is not named may be any, and comes last."""
+    """Returns the platform's index in ``runs``, or None if it is unsupported. An unspecified platform ranks
+    last.
+    """
     if found is None:
         return len(runs)
     architecture = _ARCHITECTURES.get(found.architecture, found.architecture)

@@ -1,6 +1,4 @@
-"""Fetches a layer into a file. A broken connection, or a process that has ended, costs only what was not yet
-written.
-"""
+"""Downloads a layer to a file. The download resumes after a broken connection or a process restart."""
 
 import hashlib
 from asyncio import to_thread
@@ -17,18 +15,20 @@ from kube.cri.images.registry import Repository
 from kube.cri.images.requests import NetworkError
 
 Received = Callable[[int], None]
-"""Takes the number of bytes that are there."""
+"""A progress callback that receives the number of bytes downloaded so far."""
 
 _BATCH: Final = 1024 * 1024
 _ATTEMPTS: Final = 6
-"""The number of attempts in a row after which a download fails if they have brought nothing."""
+"""A download fails after this many consecutive attempts that receive no data."""
 _PAUSES: Final = Backoff(0.05, 1.0)
 
 
 async def download(
     repository: Repository, descriptor: Descriptor, path: Path, clock: Clock, received: Received
 ) -> None:
-    """``path`` may have the beginning already. Raises ImageError or OSError, and then keeps what is useful."""
+    """Downloads a layer, resuming if ``path`` holds a partial download. Raises ImageError or OSError, and
+    keeps valid partial data for the next attempt.
+    """
     file = await to_thread(_PartialFile, path, descriptor)
     resumed = file.size > 0
     try:
@@ -55,7 +55,7 @@ async def download(
         raise ImageError(
             f'failed commit on ref "layer-{descriptor.digest}": {mismatch(file.digest, descriptor.digest)}'
         )
-    await download(repository, descriptor, path, clock, received)  # the old beginning was damaged
+    await download(repository, descriptor, path, clock, received)  # the resumed data was corrupt
 
 
 async def _receive(
@@ -76,7 +76,7 @@ async def _receive(
 
 
 class _PartialFile:
-    """The beginning of a layer, and its digest. Every method may wait for the disk."""
+    """A partially downloaded layer and its running digest. All methods may block on disk I/O."""
 
     def __init__(self, path: Path, descriptor: Descriptor) -> None:
         self._wanted = descriptor.size
@@ -95,7 +95,7 @@ class _PartialFile:
         return f"{self._algorithm}:{self._hash.hexdigest()}"
 
     def append(self, data: bytes | bytearray) -> None:
-        """Raises ImageError if the layer is longer than it should be."""
+        """Raises ImageError if the layer exceeds its declared size."""
         if self.size + len(data) > self._wanted:
             size = self.size + len(data)
             self.clear()

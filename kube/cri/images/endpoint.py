@@ -1,4 +1,6 @@
-"""A repository at one server, which is its registry or a mirror, with the logins that this server has asked for."""
+"""Access to a repository on one server (the registry or a mirror), including authentication with that
+server.
+"""
 
 from collections.abc import Mapping
 
@@ -12,7 +14,9 @@ from kube.cri.registries import is_loopback
 
 
 class Endpoint:
-    """``root`` ends before the repository's ``path``. ``mirrored`` is the registry that a mirror stands for, or ""."""
+    """A repository on one server. ``root`` is the URL prefix before the repository's ``path``. For a mirror,
+    ``mirrored`` names the upstream registry; otherwise it is empty.
+    """
 
     def __init__(self, sender: Sender, root: str, path: str, auth: AuthConfig, mirrored: str) -> None:
         self.root = URL(root)
@@ -25,10 +29,10 @@ class Endpoint:
     async def request(
         self, method: str, path: str, headers: Mapping[str, str], *, retry: bool = True
     ) -> aiohttp.ClientResponse:
-        """Return the answer for a path below the repository, after answering challenges. Raises ImageError."""
+        """Requests a path under the repository and handles authentication challenges. Raises ImageError."""
         answered: set[Origin] = set()
         while True:
-            # A mirror is not waited for, because there is another server to ask.
+            # Requests to a mirror are not retried, because another server can be tried instead.
             response = await self._send(method, path, headers, retry=retry and not self._mirrored)
             challenge = parse_challenge(response.headers.getall("WWW-Authenticate", ()))
             if response.status != 401 or challenge is None or len(answered) == MAX_REDIRECTS:
@@ -42,18 +46,22 @@ class Endpoint:
                 raise AccessDeniedError(f"server message: {reason}: authorization failed")
             answered.add(asking)
             sent = response.request_info.headers.get("Authorization")
-            if self._logins.get(asking) == sent:  # no other request has renewed it meanwhile
+            if self._logins.get(asking) == sent:  # no concurrent request has renewed the token
                 auth = self._auth if self._is_own(response.url) else AuthConfig()
                 self._logins[asking] = await authorization(self._sender, challenge, auth, self._path)
 
     def _is_own(self, url: URL) -> bool:
-        """Whether the credentials are for this address. Other hosts that a redirect leads to get none."""
+        """Returns whether the credentials may be sent to this URL. Redirects to other hosts never receive
+        them.
+        """
         return origin(url) == origin(self.root) or (url.scheme, url.host) == ("https", self.root.host)
 
     async def _send(
         self, method: str, path: str, headers: Mapping[str, str], *, retry: bool
     ) -> aiohttp.ClientResponse:
-        """A registry on the loopback interface may have TLS. It then answers plain HTTP with 400, or not at all."""
+        """Sends a request. For a loopback registry, retries with HTTPS if plain HTTP gets a 400 or no
+        response.
+        """
 
         async def send(root: URL, *, retry: bool) -> aiohttp.ClientResponse:
             url = (root / self._path / path).with_query({"ns": self._mirrored} if self._mirrored else None)

@@ -1,16 +1,16 @@
-"""The folder in which images are kept, for all processes that share it.
+"""The on-disk image directory, which several processes may share.
 
 ::
 
-    index.json      the images
-    layers/ID/fs    the files of a layer, which is named after the digest of its uncompressed content
+    index.json      the list of images
+    layers/ID/fs    the files of a layer; ID is the digest of its uncompressed content
     layers/ID/unpacked.json
-    downloads/ID    compressed layers, whole or in part, until they are unpacked
+    downloads/ID    complete or partial compressed layers, until they are unpacked
     holds/NAME      the layers that a container needs
-    work/NAME       the unfinished work of a process, and the layers that it needs
+    work/NAME       the temporary files of a process, and the layers that it needs
 
-Each becomes visible by a rename when it is complete, so a crash leaves only unfinished work, which the next process
-removes. Every function may wait for the disk or for another process, and raises OSError.
+Entries are published by an atomic rename, so a crash leaves only temporary files, which the next process
+removes. All functions may block on disk I/O or a file lock, and may raise OSError.
 """
 
 import errno
@@ -36,8 +36,8 @@ UNPACKED: Final = "unpacked.json"
 
 
 class ImageRecord(msgspec.Struct, frozen=True):
-    """``id`` is the digest of the configuration. ``layers`` are the names of folders, the lowest first.
-    ``size`` is that of the compressed layers and the documents in bytes.
+    """A stored image. ``id`` is the digest of its configuration. ``layers`` are directory names, bottom layer
+    first. ``size`` is the total bytes of the compressed layers and documents.
     """
 
     id: str
@@ -60,7 +60,7 @@ class ImageFolder:
         self._records: dict[str, ImageRecord] = {}
 
     def records(self) -> dict[str, ImageRecord]:
-        """The images by id. They are read again only after a change."""
+        """Returns the images by ID. The index file is read again only if it has changed."""
         try:
             status = self._index.stat()
         except FileNotFoundError:
@@ -75,7 +75,9 @@ class ImageFolder:
         return self._records
 
     def add(self, record: ImageRecord) -> ImageRecord:
-        """Add an image, or names of one that is there. Other images lose these tags. Returns what is stored."""
+        """Adds an image, or adds names to an existing image, and removes its tags from other images. Returns
+        the stored record.
+        """
         with self._locked():
             records = dict(self.records())
             if (old := records.get(record.id)) is not None:
@@ -93,7 +95,7 @@ class ImageFolder:
         return record
 
     def remove(self, image_id: str) -> list[Path]:
-        """Forget an image. Returns the folders that must be deleted now."""
+        """Removes an image from the index. Returns the directories that the caller must delete."""
         with self._locked():
             records = dict(self.records())
             if records.pop(image_id, None) is not None:
@@ -101,22 +103,26 @@ class ImageFolder:
             return self._unneeded(records.values())
 
     def hold(self, image_id: str, name: str) -> ImageRecord | None:
-        """Keep the layers of an image until ``release``. Returns None if the image is gone."""
+        """Protects an image's layers from deletion until ``release``. Returns None if the image does not
+        exist.
+        """
         with self._locked():
             record = self.records().get(image_id)
             if record is not None:
                 (self.root / "holds").mkdir(exist_ok=True)
-                # It needs no disk: after a power failure, there is no container that it could be for.
+                # No fsync is needed, because the container would not survive a power failure either.
                 hold = self.root / "holds" / quote(name, safe="")
                 _replace(hold, msgspec.json.encode(record.layers), is_synchronized=False)
             return record
 
     def held(self) -> frozenset[tuple[str, ...]]:
-        """The layers of each image that a container needs, also those of other nodes."""
+        """Returns the layers of every image that a container uses, on any node that shares this directory."""
         return frozenset(self._holds(path for path in (self.root / "holds").glob("*") if path.name[0] != "."))
 
     def release(self, name: str) -> list[Path]:
-        """Release also what ``NAME/…`` holds. Returns the folders that must be deleted now."""
+        """Releases the hold ``NAME`` and all holds named ``NAME/…``. Returns the directories that the caller
+        must delete.
+        """
         hold = self.root / "holds" / quote(name, safe="")
         if not hold.exists():
             return []
@@ -132,11 +138,11 @@ class ImageFolder:
         return self.files(layer).is_dir()
 
     def implies_folders(self, layer: str) -> bool:
-        """Whether the layer has files in folders that it doesn't describe."""
+        """Returns whether the layer has files whose parent directories have no tar entry."""
         return bool(json.loads((self.root / "layers" / layer / UNPACKED).read_bytes())["implied"])
 
     def publish(self, layer: str, unpacked: Path) -> None:
-        """Move a finished layer to its place. If another process was faster, its layer stays."""
+        """Moves an unpacked layer into the store, unless another process has already added it."""
         with self._locked():
             if not self.has(layer):
                 unpacked.rename(self.root / "layers" / layer)
@@ -144,7 +150,9 @@ class ImageFolder:
 
     @contextmanager
     def workspace(self, layers: Iterable[str]) -> Iterator[Path]:
-        """A folder for unfinished work. Meanwhile the layers stay, if they are there."""
+        """Yields a temporary work directory. The given layers are protected from deletion until the block
+        exits.
+        """
         for name in ("layers", "downloads", "work", "holds"):
             (self.root / name).mkdir(parents=True, exist_ok=True, mode=0o700)
         with self._locked():
@@ -157,7 +165,7 @@ class ImageFolder:
             lock.close()
 
     def abandoned(self) -> list[Path]:
-        """The work of processes that have ended, which must be deleted."""
+        """Returns the work directories of processes that have exited. The caller must delete them."""
         found = []
         with self._locked():
             for path in self._work():
@@ -168,7 +176,9 @@ class ImageFolder:
 
     @contextmanager
     def download(self, digest: str, workspace: Path) -> Iterator[Path]:
-        """The file for a compressed layer. It continues an earlier download, unless another process does that."""
+        """Yields the download path for a compressed layer: the shared, resumable file, or a private file if
+        another process has locked the shared one.
+        """
         path = self.root / "downloads" / layer_name(digest)
         try:
             lock = _lock(path)
@@ -179,17 +189,21 @@ class ImageFolder:
             yield path
 
     def usage(self) -> tuple[int, int]:
-        """The bytes and the inodes of all layers. Callers measure the folder's disk next, so it has to exist."""
+        """Returns the bytes and inodes that all layers use. Also creates the directory, because callers
+        measure its file system next.
+        """
         self.root.mkdir(parents=True, exist_ok=True)
         size = inodes = 0
         for path in (self.root / "layers").glob(f"*/{UNPACKED}"):
             with suppress(FileNotFoundError):
-                found = json.loads(path.read_bytes())  # msgspec refuses the names of files that are not UTF-8
+                found = json.loads(path.read_bytes())  # msgspec rejects file names that are not UTF-8
                 size, inodes = size + found["size"], inodes + found["inodes"]
         return size, inodes
 
     def _unneeded(self, records: Iterable[ImageRecord]) -> list[Path]:
-        """Move the layers that nothing needs out of the way. Deleting them takes longer, and needs no lock."""
+        """Moves unreferenced layers into work directories and returns those, so that the slow deletion can
+        run without the lock.
+        """
         needed = {layer for record in records for layer in record.layers}
         needed = needed.union(*self.held(), *self._holds(path / "layers.json" for path in self._work()))
         found = []
@@ -201,7 +215,8 @@ class ImageFolder:
 
     def _holds(self, paths: Iterable[Path]) -> Iterator[tuple[str, ...]]:
         for path in paths:
-            with suppress(FileNotFoundError, msgspec.DecodeError):  # a power failure may have cut it off
+            # A power failure may have truncated the file.
+            with suppress(FileNotFoundError, msgspec.DecodeError):
                 yield msgspec.json.decode(path.read_bytes(), type=tuple[str, ...])
 
     def _work(self) -> list[Path]:
@@ -209,7 +224,7 @@ class ImageFolder:
 
     @contextmanager
     def _locked(self) -> Iterator[None]:
-        """Keeps other processes and threads out for a moment."""
+        """Holds an exclusive lock against other processes and threads."""
         self.root.mkdir(parents=True, exist_ok=True, mode=0o700)
         with _lock(self.root / "lock", wait=True):
             yield
@@ -223,7 +238,9 @@ def _union(old: tuple[str, ...], new: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def _lock(path: Path, *, wait: bool = False) -> IO[bytes]:
-    """Open and lock a file until it is closed. Raises BlockingIOError if another process has it."""
+    """Opens a file and locks it until it is closed. Raises BlockingIOError if another process holds the
+    lock.
+    """
     file = path.open("ab")
     try:
         if sys.platform != "win32":
@@ -235,7 +252,7 @@ def _lock(path: Path, *, wait: bool = False) -> IO[bytes]:
 
 
 def _replace(path: Path, content: bytes, *, is_synchronized: bool = True) -> None:
-    """After a crash the file has the old content or the new one; after a power failure only if it is synchronized."""
+    """Replaces a file atomically. The write survives a power failure only if ``is_synchronized`` is true."""
     new = path.with_name(f".{path.name}.new")
     with new.open("wb") as file:
         file.write(content)

@@ -1,6 +1,7 @@
 """Removes unused images when their disk is too full.
 
-Semantics: pkg/kubelet/images/image_gc_manager.go. The kubelet calls it every five minutes (``PERIOD``).
+Follows pkg/kubelet/images/image_gc_manager.go. The kubelet runs the collection every five minutes
+(``PERIOD``).
 """
 
 from collections.abc import Callable, Collection
@@ -18,8 +19,8 @@ _UNITS: Final = ("B", "KiB", "MiB", "GiB", "TiB")
 class ImageGCPolicy(msgspec.Struct, frozen=True):
     """Collection begins at ``high_threshold_percent`` of the disk's size, and aims for ``low_threshold_percent``.
 
-    ``min_age`` is the age in seconds from which an image may be removed. Images that were unused for longer than
-    ``max_age`` are removed in any case, unless it is 0.
+    ``min_age`` is the minimum age in seconds of an image that may be removed. If ``max_age`` is not 0, images
+    unused for longer than that are always removed.
     """
 
     high_threshold_percent: int = 85
@@ -38,14 +39,16 @@ class ImageGCPolicy(msgspec.Struct, frozen=True):
 
 
 class DiskSpace(msgspec.Struct, frozen=True):
-    """In bytes."""
+    """The size and free space of a disk, in bytes."""
 
     capacity: int
     available: int
 
 
 class ImageGCError(Exception):
-    """``reason`` is that of the node's event: InvalidDiskCapacity or FreeDiskSpaceFailed."""
+    """Image garbage collection failed. ``reason`` is the reason for the node event: InvalidDiskCapacity or
+    FreeDiskSpaceFailed.
+    """
 
     def __init__(self, reason: str, message: str) -> None:
         super().__init__(message)
@@ -55,7 +58,7 @@ class ImageGCError(Exception):
 class _Use(msgspec.Struct):
     """When an image was first seen, and when a container was last seen to use it (0 for never).
 
-    ``kept`` is set if a container uses it now, or if the image is pinned.
+    ``kept`` is true if a container currently uses the image or the image is pinned.
     """
 
     first_detected: float
@@ -65,7 +68,9 @@ class _Use(msgspec.Struct):
 
 
 class ImageGC:
-    """``disk`` returns the space of the disk that holds a path."""
+    """The image garbage collector. ``disk`` returns the capacity and free space of the disk that holds a
+    path.
+    """
 
     def __init__(
         self, images: ImageService, policy: ImageGCPolicy, clock: Clock, disk: Callable[[str], DiskSpace]
@@ -78,7 +83,7 @@ class ImageGC:
         self._uses: dict[str, _Use] = {}
 
     async def detect(self, in_use: Collection[str]) -> None:
-        """Note which images there are and which of them containers use, given by id or name."""
+        """Records which images exist and which are in use. ``in_use`` holds image IDs or names."""
         now = self._clock.monotonic()
         found = {}
         for image in await self._images.list_images():
@@ -117,9 +122,10 @@ class ImageGC:
             )
 
     async def free(self, wanted: float, in_use: Collection[str]) -> int:
-        """Remove unused images, the longest unused first, until so many bytes are free. Returns their number.
+        """Removes unused images, least recently used first, until ``wanted`` bytes are freed. Returns the
+        bytes freed.
 
-        Node-pressure eviction asks for ``math.inf``, which removes all.
+        Node-pressure eviction passes ``math.inf`` to remove all unused images.
         """
         await self.detect(in_use)
         now, min_age = self._clock.monotonic(), self._policy.min_age
@@ -131,7 +137,9 @@ class ImageGC:
         return sorted(unused, key=lambda each: (self._uses[each].last_used, self._uses[each].first_detected))
 
     async def _remove(self, images: list[str], wanted: float = float("inf")) -> int:
-        """An image that can't be removed does not keep the others."""
+        """Removes images until ``wanted`` bytes are freed. Continues after a failure and raises all errors at
+        the end.
+        """
         freed, errors = 0, []
         for each in images:
             if freed >= wanted:
@@ -151,7 +159,7 @@ class ImageGC:
 
 
 def _size(size: float) -> str:
-    """``9.8 GiB``"""
+    """Formats a byte count, for example as ``9.8 GiB``."""
     for unit in _UNITS[:-1]:
         if size < 1024:
             return f"{size:.0f} B" if unit == "B" else f"{size:.1f} {unit}"

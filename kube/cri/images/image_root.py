@@ -1,4 +1,4 @@
-"""An image as a runtime needs it: the defaults for its containers, and the folders of its files. Pure."""
+"""A runtime's view of an image: its container defaults and its layer directories. Does no I/O."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -28,14 +28,16 @@ class ImageConfig(msgspec.Struct, frozen=True):
 
     @property
     def user_name(self) -> int | str | None:
-        """The user without the group, as a number if it is one; None if the image leaves it to the runtime."""
+        """The user without the group, as an int if it is numeric, or None if the image does not set a
+        user.
+        """
         user = self.user.partition(":")[0]
-        is_number = user.isascii() and user.isdigit() and len(user) < 19  # as in Go, others are names
+        is_number = user.isascii() and user.isdigit() and len(user) < 19  # as in Go, anything else is a name
         return int(user) if is_number else user or None
 
 
 def image_config(fields: Mapping[str, Any]) -> ImageConfig:
-    """Read the object ``config`` of an image's configuration. Raises msgspec.ValidationError."""
+    """Parses the ``config`` object of an image configuration. Raises msgspec.ValidationError."""
     given = {name: value for name, value in fields.items() if value is not None}
     return msgspec.convert(
         {
@@ -54,8 +56,8 @@ def image_config(fields: Mapping[str, Any]) -> ImageConfig:
 
 
 class ImageRoot(msgspec.Struct, frozen=True):
-    """``layers`` are the lower folders of an overlay file system, the topmost first. The list may be empty, and
-    has no duplicates. The folders must never change.
+    """An image's root file system. ``layers`` are the overlayfs lower directories, top layer first. The list
+    may be empty and has no duplicates. The directories must never be modified.
 
     A runtime without the host's root privileges mounts them with the option ``userxattr``, in a user namespace like the
     one in which they were unpacked (``unshare --map-root-user --map-auto``).
@@ -64,21 +66,26 @@ class ImageRoot(msgspec.Struct, frozen=True):
     config: ImageConfig
     layers: tuple[Path, ...]
     name: str = ""
-    """What a container's status shows as its image: a tag, if the image has one."""
+    """The image name shown in a container's status. This is a tag if the image has one."""
     digest: str = ""
-    """The image with the digest of its manifest, ``REPOSITORY@DIGEST``; the id if it has not come from a registry."""
+    """``REPOSITORY@DIGEST`` with the manifest digest, or the image ID if the image did not come from a
+    registry.
+    """
 
 
 class RootFileSystems(Protocol):
-    """What an image store offers to runtimes that mount root file systems themselves."""
+    """The image store interface for runtimes that mount root file systems themselves."""
 
     async def rootfs(self, image_id: str, holder: str = "") -> ImageRoot:
-        """The files of an image. If ``holder`` is given, usually a container's id, they stay on disk until
-        ``release(holder)``, also when the image is removed or the process ends. Further images of a container
-        are held by ``ID/1`` and so on, and released with ``ID``.
+        """Returns an image's root file system. If ``holder`` (usually a container ID) is given, the layers
+        stay on disk until ``release(holder)``, even if the image is removed or the process exits. A
+        container's additional images use the holders ``ID/1``, ``ID/2`` and so on, which are released with
+        ``ID``.
 
         Raises NotFoundError if the node lacks the image.
         """
 
     async def release(self, holder: str) -> None:
-        """Let the layers be removed that ``holder`` needed. Idempotent, also for unknown holders."""
+        """Allows the layers held by ``holder`` to be removed. Does nothing for an unknown or already released
+        holder.
+        """

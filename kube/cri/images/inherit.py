@@ -1,8 +1,9 @@
-"""A program that gives folders the attributes of lower layers: ``python inherit.py TARGET LAYER...``.
+"""A program that restores directory attributes from lower layers: ``python inherit.py TARGET LAYER...``.
 
-Some tools write layers that have the file ``tmp/a`` but no entry for ``tmp``. In overlayfs the topmost folder's owner,
-mode and extended attributes count, so ``/tmp`` would lose those that the base image gives it. The target becomes one
-more layer, for the top, with only the folders that need correction. The output is their number.
+Some tools write layers that contain ``tmp/a`` but no entry for ``tmp``. overlayfs uses the owner, mode and
+extended attributes of the topmost directory, so ``/tmp`` would lose the attributes from the base image. This
+program builds an extra top layer in TARGET with only the directories that need fixing, and prints their
+count.
 
 The layers are given from the top down. containerd does the same while it unpacks, but then a layer can't be shared by
 images with different layers below it.
@@ -29,7 +30,7 @@ class Layer:
         self.implied = frozenset(json.loads((path / "unpacked.json").read_bytes())["implied"])
 
     def look(self, path: str) -> bool | None:
-        """Whether the layer has this folder. None if it hides that of lower layers."""
+        """Returns whether the layer has this directory, or None if the layer hides it in lower layers."""
         place = str(self._files)
         for part in path.strip("/").split("/"):
             place = f"{place}/{part}"
@@ -54,7 +55,9 @@ class Layer:
 
 
 def attributes(layers: list[Layer], path: str) -> tuple[Attributes, Attributes] | None:
-    """What overlayfs shows for a folder, and what it should show. None if the folder is hidden."""
+    """Returns the attributes that overlayfs shows for a directory and the attributes that it should show, or
+    None if the directory is hidden.
+    """
     found = []
     for layer in layers:
         has_folder = layer.look(path)
@@ -69,7 +72,7 @@ def attributes(layers: list[Layer], path: str) -> tuple[Attributes, Attributes] 
 
 
 def correct(target: str, layers: list[Layer]) -> int:
-    """Returns the number of folders that needed it."""
+    """Creates the corrected directories in ``target`` and returns their count."""
     number = 0
     for path in sorted({path for layer in layers for path in layer.implied}):
         pair = attributes(layers, path)
@@ -86,9 +89,9 @@ def _make(target: str, layers: list[Layer], path: str) -> None:
     if pair is None or os.path.lexists(target + path):
         return
     mode, user, group, extended = pair[1]
-    os.mkdir(target + path)  # noqa: PTH102  # these paths are texts
+    os.mkdir(target + path)  # noqa: PTH102  # paths are strings here
     os.chown(target + path, user, group)
-    os.chmod(target + path, mode)  # noqa: PTH101  # as above
+    os.chmod(target + path, mode)  # noqa: PTH101  # paths are strings here
     for name, value in extended.items():
         os.setxattr(target + path, name, value)
 

@@ -1,4 +1,4 @@
-"""Adds an image to the store: fetches and unpacks the layers that are missing, several at the same time."""
+"""Adds an image to the store, fetching and unpacking its missing layers concurrently."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -19,7 +19,7 @@ from kube.cri.images.layers import delete, inherit, unpack
 T = TypeVar("T")
 
 PARALLEL: Final = 3
-"""The most layers of an image that are fetched and unpacked at the same time, as in containerd."""
+"""The maximum number of an image's layers that are fetched and unpacked concurrently, as in containerd."""
 
 
 class Progress(msgspec.Struct, frozen=True):
@@ -36,11 +36,11 @@ class Progress(msgspec.Struct, frozen=True):
 
 Watcher = Callable[[Progress], None]
 Fetch = Callable[[int, Path, Received], Awaitable[None]]
-"""Writes the compressed layer with this number to a file."""
+"""Writes the compressed layer with the given index to a file."""
 
 
 class Contents(msgspec.Struct, frozen=True):
-    """What has to be stored. ``layers`` are the digests and sizes of the layers as they are fetched."""
+    """An image to install. ``layers`` holds the digest and size of each layer as it is downloaded."""
 
     id: str
     configuration: Configuration
@@ -49,7 +49,7 @@ class Contents(msgspec.Struct, frozen=True):
 
 
 class Turns:
-    """Several pulls that need the same thing wait for the first one, and then find it."""
+    """A lock per digest, so that concurrent pulls of the same content download it only once."""
 
     def __init__(self) -> None:
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
@@ -64,7 +64,7 @@ class Turns:
 
 
 class Installation:
-    """Every method may raise ImageError or OSError."""
+    """Installs one image in the store. All methods may raise ImageError or OSError."""
 
     def __init__(
         self, folder: ImageFolder, turns: Turns, contents: Contents, fetch: Fetch, watcher: Watcher | None
@@ -77,7 +77,7 @@ class Installation:
         self._places = asyncio.Semaphore(PARALLEL)
 
     async def run(self, tags: tuple[str, ...], digests: tuple[str, ...]) -> ImageRecord:
-        """The image appears with these names when all of its layers are there."""
+        """Installs all layers, then registers the image under the given tags and digests."""
         contents = self._contents
         layers = tuple(map(layer_name, contents.configuration.diff_ids))
         top = f"top-{layer_name(contents.id)}"
@@ -101,7 +101,9 @@ class Installation:
                 await delete([workspace])
 
     async def _corrects_folders(self, layers: tuple[str, ...], top: Path) -> bool:
-        """Add a layer for the top if folders would have wrong attributes without it."""
+        """Adds a top layer that fixes directory attributes, if needed. Returns whether the image has such a
+        layer.
+        """
         if self._folder.has(top.name):
             return True
         if not any(map(self._folder.implies_folders, layers[1:])):
@@ -137,7 +139,7 @@ class Installation:
 
 @contextmanager
 def _removed_after(errors: type[Exception] | tuple[type[Exception], ...], path: Path) -> Iterator[None]:
-    """Don't keep a download that is of no use or in the way."""
+    """Deletes the downloaded file if the block raises one of ``errors``."""
     try:
         yield
     except errors:
@@ -147,7 +149,7 @@ def _removed_after(errors: type[Exception] | tuple[type[Exception], ...], path: 
 
 @asynccontextmanager
 async def in_thread(manager: AbstractContextManager[T]) -> AsyncIterator[T]:
-    """A context whose entry and exit may wait for the disk."""
+    """Enters and exits a blocking context manager in a worker thread."""
     value = await asyncio.to_thread(manager.__enter__)
     try:
         yield value

@@ -1,6 +1,6 @@
-"""The credentials that a pod's imagePullSecrets have for an image. Pure.
+"""Finds the credentials for an image in a pod's imagePullSecrets. Does no I/O.
 
-Source of the semantics: pkg/credentialprovider (keyring.go, config.go).
+Follows pkg/credentialprovider (keyring.go, config.go).
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ class KeyringError(ValueError):
 
 
 def secret_credentials(secrets: Iterable[Secret], repository: str) -> tuple[AuthConfig, ...]:
-    """All credentials that may fit, in the order in which they should be tried. Raises KeyringError."""
+    """Returns all matching credentials in the order in which to try them. Raises KeyringError."""
     configs = []
     for secret in secrets:
         if secret.type == "kubernetes.io/dockerconfigjson" and secret.data.get(".dockerconfigjson"):
@@ -36,9 +36,12 @@ def secret_credentials(secrets: Iterable[Secret], repository: str) -> tuple[Auth
 
 
 def file_credentials(content: bytes, repository: str, source: str = "") -> tuple[AuthConfig, ...]:
-    """The same for a ``config.json`` as ``docker login`` writes it. Errors call the file ``source``."""
+    """Returns the matching credentials from a Docker ``config.json``. ``source`` is the file name used in
+    errors.
+    """
     file, config = _docker_config(content, source)
-    auths = {location: entry for location, entry in config.auths.items() if entry}  # a helper has the others
+    # Empty entries belong to a credential helper.
+    auths = {location: entry for location, entry in config.auths.items() if entry}
     for location, entry in auths.items():
         try:
             _credentials(entry)
@@ -49,7 +52,8 @@ def file_credentials(content: bytes, repository: str, source: str = "") -> tuple
 
 
 def file_helper(content: bytes, repository: str, source: str = "") -> tuple[str, str]:
-    """Return the credential helper that a ``config.json`` names for an image, or "", and the server to ask it for.
+    """Returns the credential helper that a ``config.json`` configures for an image (or an empty string), and
+    the server name to query.
 
     Raises KeyringError.
     """
@@ -81,7 +85,9 @@ def _read(content: bytes) -> dict[str, Any]:
 
 
 def _lookup(configs: list[dict[str, Any]], repository: str) -> tuple[AuthConfig, ...]:
-    """``repository`` is whole, as in ``docker.io/library/nginx``. More specific locations come first."""
+    """Returns the credentials for a fully qualified repository such as ``docker.io/library/nginx``, most
+    specific first.
+    """
     found: dict[str, list[AuthConfig]] = {}
     for config in configs:
         for location, entry in config.items():
@@ -100,7 +106,9 @@ def _location(location: str) -> str:
 
 
 def _fits(pattern: str, repository: str) -> bool:
-    """A ``*`` in the pattern stands for one part of the host's name, and its path for all that begin with it."""
+    """Returns whether a keyring pattern matches a repository. ``*`` matches one label of the host name, and
+    the path matches as a prefix.
+    """
     wanted, _, prefix = pattern.partition("/")
     host, _, path = repository.partition("/")
     wanted_name, _, wanted_port = wanted.partition(":")

@@ -1,4 +1,4 @@
-"""Unpacks and deletes layers in processes of their own, as the user that their files belong to."""
+"""Unpacks and deletes layers in subprocesses, which run as the owner of the layers' files."""
 
 import json
 import os
@@ -17,7 +17,9 @@ from kube.cri.images.folder import FILES, UNPACKED
 
 
 async def unpack(archive: Path, diff_id: str, target: Path) -> None:
-    """Make the folder ``target`` with the files of a layer and an ``Unpacked``. Raises ImageError or OSError."""
+    """Creates ``target`` with the layer's files and its ``Unpacked`` metadata. Raises ImageError or
+    OSError.
+    """
     (target / FILES).mkdir(parents=True)
     (target / FILES).chmod(0o755)
     algorithm = diff_id.partition(":")[0]
@@ -38,7 +40,8 @@ async def unpack(archive: Path, diff_id: str, target: Path) -> None:
 
 
 async def inherit(layers: Iterable[Path], target: Path) -> bool:
-    """Make a layer that gives folders the attributes they should have, if that is necessary. See ``inherit``.
+    """Builds a layer that restores directory attributes (see inherit.py). Returns whether any directory
+    needed fixing.
 
     ``layers`` are given from the top down.
     """
@@ -50,18 +53,20 @@ async def inherit(layers: Iterable[Path], target: Path) -> bool:
 
 
 async def delete(paths: Iterable[Path]) -> None:
-    """Another process may delete the same folders."""
+    """Deletes directories. It is safe for another process to delete them concurrently."""
     if names := [str(path) for path in paths]:
         await _run("rm", "-rf", "--", *names)
 
 
 def _program(name: str) -> tuple[str, ...]:
-    """Starts a module of this package. Without the search for installed packages, Python starts much faster."""
+    """Returns the command that runs a module of this package. Skipping site-packages makes Python start much
+    faster.
+    """
     return sys.executable, "-I", "-S", str(Path(__file__).with_name(f"{name}.py"))
 
 
 async def _run(*command: str, stdin: IO[bytes] | None = None) -> bytes:
-    """The output. Raises ImageError with the last line of the errors."""
+    """Runs a command and returns its stdout. On failure, raises ImageError with the last line of stderr."""
     prefix = ("unshare", *NEW_USER, "--") if sys.platform != "win32" and os.geteuid() else ()
     process = await create_subprocess_exec(*prefix, *command, stdin=stdin, stdout=PIPE, stderr=PIPE)
     output, errors = await output_of(process)

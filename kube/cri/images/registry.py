@@ -1,6 +1,6 @@
 """A client for one repository of a registry and its mirrors (OCI distribution specification).
 
-Messages are containerd's (core/remotes/docker).
+Error messages match containerd's (core/remotes/docker).
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
@@ -24,35 +24,41 @@ T = TypeVar("T")
 
 
 class Repository:
-    """The last of the ``endpoints`` is the registry itself. Every method raises ImageError."""
+    """A repository client. ``endpoints`` lists the mirrors, followed by the registry itself. All methods may
+    raise ImageError.
+    """
 
     def __init__(self, sender: Sender, endpoints: Sequence[Endpoint]) -> None:
         self._sender = sender
         *self._mirrors, self._registry = endpoints
         self._unreachable: dict[Endpoint, ImageError] = {}
-        """Mirrors that this pull does not ask again, because each attempt may cost a timeout."""
+        """Mirrors that this pull skips from now on, because each attempt could wait for a timeout."""
 
     async def resolve(self, reference: str) -> Descriptor:
-        """The manifest or index with a tag or digest."""
+        """Resolves a tag or digest to the descriptor of a manifest or index."""
         return await self._first(partial(self._resolve, reference))
 
     async def manifest(self, descriptor: Descriptor) -> bytes:
-        """The content of a manifest or index."""
+        """Returns the content of a manifest or index."""
         return await self._first(partial(self._document, "manifests", descriptor))
 
     async def document(self, descriptor: Descriptor) -> bytes:
-        """The content of a small blob."""
+        """Returns the content of a small blob."""
         return await self._first(partial(self._document, "blobs", descriptor))
 
     @asynccontextmanager
     async def blob(self, descriptor: Descriptor, offset: int) -> AsyncIterator[AsyncIterator[bytes]]:
-        """The content from ``offset`` on. Also raises aiohttp.ClientError if the connection breaks."""
+        """Streams a blob, starting at ``offset``. Also raises aiohttp.ClientError if the connection
+        breaks.
+        """
         async with await self._first(partial(self._open, "blobs", descriptor, offset=offset)) as response:
             # A server may ignore the range, and then it sends everything.
             yield _after(response, 0 if response.status == 206 else offset)
 
     async def _first(self, ask: Callable[[Endpoint], Awaitable[T]]) -> T:
-        """Return the first answer. The error is that of the registry, with the failures of its mirrors."""
+        """Tries each mirror and then the registry, and returns the first success. If all fail, raises the
+        registry's error with the mirrors' errors appended.
+        """
         failures = dict(self._unreachable)
         for mirror in self._mirrors:
             try:
@@ -75,7 +81,7 @@ class Repository:
         async with await endpoint.request("HEAD", path, headers) as head:
             digest, size = head.headers.get("Docker-Content-Digest", ""), head.content_length
             media_type = head.content_type
-            # Some registries know only GET, and only its answer has the reason for a refusal.
+            # Some registries support only GET, and only a GET response explains a rejection.
             if head.status not in {403, 405, 429}:
                 await self._check(head, "not found")
         if head.status >= 300 or not digest or not size:
@@ -102,7 +108,7 @@ class Repository:
         return response
 
     async def _check(self, response: aiohttp.ClientResponse, missing: str) -> None:
-        """Release an answer that means failure, and raise its error. ``missing`` is the message for 404."""
+        """Releases a failed response and raises its error. ``missing`` is the message for a 404."""
         if response.status >= 300:
             async with response:
                 raise ImageError(missing) if response.status == 404 else await self._sender.refusal(response)
@@ -112,7 +118,9 @@ class Repository:
 async def connect(
     name: str, settings: RegistrySettings, clock: Clock, auth: AuthConfig | None
 ) -> AsyncIterator[Repository]:
-    """``name`` is whole, as in ``docker.io/library/nginx``. The connections last as long as the context."""
+    """Opens a client for a fully qualified repository such as ``docker.io/library/nginx``. Closes the
+    connections on exit.
+    """
     registry, _, path = name.partition("/")
     *mirrors, own = settings.roots(registry)
     auth = auth or AuthConfig()

@@ -1,6 +1,7 @@
-"""Sends requests to registries, their token services and their storage: redirects, retries and failures.
+"""Sends HTTP requests to registries, token services and blob storage, and handles redirects, retries and
+errors.
 
-Messages are containerd's (core/remotes/docker).
+Error messages match containerd's (core/remotes/docker).
 """
 
 import os
@@ -34,26 +35,30 @@ MAX_REDIRECTS: Final = 10
 _RETRIES: Final = 4
 _PAUSES: Final = Backoff(0.05, 1.0)
 _PATIENCE: Final = 60.0
-"""The seconds that one request may wait in all. Longer waits are left to the kubelet's back-off."""
+"""The total seconds that one request may spend waiting between retries. The kubelet's back-off handles longer
+waits.
+"""
 _TRANSIENT: Final = frozenset({408, 429, 500, 502, 503, 504})
 _TIMEOUT: Final = aiohttp.ClientTimeout(total=None, sock_connect=30, sock_read=60)
 _NO_TLS: Final = ("wrong version number", "record layer failure", "packet length too long")
-"""What the versions of OpenSSL say about a server that answers with plain HTTP."""
+"""The errors that various OpenSSL versions report when a server responds with plain HTTP."""
 _ERROR_BYTES: Final = 64 * 1024
 _SHOWN: Final = 500
-"""The characters of a server's explanation that a message has."""
+"""The maximum number of characters of a server's error text to include in a message."""
 
 
 class NetworkError(ImageError):
-    """The registry can't be reached, possibly only for a moment."""
+    """The registry is unreachable, possibly only temporarily."""
 
 
 class DroppedError(NetworkError):
-    """The server has accepted the connection, but has not answered with HTTP."""
+    """The server accepted the connection but sent no HTTP response."""
 
 
 class Sender:
-    """Has the connections of one pull. ``plain`` are origins without TLS that may be used beside those of ``settings``."""
+    """The HTTP client for one pull. ``plain`` lists origins that may be used without TLS, in addition to
+    those in ``settings``.
+    """
 
     def __init__(self, settings: RegistrySettings, plain: frozenset[Origin], clock: Clock) -> None:
         self._settings = settings
@@ -62,7 +67,7 @@ class Sender:
         self._contexts: dict[bool, ssl.SSLContext] = {}
         self._connections = Connections(
             timeout=_TIMEOUT,
-            auto_decompress=False,  # digests are those of the bytes as they were sent
+            auto_decompress=False,  # digests cover the bytes as sent
             headers={"User-Agent": f"kube-actors/{VERSION}", "Accept-Encoding": "identity"},
         )
 
@@ -79,9 +84,11 @@ class Sender:
         form: Mapping[str, str] | None = None,
         retry: bool = True,
     ) -> aiohttp.ClientResponse:
-        """Return the last answer, whatever its status is. Raises ImageError.
+        """Sends a request with retries and returns the final response, whatever its status. Raises
+        ImageError.
 
-        ``logins`` has the header ``Authorization`` for each origin, so that no redirect takes it elsewhere.
+        ``logins`` maps each origin to its ``Authorization`` header, so that a redirect never leaks the header
+        to another origin.
         """
         last, patience = 0, _PATIENCE
         for attempt in range(_RETRIES if retry else 0):
@@ -101,7 +108,7 @@ class Sender:
 
     async def refusal(self, response: aiohttp.ClientResponse) -> ImageError:
         """Return the error for an unexpected status, with the server's explanation."""
-        # The query is left out, because the addresses of storage services have signatures there.
+        # Omit the query string, because storage service URLs carry signatures in it.
         message = (
             f"unexpected status from {response.method} request to {response.url.with_query(None)}: "
             f"{response.status} {response.reason}"
@@ -113,7 +120,7 @@ class Sender:
         return ImageError(message)
 
     def _retry_after(self, response: aiohttp.ClientResponse) -> float:
-        """Return the seconds that the server asks to wait, or 0. The header has a number or a date."""
+        """Returns the Retry-After delay in seconds, or 0. The header holds either a number or a date."""
         text = response.headers.get("Retry-After", "").strip()
         if text.isdecimal():
             return float(text)
@@ -140,7 +147,7 @@ class Sender:
             response.release()
             following = url.join(as_written(location))
             if form is not None and (response.status < 307 or origin(following) != origin(url)):
-                method, form = "GET", None  # the form has a secret
+                method, form = "GET", None  # the form contains a secret
             url = following
         raise ImageError(f"stopped after {MAX_REDIRECTS} redirects")
 
@@ -163,9 +170,11 @@ class Sender:
             raise _kind(error)(f"{failed}: {text}{_remedy(text)}") from None
 
     async def _context(self, *, is_local: bool) -> ssl.SSLContext:
-        """Certificates on the loopback interface are not checked, as in containerd: plain HTTP is accepted there too."""
+        """Returns the TLS context. As in containerd, loopback certificates are not verified, since plain HTTP
+        is accepted there too.
+        """
         if is_local not in self._contexts:
-            # Reading the certificates of the system takes some time.
+            # Loading the system's CA certificates is slow.
             self._contexts[is_local] = await to_thread(pem.client_context, insecure=is_local)
         return self._contexts[is_local]
 
@@ -175,7 +184,9 @@ def origin(url: URL) -> Origin:
 
 
 def as_written(address: str) -> URL:
-    """Return a server's URL with its escapes unchanged, because a signature may cover them. Raises ImageError."""
+    """Parses a URL from a server and preserves its escapes, because a signature may cover them. Raises
+    ImageError.
+    """
     try:
         url = URL(quote(address, safe=string.punctuation, errors="surrogateescape"), encoded=True)
         origin(url)  # checks the host and the port
@@ -190,14 +201,18 @@ class _Fault(msgspec.Struct):
 
 
 class _Faults(msgspec.Struct):
-    """The body of a failure. Docker Hub's token service has ``details`` in place of the standard's list."""
+    """The body of an error response. Docker Hub's token service sends ``details`` instead of the standard
+    ``errors`` list.
+    """
 
     errors: list[_Fault] = []
     details: str = ""
 
 
 async def _explanation(response: aiohttp.ClientResponse) -> str:
-    """Return what the body says in one line, or "" if it is not a registry's JSON."""
+    """Returns the response's error text as one line, or an empty string if the body is not a registry JSON
+    error.
+    """
     try:
         body = msgspec.json.decode(await read_at_most(response.content, _ERROR_BYTES), type=_Faults)
     except (msgspec.DecodeError, UnicodeDecodeError, *FAILURES):

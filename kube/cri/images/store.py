@@ -1,4 +1,4 @@
-"""The images of a node, or of all nodes on this machine that are given the same folder."""
+"""The image store of a node. Several nodes on one machine may share its directory."""
 
 import asyncio
 from collections.abc import Iterator
@@ -32,7 +32,7 @@ from kube.cri.stats import FilesystemUsage, ImageFsInfo
 
 
 class ImageStore:
-    """Implements ImageService and RootFileSystems. Several processes may use one folder."""
+    """Implements ImageService and RootFileSystems. Several processes may share the directory."""
 
     def __init__(
         self, folder: Path, registries: RegistrySettings | None = None, clock: Clock | None = None
@@ -50,7 +50,9 @@ class ImageStore:
         return _image(await self.pull(spec.image, auth))
 
     async def list_images(self) -> tuple[Image, ...]:
-        """Those that a container of any node needs are pinned, because nodes may share the folder."""
+        """Lists the images. Because nodes may share the directory, an image in use on any node is reported as
+        pinned.
+        """
         records = self._records().values()
         held = await asyncio.to_thread(self._folder.held)
         return tuple(_image(record, is_pinned=record.layers in held) for record in records)
@@ -67,7 +69,6 @@ class ImageStore:
         return ImageFsInfo(image_filesystems=(usage,))
 
     async def rootfs(self, image_id: str, holder: str = "") -> ImageRoot:
-        """See RootFileSystems."""
         record = self.find(image_id)
         if record is not None and holder:
             with _reported(f'failed to hold image "{image_id}"'):
@@ -76,19 +77,19 @@ class ImageStore:
             raise NotFoundError(f'image "{image_id}": not found')
         return ImageRoot(
             record.config,
-            # overlayfs refuses a folder twice. The topmost use of a layer hides all that its lower ones would add.
+            # overlayfs rejects duplicate directories. Keep only the topmost copy of a layer, which hides the
+            # lower copies anyway.
             tuple(map(self._folder.files, dict.fromkeys(reversed(record.layers)))),
             name=(*record.repo_tags, *record.repo_digests, record.id)[0],
             digest=(*record.repo_digests, record.id)[0],
         )
 
     async def release(self, holder: str) -> None:
-        """See RootFileSystems."""
         with _reported(f'failed to release the image of "{holder}"'):
             await delete(await asyncio.to_thread(self._folder.release, holder))
 
     def find(self, name: str) -> ImageRecord | None:
-        """The image with a name, an id, or the beginning of one id."""
+        """Finds an image by name, ID or unique ID prefix."""
         records = self._records()
         if name in records:
             return records[name]
@@ -109,7 +110,9 @@ class ImageStore:
     async def pull(
         self, name: str, auth: AuthConfig | None = None, watcher: Watcher | None = None
     ) -> ImageRecord:
-        """Fetch what is missing of an image. Raises RuntimeServiceError with containerd's message."""
+        """Pulls an image, skipping content that is already stored. Raises RuntimeServiceError with
+        containerd's message.
+        """
         parsed = parse_image_name(name)
         if parsed is None:
             raise RuntimeServiceError(f'failed to parse image reference "{name}": invalid reference format')
@@ -161,7 +164,8 @@ class ImageStore:
     ) -> tuple[ImageRecord, ...]:
         """Add the images of an archive that ``docker save`` or an OCI tool has written.
 
-        An open file has to be seekable. ``name`` is for an archive with one image. Raises RuntimeServiceError.
+        An open file must be seekable. ``name`` is allowed only if the archive has exactly one image. Raises
+        RuntimeServiceError.
         """
         with _reported(f"failed to import {path if isinstance(path, str | Path) else 'the archive'}"):
             async with in_thread(open_archive(path)) as archive:
@@ -175,7 +179,7 @@ class ImageStore:
                     check_layers(image.configuration, len(image.layers))
                     layers = tuple((each, 0) for each in image.configuration.diff_ids)
                     contents = Contents(image.id, image.configuration, layers, image.size)
-                    turn = asyncio.Lock()  # the archive is one open file
+                    turn = asyncio.Lock()  # all layers are read from one open file
 
                     async def fetch(
                         number: int, target: Path, _: Received, image: Any = image, turn: Any = turn
@@ -190,7 +194,7 @@ class ImageStore:
 
 @contextmanager
 def _reported(what: str) -> Iterator[None]:
-    """Errors of this package and of the disk become those of the interface."""
+    """Converts image and disk errors to RuntimeServiceError, prefixed with ``what``."""
     try:
         yield
     except (ImageError, ValueError) as error:  # ValueError: a registry has sent a malformed address

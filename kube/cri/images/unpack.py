@@ -1,14 +1,14 @@
 """A program that unpacks one layer: ``python unpack.py TARGET ALGORITHM PATH < LAYER``.
 
-``ALGORITHM`` is that of the digest, and ``PATH`` has the folders with Python packages. The target becomes a lower folder
-of an overlay file system, with owners, modes, times, extended attributes, hard links and devices. The output is an
-``Unpacked`` as JSON, or the error on standard error.
+``ALGORITHM`` is the digest algorithm, and ``PATH`` is the Python module search path. The target becomes an
+overlayfs lower directory, with owners, modes, times, extended attributes, hard links and devices preserved.
+The program prints an ``Unpacked`` as JSON, or an error on stderr.
 
-A process of its own keeps the work away from the event loop, and can make the target its root directory: no name or
-link in the layer, whatever it contains, leads to another place. It imports little, because it starts for each layer.
+A separate process keeps the work off the event loop and can chroot into the target, so no name or link in the
+layer can escape it. The program imports few modules because it starts once per layer.
 
-Source of the semantics: the OCI image specification ("Image Layer Filesystem Changeset"), containerd's pkg/archive, and
-the kernel's overlayfs documentation.
+Follows the OCI image specification ("Image Layer Filesystem Changeset"), containerd's pkg/archive, and the
+kernel's overlayfs documentation.
 """
 
 import ctypes
@@ -31,26 +31,29 @@ OPAQUE: Final = ".wh..wh..opq"
 CHUNK: Final = 1024 * 1024
 _BLOCK: Final = 512
 _EXTENDED_HEADERS: Final = b"LKxgX"
-"""The types of the entries that hold long names and attributes of other entries."""
+"""The tar entry types that hold long names and attributes for other entries."""
 _HEADER_MAX: Final = 1024 * 1024
 _CHAINED_MAX: Final = 8
-"""The most extended headers of one entry. ``tarfile`` reads them recursively, and holds them all."""
+"""The maximum number of extended headers per entry. ``tarfile`` reads them recursively and keeps them all in
+memory.
+"""
 _ZSTD: Final = (b"\x28\xb5\x2f\xfd", *(bytes((first, 0x2A, 0x4D, 0x18)) for first in range(0x50, 0x60)))
-"""The beginnings of a frame, and of the skippable frames in which builders keep notes."""
+"""The magic numbers of a zstd frame and of the skippable frames in which image builders store metadata."""
 _SET_DEATH_SIGNAL: Final = 1
 _ID_MAX: Final = 2**32 - 2
 _TIME_MAX: Final = 2**33
 _XATTR: Final = "SCHILY.xattr."
 _OVERLAY: Final = ("trusted.", "user.overlay.")
-"""Attributes with a meaning for the kernel or overlayfs, which a layer must not set itself."""
+"""Prefixes of the extended attributes that the kernel or overlayfs interprets. A layer must not set these."""
 _SHARE: Final = 0.9
-"""The part of the free disk space and of the free inodes that one layer may take."""
+"""The fraction of the free disk space and free inodes that one layer may use."""
 
 
 class Unpacked(TypedDict):
-    """``implied`` are folders that have files but no entry in the layer, so the layers below it give their attributes.
+    """Metadata of an unpacked layer. ``implied`` lists directories that contain files but have no tar entry,
+    so their attributes come from lower layers.
 
-    ``size`` is that of all files in bytes, and ``inodes`` their number.
+    ``size`` is the total bytes of all files, and ``inodes`` is the file count.
     """
 
     diff_id: str
@@ -64,10 +67,12 @@ class LayerError(Exception):
 
 
 class BoundedHeader(tarfile.TarInfo):
-    """Refuses an extended header that Go's archive/tar refuses, before ``tarfile`` reads all of it into memory."""
+    """Rejects oversized extended headers, like Go's archive/tar, before ``tarfile`` reads them into
+    memory.
+    """
 
     def _proc_member(self, archive: tarfile.TarFile) -> Any:
-        """``tarfile`` offers this method to subclasses, and calls it with the first block of each header."""
+        """A hook that ``tarfile`` provides for subclasses and calls after the first block of each header."""
         state = vars(archive)
         state["chained"] = state.get("chained", 0) + 1 if self.type in _EXTENDED_HEADERS else 0
         if state["chained"] and (state["chained"] > _CHAINED_MAX or not 0 <= self.size <= _HEADER_MAX):
@@ -77,14 +82,16 @@ class BoundedHeader(tarfile.TarInfo):
             state["fileobj"] = _HeaderStream(source)
         try:
             return super()._proc_member(archive)  # type: ignore[misc]  # typeshed leaves it out
-        except (IndexError, ValueError):  # the table of a sparse file is cut off
+        except (IndexError, ValueError):  # the sparse map is truncated
             raise tarfile.TarError("archive/tar: invalid tar header") from None
         finally:
             state["fileobj"] = source
 
 
 class _HeaderStream:
-    """Limits the headers of one entry together with the table of a sparse file, whose size no header names."""
+    """Limits the bytes read for one entry's headers and sparse map, since no header declares the size of the
+    map.
+    """
 
     def __init__(self, source: IO[bytes]) -> None:
         self._source, self._left = source, 3 * _HEADER_MAX
@@ -98,7 +105,9 @@ class _HeaderStream:
 
 
 class LayerStream:
-    """The uncompressed layer as ``tarfile`` reads it: forward only. Computes the digest on the way."""
+    """A forward-only stream of the uncompressed layer for ``tarfile``. Computes the digest while it is
+    read.
+    """
 
     def __init__(self, source: IO[bytes], algorithm: str) -> None:
         self._source = source
@@ -116,7 +125,7 @@ class LayerStream:
         return self._position
 
     def read(self, size: int) -> bytes:
-        """Some tools leave out the zeros that pad the last file and end the archive. They are supplied here."""
+        """Reads from the layer, and adds the trailing zero padding that some tools omit from the archive."""
         parts = []
         while size and self._end is None:
             data = self._source.read(size)
@@ -141,7 +150,9 @@ class LayerStream:
 
 
 def decompressed(source: IO[bytes]) -> IO[bytes]:
-    """Detects a layer's compression from its first bytes. Its media type is often wrong."""
+    """Returns a decompressing stream. Detects the compression from the first bytes, because the media type is
+    often wrong.
+    """
     start = source.read(4)
     source.seek(0)
     if start.startswith(b"\x1f\x8b"):
@@ -150,7 +161,7 @@ def decompressed(source: IO[bytes]) -> IO[bytes]:
         try:
             library = import_module("compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd")
         except ImportError:
-            from kube.base.extras import install_command  # noqa: PLC0415  # found only after main has set the path
+            from kube.base.extras import install_command  # noqa: PLC0415  # importable only after main sets sys.path
 
             raise LayerError(
                 f"layers with zstd need another package: {install_command('backports.zstd')}"
@@ -161,7 +172,9 @@ def decompressed(source: IO[bytes]) -> IO[bytes]:
 
 
 class Layer:
-    """Applies entries to the root directory of this process, which must be the layer's folder."""
+    """Extracts tar entries into the root directory. The process must have chrooted into the layer's
+    directory.
+    """
 
     def __init__(self, size_max: int, inodes_max: int, *, is_root: bool) -> None:
         self.implied: dict[str, None] = {}
@@ -182,16 +195,16 @@ class Layer:
         if name == OPAQUE:
             os.setxattr(folder, self._opaque, b"y")
         elif name.startswith(METADATA):
-            pass  # notes of the storage driver aufs
+            pass  # metadata of the aufs storage driver
         elif name.startswith(WHITEOUT):
             self._hide(_join(folder, name.removeprefix(WHITEOUT)))
         elif self._create(entry, _join(folder, name), content):
             self._describe(entry, _join(folder, name))
 
     def finish(self) -> None:
-        """Set the times of folders, which change with each file in them."""
+        """Sets directory timestamps. This runs last because creating a file changes its directory's mtime."""
         for path, time in self._folders.items():
-            if os.path.isdir(path) and not os.path.islink(path):  # noqa: PTH112, PTH114  # many paths, all texts
+            if os.path.isdir(path) and not os.path.islink(path):  # noqa: PTH112, PTH114  # faster than pathlib
                 os.utime(path, ns=(time, time))
 
     def _count(self, entry: tarfile.TarInfo) -> None:
@@ -201,29 +214,31 @@ class Layer:
             raise LayerError(f"write {entry.name}: no space left on device")
 
     def _folder(self, path: str) -> str:
-        """Returns the folder that a path leads to. It is created if this layer doesn't have it."""
-        if os.path.isdir(path):  # noqa: PTH112  # called for each file
+        """Returns the directory that a path resolves to, and creates it if it is missing from this layer."""
+        if os.path.isdir(path):  # noqa: PTH112  # faster than pathlib
             return path
-        path = os.path.realpath(path)  # a link may lead to a folder that only lower layers have
+        path = os.path.realpath(path)  # a symlink may point to a directory in a lower layer
         parts = path.split("/")
         for end in range(2, len(parts) + 1):
             each = "/".join(parts[:end])
-            if not os.path.isdir(each):  # noqa: PTH112  # as above
+            if not os.path.isdir(each):  # noqa: PTH112  # faster than pathlib
                 self._make_folder(each)
                 self.implied[each] = None
         return path
 
     def _make_folder(self, path: str) -> None:
-        """A folder that takes the place of a whiteout hides the files of lower layers too."""
+        """Creates a directory. If it replaces a whiteout, it is marked opaque so that lower layers stay
+        hidden.
+        """
         was_hidden = _is_whiteout(path)
         if was_hidden:
-            os.unlink(path)  # noqa: PTH108  # as above
-        os.mkdir(path, 0o755)  # noqa: PTH102  # as above
+            os.unlink(path)  # noqa: PTH108  # faster than pathlib
+        os.mkdir(path, 0o755)  # noqa: PTH102  # faster than pathlib
         if was_hidden:
             os.setxattr(path, self._opaque, b"y")
 
     def _hide(self, path: str) -> None:
-        """A whiteout hides what lower layers have, but nothing of its own layer."""
+        """Applies a whiteout, which hides the path in lower layers but not in this layer."""
         if path.rpartition("/")[2] in {"", ".", ".."}:
             raise LayerError(f"invalid whiteout name {path}")
         try:
@@ -235,9 +250,9 @@ class Layer:
                 os.setxattr(path, self._opaque, b"y")
 
     def _create(self, entry: tarfile.TarInfo, path: str, content: IO[bytes]) -> bool:
-        """Returns whether the entry has attributes to be set."""
+        """Creates the file for a tar entry. Returns whether its attributes still need to be set."""
         if entry.isdir():
-            if not os.path.isdir(path) or os.path.islink(path):  # noqa: PTH112, PTH114  # as above
+            if not os.path.isdir(path) or os.path.islink(path):  # noqa: PTH112, PTH114  # faster than pathlib
                 if not _is_whiteout(path):
                     _remove(path)
                 self._make_folder(path)
@@ -254,12 +269,12 @@ class Layer:
         if entry.isreg():
             _write(path, entry, content)
         elif entry.issym():
-            os.symlink(entry.linkname, path)  # noqa: PTH211  # as above
+            os.symlink(entry.linkname, path)  # noqa: PTH211  # faster than pathlib
         elif entry.isfifo():
             os.mkfifo(path)
         elif entry.ischr() or entry.isblk():
             if not self._is_root:
-                return False  # the kernel refuses devices in user namespaces
+                return False  # the kernel forbids device nodes in user namespaces
             kind = stat.S_IFCHR if entry.ischr() else stat.S_IFBLK
             os.mknod(path, kind, os.makedev(entry.devmajor, entry.devminor))
         else:
@@ -267,7 +282,9 @@ class Layer:
         return True
 
     def _describe(self, entry: tarfile.TarInfo, path: str) -> None:
-        """The order matters: a new owner clears the set-user-id bit and capabilities."""
+        """Sets the owner, mode, extended attributes and times. The owner goes first, because chown clears the
+        setuid bit and capabilities.
+        """
         if not (0 <= entry.uid <= _ID_MAX and 0 <= entry.gid <= _ID_MAX):
             raise LayerError(f"owner {entry.uid}:{entry.gid} for {entry.name!r} out of range")
         try:
@@ -279,7 +296,7 @@ class Layer:
                 + ("" if self._is_root else hint)
             ) from None
         if not entry.issym():
-            os.chmod(path, entry.mode & 0o7777)  # noqa: PTH101  # as above
+            os.chmod(path, entry.mode & 0o7777)  # noqa: PTH101  # faster than pathlib
         for key, value in entry.pax_headers.items():
             if key.startswith(_XATTR) and not key.removeprefix(_XATTR).startswith(_OVERLAY):
                 _set_attribute(path, key.removeprefix(_XATTR), value.encode("utf-8", "surrogateescape"))
@@ -287,7 +304,7 @@ class Layer:
 
 
 def _inside(name: str) -> str:
-    """The absolute path in the layer."""
+    """Returns the normalized absolute path within the layer."""
     return "/" + os.path.normpath(f"/{name}").lstrip("/")
 
 
@@ -304,9 +321,9 @@ def _is_whiteout(path: str) -> bool:
 
 
 def _remove(path: str) -> None:
-    """A later entry of a layer replaces an earlier one."""
+    """Removes a path if it exists, so that a later tar entry can replace an earlier one."""
     try:
-        os.unlink(path)  # noqa: PTH108  # as above
+        os.unlink(path)  # noqa: PTH108  # faster than pathlib
     except FileNotFoundError:
         pass
     except IsADirectoryError:
@@ -315,7 +332,7 @@ def _remove(path: str) -> None:
 
 def _write(path: str, entry: tarfile.TarInfo, content: IO[bytes]) -> None:
     left = entry.size
-    with open(path, "xb", buffering=0) as file:  # noqa: PTH123  # as above
+    with open(path, "xb", buffering=0) as file:  # noqa: PTH123  # faster than pathlib
         while left:
             data = content.read(min(left, CHUNK))
             if not data:
@@ -328,15 +345,17 @@ def _set_attribute(path: str, name: str, value: bytes) -> None:
     try:
         os.setxattr(path, name, value, follow_symlinks=False)
     except PermissionError:
-        if not name.startswith("user."):  # only files and folders can have these
+        if not name.startswith("user."):  # only regular files and directories support user.* attributes
             raise
     except OSError as error:
-        if error.errno != 95:  # the file system has no such attributes
+        if error.errno != 95:  # EOPNOTSUPP: the file system lacks extended attributes
             raise
 
 
 def _time(entry: tarfile.TarInfo) -> int:
-    """The time of the last change in nanoseconds. ``entry.mtime`` has lost some of them."""
+    """Returns the modification time in nanoseconds. Prefers the PAX header, because ``entry.mtime`` loses
+    precision.
+    """
     seconds, _, fraction = str(entry.pax_headers.get("mtime", entry.mtime)).partition(".")
     if not seconds.isdigit() or int(seconds) >= _TIME_MAX:
         return 0
@@ -346,7 +365,8 @@ def _time(entry: tarfile.TarInfo) -> int:
 def unpack(source: IO[bytes], algorithm: str, *, is_root: bool) -> Unpacked:
     """Unpack an uncompressed layer into the root directory of this process.
 
-    ``is_root`` is false in a user namespace, where overlayfs has other attributes and there are no devices.
+    ``is_root`` is false in a user namespace, where overlayfs uses ``user.*`` attributes and devices can't be
+    created.
     """
     free = os.statvfs("/")
     inodes = free.f_favail if free.f_files else 2**63
@@ -355,7 +375,7 @@ def unpack(source: IO[bytes], algorithm: str, *, is_root: bool) -> Unpacked:
     with tarfile.TarFile(fileobj=stream, tarinfo=BoundedHeader, errorlevel=1) as archive:
         while entry := archive.next():
             layer.apply(entry, cast("IO[bytes]", archive.extractfile(entry)) if entry.issparse() else stream)
-            vars(archive).update(members=[], pax_headers={})  # a layer may have a million files
+            vars(archive).update(members=[], pax_headers={})  # saves memory: a layer may have a million files
     layer.finish()
     return {
         "diff_id": stream.finish(),
@@ -368,9 +388,9 @@ def unpack(source: IO[bytes], algorithm: str, *, is_root: bool) -> Unpacked:
 def main() -> None:
     target, algorithm, packages = sys.argv[1:]
     sys.path += packages.split(os.pathsep)
-    # Everything outside of the target has to be read or loaded first.
+    # Load everything that lies outside the target before the chroot.
     library = ctypes.CDLL(None)
-    library.prctl(_SET_DEATH_SIGNAL, signal.SIGKILL)  # end with the process that needs the layer
+    library.prctl(_SET_DEATH_SIGNAL, signal.SIGKILL)  # exit when the parent process dies
     synchronize = library.syncfs
     with open("/proc/self/uid_map", "rb") as file:  # noqa: PTH123  # pathlib takes long to import
         is_root = file.read().split() == [b"0", b"0", b"4294967295"]

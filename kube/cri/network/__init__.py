@@ -1,6 +1,6 @@
 """The pod network of real nodes: interfaces, addresses, routes and NetworkPolicy.
 
-``pod_network`` connects the pods of a node, and ``node_network`` the nodes of this process with each other and with
-other hosts. ``sockets`` lets this process reach both. ``policy`` turns NetworkPolicies into the rules of ``nftables``.
-Services belong to ``kube.proxy``.
+``pod_network`` connects the pods of a node. ``node_network`` connects this process's nodes to each other, to
+this process and to other hosts. ``policy`` compiles NetworkPolicies to ``nftables`` rules. Services are
+implemented in ``kube.proxy``.
 """

@@ -1,6 +1,6 @@
-"""The bandwidth limits that a pod's annotations set. Pure.
+"""Translates a pod's bandwidth annotations into traffic control commands. Does no I/O.
 
-Annotations and bounds: containerd and the ``bandwidth`` plugin of CNI.
+The annotations and their bounds follow containerd and the CNI ``bandwidth`` plugin.
 """
 
 from collections.abc import Mapping
@@ -17,13 +17,14 @@ _SMALLEST: Final = 10**3
 _LARGEST: Final = 10**15
 _BURST_SECONDS: Final = 0.01
 _SMALLEST_BURST: Final = 16 * 1024
-"""Bytes. It has room for the largest packets of usual networks."""
+"""The minimum burst in bytes, large enough for the biggest packets on common networks."""
 
 
 def limit(annotations: Mapping[str, str], annotation: str, interface: str) -> str:
-    """Arguments of ``tc`` that limit what leaves the interface as an annotation says, or "".
+    """Returns the ``tc`` arguments that limit the interface's outgoing traffic, or an empty string if the
+    annotation is not set.
 
-    Packets to the pod leave the node's end of its link, and packets of the pod its own end. Raises
+    Pod ingress is limited at the node's end of the veth pair, and pod egress at the pod's end. Raises
     RuntimeServiceError.
     """
     if annotation not in annotations:
@@ -34,7 +35,7 @@ def limit(annotations: Mapping[str, str], annotation: str, interface: str) -> st
 
 
 def _rate(text: str) -> int:
-    """Bits per second."""
+    """Parses a quantity as bits per second."""
     try:
         rate = -(-parse_quantity(Quantity(text)) // _NANO)
     except QuantityError as error:

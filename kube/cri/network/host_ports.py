@@ -1,6 +1,6 @@
-"""The nftables table that leads ports of a node to its pods. Pure.
+"""The nftables table that forwards host ports to pods. Does no I/O.
 
-Semantics: the ``portmap`` plugin of CNI, which upstream's runtimes use.
+Follows the CNI ``portmap`` plugin, which upstream runtimes use.
 """
 
 import ipaddress
@@ -13,7 +13,7 @@ from kube.cri.network.nftables import Chain, Set, Table
 
 NAME: Final = "inet kube-host-ports"
 SETUP: Final = "echo 1 > /proc/sys/net/ipv4/conf/all/route_localnet"
-"""A shell command that has to follow when the table is new."""
+"""A shell command to run after the table is first created."""
 
 _TYPES: Final = {"ip": "ipv4_addr", "ip6": "ipv6_addr"}
 _ROUTES: Final = tuple(
@@ -28,7 +28,8 @@ _CHAINS: Final = {
     "host-ports": Chain(_ROUTES),
     "prerouting": Chain(("jump host-ports",), "type nat hook prerouting priority -100;"),
     "output": Chain(("jump host-ports",), "type nat hook output priority -100;"),
-    # Answers come back to the node only if the pod doesn't see itself or localhost as the client.
+    # Masquerade traffic from the pod itself or from localhost, or the replies would not return through the
+    # node.
     "postrouting": Chain(
         (
             *(f"{family} saddr . {family} daddr @itself-{family} masquerade" for family in _TYPES),
@@ -36,7 +37,8 @@ _CHAINS: Final = {
         ),
         "type nat hook postrouting priority 100;",
     ),
-    # The node routes packets of localhost to its pods. Others must not reach its own localhost in the same way.
+    # route_localnet is enabled for host ports, so block other hosts from using it to reach the node's
+    # localhost.
     "input": Chain(
         ('iifname != "lo" ip daddr 127.0.0.0/8 ct state new,invalid drop',),
         "type filter hook input priority 0;",
@@ -74,7 +76,7 @@ def add(table: Table, ips: Iterable[str], ports: Iterable[PortMapping]) -> Table
 
 
 def remove(table: Table, ips: Iterable[str]) -> Table:
-    """The table without the ports of the pod that has had these addresses."""
+    """Returns the table without the host ports of the pod that had these IPs."""
     gone = tuple(f"{ip} . " for ip in ips)
     kept = {
         name: {key: value for key, value in known.elements.items() if not (value or key).startswith(gone)}
@@ -86,7 +88,7 @@ def remove(table: Table, ips: Iterable[str]) -> Table:
 
 
 def parse(listing: bytes) -> Table:
-    """The table in the output of ``nft --json list table``."""
+    """Parses the output of ``nft --json list table``."""
     elements: dict[str, dict[str, str]] = {}
     for entry in json.loads(listing)["nftables"]:
         for found in (entry.get("set"), entry.get("map")):

@@ -1,8 +1,8 @@
-"""Links between a network namespace and the one that routes its packets. Pure.
+"""Builds the commands for veth links between a network namespace and its router. Does no I/O.
 
-Such a link is a pair of interfaces: ``eth0`` inside, and one with a name of its own at the router. It connects a pod
-with its node, and a node with the router of its host. Nothing is bridged, so the rules of kube-proxy and of
-NetworkPolicies see all traffic, and addresses and routes vanish with the interface that they belong to.
+A link is a veth pair with ``eth0`` inside the namespace and a uniquely named interface at the router. Links
+connect a pod to its node, and a node to its host's router. Nothing is bridged, so kube-proxy and
+NetworkPolicy rules see all traffic, and addresses and routes are deleted with their interface.
 """
 
 import json
@@ -21,13 +21,14 @@ if [ -d ipv6 ]; then
     echo 0 > ipv6/conf/default/accept_dad  # saves a second: only the router gives out addresses
 fi
 """
-"""A shell script that makes a namespace a router. It has to run before there are links."""
+"""A shell script that configures a namespace as a router. It must run before any links are created."""
 
 
 class Link(msgspec.Struct, frozen=True):
-    """``name`` is the router's interface. ``gateways`` are the router's addresses, in the order of ``ips``.
+    """A veth pair. ``name`` is the interface at the router. ``gateways`` are the router's addresses, one for
+    each entry of ``ips``.
 
-    The interface's alias has the words of ``label`` and the addresses, so that the next process can read them there.
+    ``label`` and the IPs are stored in the interface's alias, so that they can be recovered after a restart.
     """
 
     name: str
@@ -36,7 +37,7 @@ class Link(msgspec.Struct, frozen=True):
     label: str = ""
 
     def router_commands(self, namespace: str) -> list[str]:
-        """Commands of ``ip -batch`` that make the link to a namespace, which is a name or a path."""
+        """Returns the ``ip -batch`` commands that create the link. ``namespace`` is a name or a path."""
         commands = [
             f"link add {self.name} type veth peer name eth0 netns {namespace}",
             f'link set {self.name} alias "{" ".join((self.label, *self.ips)).strip()}" up',
@@ -46,7 +47,7 @@ class Link(msgspec.Struct, frozen=True):
         return commands
 
     def inner_commands(self) -> list[str]:
-        """The commands for the other end, which has to be there already."""
+        """Returns the commands that configure ``eth0`` inside the namespace. The link must already exist."""
         commands = ["link set lo up", "link set eth0 up"]
         for ip, gateway in zip(self.ips, self.gateways, strict=True):
             commands += [f"addr add {_host(ip)} dev eth0", f"route add default via {gateway} dev eth0 onlink"]
@@ -57,13 +58,15 @@ LIST: Final = ("ip", "-json", "link", "show", "type", "veth")
 
 
 def aliases(listing: bytes) -> Mapping[str, Sequence[str]]:
-    """The words of each interface's alias in the output of LIST, the oldest interface first."""
+    """Parses the output of LIST into a map from interface name to the words of its alias, oldest interface
+    first.
+    """
     links = sorted(json.loads(listing or b"[]"), key=lambda link: int(link["ifindex"]))
     return {link["ifname"]: link.get("ifalias", "").split() for link in links}
 
 
 def unreachable(cidr: str) -> str:
-    """A command of ``ip`` for a router: the addresses of this range exist only where a route of their own leads."""
+    """Returns an ``ip`` command that makes a CIDR unreachable, except where a more specific route exists."""
     return f"route replace unreachable {cidr} metric 4000"
 
 

@@ -1,4 +1,6 @@
-"""The content of an nftables table, and the commands that turn one content into another. Pure."""
+"""Models an nftables table and computes the commands that change it from one state to another. Does no
+I/O.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
@@ -11,7 +13,7 @@ from kube.apimachinery.meta.struct import EMPTY_MAP
 class Set(msgspec.Struct, frozen=True):
     """A named set, or a map if the type has a colon: ``ipv4_addr : verdict``.
 
-    ``elements`` has the value of each key. In a set all values are "".
+    ``elements`` maps each key to its value. In a plain set, all values are empty strings.
     """
 
     type: str
@@ -19,14 +21,18 @@ class Set(msgspec.Struct, frozen=True):
 
 
 class Chain(msgspec.Struct, frozen=True):
-    """``hook`` is the declaration of a base chain: ``type filter hook forward priority 0;``."""
+    """An nftables chain. For a base chain, ``hook`` is its declaration, such as ``type filter hook forward
+    priority 0;``.
+    """
 
     rules: tuple[str, ...] = ()
     hook: str = ""
 
 
 class Table(msgspec.Struct, frozen=True):
-    """Sets and chains by name. A set keeps its type, and a chain its hook, as long as it exists."""
+    """An nftables table with its named sets and chains. The type of an existing set and the hook of an
+    existing chain never change.
+    """
 
     sets: Mapping[str, Set] = EMPTY_MAP
     chains: Mapping[str, Chain] = EMPTY_MAP
@@ -36,15 +42,16 @@ EMPTY: Final = Table()
 
 
 def replacement(name: str, table: Table) -> str:
-    """Commands that give a table this content, whatever it has had. ``name`` begins with the family."""
+    """Returns the commands that replace a table's entire content. ``name`` starts with the address family."""
     return f"add table {name}\ndelete table {name}\nadd table {name}\n{changes(name, EMPTY, table)}"
 
 
 def changes(name: str, old: Table, new: Table) -> str:
-    """Commands that turn ``old`` into ``new`` in one transaction, or "" if both are the same.
+    """Returns the commands that turn ``old`` into ``new`` in one transaction, or an empty string if they are
+    equal.
 
-    Objects are created before they are used, and deleted when nothing refers to them any more. Sets and chains
-    that are the same object in both tables cost nothing.
+    Objects are created before they are used and deleted after their last reference. Sets and chains that are
+    the same Python object in both tables are skipped without comparison.
     """
     return "".join(f"{command}\n" for command in _changes(name, old, new))
 
@@ -86,7 +93,7 @@ def _changes(table: str, old: Table, new: Table) -> Iterator[str]:
 
 
 def _changed(old: Mapping[str, object], new: Mapping[str, object]) -> Iterable[str]:
-    """The names in ``old`` or ``new`` whose objects differ."""
+    """Returns the keys whose values differ between ``old`` and ``new``."""
     names = {**old, **new}
     return [
         name

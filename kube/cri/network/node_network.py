@@ -1,7 +1,9 @@
-"""Connects the nodes of this process with each other and with this process. ``vxlan`` leads to those of other hosts.
+"""Connects this process's nodes to each other and to the process itself. ``vxlan`` connects them to nodes on
+other hosts.
 
-The links of all nodes end in a network namespace of their own, the router. So the host's own network stays as it is.
-The routes to a node and its pods belong to the node's link, and vanish with it, also when the node is killed.
+All node links end in a dedicated network namespace, the router, so the host's network is not modified. The
+routes to a node and its pods are attached to the node's link and are deleted with it, even if the node is
+killed.
 """
 
 import asyncio
@@ -23,18 +25,18 @@ from kube.cri.network.outbound_packets import OutboundPackets
 from kube.cri.relay import Passage
 
 NODE_CIDRS: Final = ("172.30.0.0/20", "fd00:172:30::/64")
-"""They lie outside of the usual ranges of pods and Services."""
+"""The default node CIDRs, chosen to avoid the common pod and Service ranges."""
 _RESOLV_CONF: Final = Path("/etc/resolv.conf")
 _ON_LOOPBACK: Final = re.compile(r"^[ \t]*nameserver[ \t]+(127\.\S+|::1|0\.0\.0\.0)(?!\S)", re.MULTILINE)
 _LOG: Final = get_logger(__name__)
 
 
 class NodeNetwork:
-    """``cidrs`` has the range of the nodes' addresses, one for each IP family, and ``other_cidrs`` the ranges of pods
-    and Services. Addresses in them are never looked for outside of the cluster. ``node_ips`` are the addresses of the
-    only node, if it has others. ``folder`` and ``lasting`` are as for a Machine.
+    """The network between nodes. ``cidrs`` has one node CIDR per IP family, and ``other_cidrs`` has the pod
+    and Service CIDRs. Traffic to these ranges never leaves the cluster. ``node_ips`` overrides the addresses
+    when there is a single node. ``folder`` and ``lasting`` are passed to the router's Machine.
 
-    Without root, the machines of the nodes must be ``within`` the router.
+    In rootless mode, each node's Machine must be created with ``within`` set to the router.
     """
 
     def __init__(
@@ -49,7 +51,7 @@ class NodeNetwork:
         self.router = Machine("router", folder, lasting=lasting)
         self._is_lasting = lasting
         self.addresses = tuple(str(ipaddress.ip_network(cidr)[1]) for cidr in cidrs)
-        """Where nodes and pods reach this process."""
+        """The IPs at which nodes and pods reach this process."""
         self._cidrs = tuple(cidrs)
         self._other_cidrs = tuple(other_cidrs)
         self._node_ips = node_ips
@@ -60,7 +62,7 @@ class NodeNetwork:
         self._outbound = Passage("outbound", outbound.dial)
 
     async def start(self) -> None:
-        """Raises MachineError if this host can't have such a network."""
+        """Sets up the router. Raises MachineError if this host does not support it."""
         await self.router.start()
         commands = [f"ip addr replace {address} dev lo" for address in self.addresses]
         commands += [f"ip {links.unreachable(cidr)}" for cidr in (*self._cidrs, *self._other_cidrs)]
@@ -89,10 +91,11 @@ class NodeNetwork:
             await self.router.close()
 
     async def connect(self, machine: Machine, number: int) -> tuple[str, ...]:
-        """Give a node its interface ``eth0``, and return the node's addresses. A node that is connected keeps them.
+        """Creates a node's ``eth0`` and returns the node's IPs. A node that is already connected keeps its
+        IPs.
 
-        ``number`` decides the addresses. Several processes can have nodes of the same cluster, so a free address of
-        this process may be in use elsewhere. Raises RuntimeServiceError.
+        The IPs are derived from ``number``, because several processes can host nodes of one cluster, and an
+        IP that is free here may be in use elsewhere. Raises RuntimeServiceError.
         """
         self._nodes = [*[each for each in self._nodes if each.is_running], machine]
         with suppress(MachineError):
@@ -112,8 +115,9 @@ class NodeNetwork:
         return link.ips
 
     def resolv_conf(self) -> str:
-        """The host's ``/etc/resolv.conf`` for nodes and pods. They can't reach a name server on the host's loopback
-        interface, such as systemd-resolved or Docker's, so they get this process instead, which forwards their queries.
+        """Returns the host's ``/etc/resolv.conf``, adapted for nodes and pods. They can't reach a loopback
+        name server such as systemd-resolved or Docker's, so it is replaced with this process, which forwards
+        their queries.
         """
         try:
             text = _RESOLV_CONF.read_text(errors="replace")
@@ -122,15 +126,16 @@ class NodeNetwork:
         return _ON_LOOPBACK.sub(f"nameserver {self.addresses[0]}", text)
 
     async def dial(self, ip: str, port: int) -> socket.socket | None:
-        """Connect to a node, which may belong to another process. None if no node can have the address.
+        """Connects to a node, which may belong to another process. Returns None if the address can't be a
+        node's.
 
-        The connection begins at a node of this process, because all routers have the same address. Raises OSError,
-        MachineError.
+        The connection originates from a local node, because all routers have the same address. Raises OSError
+        or MachineError.
         """
         node = next((each for each in self._nodes if each.is_running), None)
         try:
             is_here = any(ipaddress.ip_address(ip) in ipaddress.ip_network(cidr) for cidr in self._cidrs)
-        except ValueError:  # it is a name
+        except ValueError:  # a host name, not an IP
             return None
         if node is None or not is_here:
             return None
@@ -143,7 +148,7 @@ class NodeNetwork:
         return made
 
     async def route(self, pod_cidrs: Iterable[str], node_ips: Sequence[str]) -> None:
-        """Lead the ranges of a node's pods to the node. Raises MachineError."""
+        """Routes a node's pod CIDRs to that node. Raises MachineError."""
         interfaces = await self._links()
         gateways = {ipaddress.ip_address(ip).version: ip for ip in node_ips}
         commands = []
@@ -153,7 +158,8 @@ class NodeNetwork:
         await self.router.run("ip", "-batch", "-", stdin=_lines(commands))
 
     async def listen(self, port: int, kind: int = socket.SOCK_STREAM) -> tuple[socket.socket, ...]:
-        """Open a port of this process for nodes and pods, at each of ``addresses``. `close` closes it.
+        """Opens a port on each of ``addresses`` for nodes and pods to connect to. ``close`` closes the
+        sockets.
 
         Raises OSError.
         """
@@ -169,7 +175,7 @@ class NodeNetwork:
         return tuple(opened)
 
     async def _links(self) -> dict[str, str]:
-        """The interface that leads to each node's address, the oldest first."""
+        """Returns a map from node IP to the router's interface for it, oldest first."""
         aliases = links.aliases(await self.router.run(*links.LIST))
         return {ip: name for name, ips in aliases.items() for ip in ips}
 

@@ -1,8 +1,7 @@
 """Lets pods and nodes open TCP connections to addresses outside of the cluster.
 
-The router has no way to the host's network, so that it changes nothing there. It hands such connections to
-this process, which opens each again as a connection of its own and passes the data on. So servers see the
-host as their client.
+The router is not connected to the host's network, so that the host needs no changes. Instead it redirects
+outbound connections to this process, which proxies them. Servers therefore see the host as the client.
 """
 
 import asyncio
@@ -24,15 +23,17 @@ table inet outbound {{
     }}
 }}
 """
-"""An address is outside if only the router's default route leads there."""
+"""Redirects TCP connections that match only the router's default route to the outbound proxy."""
 
 CONNECT_SECONDS: Final = 30.0
 _SO_ORIGINAL_DST: Final = 80
-"""Linux' option for the address that a redirected client has asked for: a sockaddr_in or sockaddr_in6."""
+"""The Linux socket option that returns a redirected connection's original destination, as a sockaddr_in or
+sockaddr_in6.
+"""
 
 
 async def dial(client: socket.socket) -> Streams:
-    """Connect to the address that a redirected client has asked for. Raises OSError."""
+    """Connects to the original destination of a redirected client. Raises OSError."""
     host, port = _original_destination(client)
     async with asyncio.timeout(CONNECT_SECONDS):
         return await asyncio.open_connection(host, port)

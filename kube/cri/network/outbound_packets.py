@@ -1,7 +1,7 @@
 """Lets pods and nodes exchange UDP packets with servers outside of the cluster, and ping them.
 
-The router's default route ends at this process. It gives each client a socket of this host, and sends what
-arrives there back to the client. So servers see the host, as they do for TCP.
+The router's default route leads to this process, which opens a host socket for each client and relays the
+replies. As with TCP, servers see the host as the client.
 """
 
 import asyncio
@@ -26,16 +26,16 @@ route add default dev {DEVICE}
 route add ::/0 dev {DEVICE}
 END
 """
-"""A shell script for the router. Without ARP, packets are addressed to the interface that sends them, so the kernel
-ignores them at the other end, where this process reads them.
+"""A shell script that sets up the router's default route. With ARP off, packets carry the sending interface's
+MAC address as destination, so the kernel ignores them at the peer interface, where this process reads them.
 """
 PACKET_SOCKET: Final = 17
-"""``socket.AF_PACKET``, which only Linux has."""
+"""``socket.AF_PACKET``, which exists only on Linux."""
 FAMILIES: Final = (0x0800, 0x86DD)
-"""The protocol numbers of IPv4 and IPv6 on a link."""
+"""The EtherTypes of IPv4 and IPv6."""
 _FANOUT: Final = 263, 18, struct.pack("=I", 1 | 0x8000 << 16)
-"""SOL_PACKET, PACKET_FANOUT, and a group of sockets for which the kernel joins fragments. It does so for IPv4 only:
-larger datagrams over IPv6 are lost.
+"""setsockopt arguments (SOL_PACKET, PACKET_FANOUT) that make the kernel reassemble fragments. This works only
+for IPv4, so fragmented IPv6 datagrams are lost.
 """
 _BATCH: Final = 64
 _LARGEST: Final = 65535
@@ -44,10 +44,10 @@ IDLE_SECONDS: Final = 60.0
 
 
 class _Flow:
-    """A client that talks to one server. ``first`` is its first packet."""
+    """The traffic between one client and one server. ``first`` is the flow's first packet."""
 
     def __init__(self, first: Packet) -> None:
-        """Raises OSError."""
+        """Raises OSError if the host socket can't be opened."""
         self.first = first
         self.used = 0.0
         self._identifier = crc32(repr(first[:3]).encode()) & 0xFFFF
@@ -66,23 +66,25 @@ class _Flow:
         protocol = socket.IPPROTO_ICMPV6 if family == socket.AF_INET6 else socket.IPPROTO_ICMP
         try:
             return socket.socket(family, socket.SOCK_RAW, protocol)
-        except PermissionError:  # most systems let users send only pings
+        except PermissionError:  # most systems still allow unprivileged ping sockets
             opened = socket.socket(family, socket.SOCK_DGRAM, protocol)
             opened.bind(("", self._identifier))
             return opened
 
     def send(self, payload: bytes) -> None:
-        """Raises OSError."""
+        """Sends a payload to the server. Raises OSError."""
         kind = REQUEST.get(self.first.protocol)
         self.socket.send(payload if kind is None else echo(kind, self._identifier, payload))
 
     def receive(self) -> bytes | None:
-        """The payload of the next packet, or None if that packet is not an answer. Raises OSError."""
+        """Returns the payload of the next packet, or None if the packet is not a reply to this flow. Raises
+        OSError.
+        """
         data = self.socket.recv(_LARGEST)
         kind = REPLY.get(self.first.protocol)
         if kind is None:
             return data
-        if self.first.protocol == ICMP and data[0] >> 4 == 4:  # raw sockets show the header
+        if self.first.protocol == ICMP and data[0] >> 4 == 4:  # raw sockets include the IP header
             data = data[(data[0] & 15) * 4 :]
         is_own = data[0] == kind and int.from_bytes(data[4:6], "big") == self._identifier
         return data[6:] if is_own else None
@@ -92,11 +94,13 @@ class OutboundPackets:
     def __init__(self) -> None:
         self._links: list[socket.socket] = []
         self._flows: dict[Packet, _Flow] = {}
-        """By the packet without its payload; the one that was used longest ago comes first."""
+        """The open flows, keyed by the packet without its payload, least recently used first."""
         self._count = 0
 
     def serve(self, links: Iterable[socket.socket]) -> None:
-        """Each is a packet socket of the router, which then belongs to this object, for one of FAMILIES."""
+        """Starts relaying. Takes ownership of ``links``, the router's packet sockets, one for each entry of
+        FAMILIES.
+        """
         loop = asyncio.get_running_loop()
         self._links += links
         for link, family in zip(self._links, FAMILIES, strict=True):
@@ -118,11 +122,11 @@ class OutboundPackets:
             for _ in range(_BATCH):
                 packet = parse(link.recv(_LARGEST))
                 if packet is not None:
-                    with suppress(OSError):  # there is no way to the server, or it refuses packets
+                    with suppress(OSError):  # the server is unreachable or rejects the packets
                         self._flow(packet, link).send(packet.payload)
 
     def _flow(self, packet: Packet, link: socket.socket) -> _Flow:
-        """Raises OSError."""
+        """Returns the packet's flow, creating it if needed. Raises OSError."""
         key, loop = packet._replace(payload=b""), asyncio.get_running_loop()
         flow, now = self._flows.pop(key, None), loop.time()
         if flow is None:

@@ -1,4 +1,4 @@
-"""Reads and writes IP packets with UDP datagrams and ICMP echo messages. Pure."""
+"""Parses and builds IP packets that carry UDP datagrams or ICMP echo messages. Does no I/O."""
 
 import struct
 from collections.abc import Sequence
@@ -10,13 +10,13 @@ ICMP: Final = 1
 ICMP6: Final = 58
 REQUEST: Final = {ICMP: 8, ICMP6: 128}
 REPLY: Final = {ICMP: 0, ICMP6: 129}
-"""The types of echo messages."""
+"""The ICMP type of an echo reply, for each protocol."""
 _FRAGMENT: Final = 0x3FFF
 _HOPS: Final = 64
 
 
 class Address(NamedTuple):
-    """For ICMP, ``port`` is the sender's identifier, and 0 for the other side."""
+    """An IP and port. For ICMP, ``port`` is the echo identifier for the sender and 0 for the receiver."""
 
     ip: str
     port: int
@@ -27,11 +27,11 @@ class Packet(NamedTuple):
     source: Address
     destination: Address
     payload: bytes
-    """The datagram, or the part of an echo message that comes back: its number and data."""
+    """The UDP payload, or the sequence number and data of an ICMP echo message."""
 
 
 def parse(data: bytes) -> Packet | None:
-    """A datagram or an echo request. None for all other packets, and for fragments."""
+    """Parses a UDP datagram or an ICMP echo request. Returns None for fragments and all other packets."""
     if data[0] >> 4 == 4:
         start, end, protocol, addresses = (data[0] & 15) * 4, _number(data[2:4]), data[9], data[12:20]
         if _number(data[6:8]) & _FRAGMENT:
@@ -51,8 +51,8 @@ def parse(data: bytes) -> Packet | None:
 
 
 def answer(to: Packet, payload: bytes, number: int) -> bytes:
-    """The packet that carries an answer to the sender of ``to``. Its fragments, if there are any, share the
-    ``number``.
+    """Builds a reply to the packet ``to``. ``number`` is the IPv4 identification field, which fragments
+    share.
     """
     source, destination = (ip_address(each.ip).packed for each in (to.destination, to.source))
     if to.protocol == UDP:
@@ -72,7 +72,9 @@ def answer(to: Packet, payload: bytes, number: int) -> bytes:
 
 
 def echo(kind: int, identifier: int, payload: bytes) -> bytes:
-    """An ICMP message. ICMPv6 needs another checksum, which covers the addresses."""
+    """Builds an ICMP echo message. The ICMPv6 checksum is left as zero, because it also covers the IP
+    addresses.
+    """
     message = struct.pack("!BBHH", kind, 0, 0, identifier) + payload
     if kind in {REQUEST[ICMP6], REPLY[ICMP6]}:
         return message
@@ -84,6 +86,8 @@ def _number(data: bytes) -> int:
 
 
 def _checksum(parts: Sequence[bytes]) -> int:
-    """The Internet checksum (RFC 1071). 2**16 is 1 modulo 0xFFFF, so the sum of all words is the whole number."""
+    """Computes the Internet checksum (RFC 1071). Since 2**16 is 1 modulo 0xFFFF, the data read as one integer
+    is congruent to the sum of its 16-bit words.
+    """
     data = b"".join(parts)
     return -_number(data + bytes(len(data) % 2)) % 0xFFFF

@@ -22,15 +22,15 @@ ls /run/netns
 printf -- '{_SEPARATOR}'
 nft --json list table {host_ports.NAME} 2>/dev/null || true  # no pod has had a host port
 """
-"""Makes the node a router, and lists its links, namespaces and host ports. One shell starts faster than four
-programs in the node's namespaces.
+"""A script that enables routing on the node and lists its links, namespaces and host ports. One shell is
+faster than starting four programs in the node's namespaces.
 """
 
 
 class PodNetwork:
-    """A new process finds the pods of the last one by their links.
+    """The pod network of one node. After a restart, existing pods are recovered from their veth links.
 
-    ``on_range`` is called with the ranges of the node's addresses before the first pod gets one.
+    ``on_range`` is called with the node's pod CIDRs before the first pod IP is allocated.
     """
 
     def __init__(
@@ -47,7 +47,7 @@ class PodNetwork:
         self._is_ready = False
 
     def set_pod_cidr(self, pod_cidr: str) -> None:
-        """Set the range of the pods' addresses, or two ranges with a comma between them. Raises RuntimeServiceError."""
+        """Sets the pod CIDR, or two comma-separated CIDRs for dual stack. Raises RuntimeServiceError."""
         cidrs = tuple(pod_cidr.split(","))
         pools = tuple(AddressPool() for _ in cidrs)
         for pool, cidr in zip(pools, cidrs, strict=True):
@@ -56,7 +56,7 @@ class PodNetwork:
         self._gateways = tuple(str(ipaddress.ip_network(cidr)[1]) for cidr in cidrs)
 
     async def addresses(self, sandbox_id: str) -> tuple[str, ...]:
-        """The addresses of a sandbox, or () if it has none."""
+        """Returns a sandbox's IPs, or an empty tuple if it is not attached."""
         await self._start()
         return self._pods.get(sandbox_id, ())
 
@@ -68,10 +68,10 @@ class PodNetwork:
         *,
         make_namespace: Callable[[], Awaitable[None]] | None = None,
     ) -> tuple[str, ...]:
-        """Make the network namespace ``/run/netns/SANDBOX_ID`` in the machine, by ``make_namespace`` if that
-        is given, and return the pod's addresses.
+        """Creates the network namespace ``/run/netns/SANDBOX_ID`` in the machine, using ``make_namespace`` if
+        given, and returns the pod's IPs.
 
-        Raises RuntimeServiceError; then nothing is left.
+        On failure, cleans up and raises RuntimeServiceError.
         """
         name = _interface(sandbox_id)
         limits = (
@@ -104,7 +104,7 @@ class PodNetwork:
         return ips
 
     async def detach(self, sandbox_id: str) -> None:
-        """Remove the pod's interfaces, namespace and host ports. Idempotent, also for unknown ids."""
+        """Removes the pod's interfaces, namespace and host ports. Idempotent; unknown IDs are ignored."""
         await self._start()
         ips = self._pods.get(sandbox_id)
         if ips is None:
@@ -139,14 +139,14 @@ class PodNetwork:
             self._ports = new
 
     async def _remove(self, interfaces: Iterable[str], namespaces: Iterable[str]) -> None:
-        """Remove what exists of these."""
+        """Deletes the given interfaces and namespaces, ignoring those that don't exist."""
         commands = [f"link del {name}" for name in interfaces] + [f"netns del {name}" for name in namespaces]
         if commands:
             with suppress(MachineError):
                 await self._machine.run("ip", "-force", "-batch", "-", stdin="\n".join(commands).encode())
 
     async def _start(self) -> None:
-        """Find out what an earlier process has left, and remove what it hasn't finished."""
+        """On first use, recovers the pods of a previous process and removes partially created ones."""
         async with self._lock:
             if self._is_ready or not self._cidrs:
                 return
@@ -169,10 +169,10 @@ class PodNetwork:
 
 
 def _interface(sandbox_id: str) -> str:
-    """Names of interfaces have at most 15 characters."""
+    """Returns the sandbox's veth name, truncated to the kernel's limit of 15 characters."""
     return f"{_PREFIX}{sandbox_id[:11]}"
 
 
 def _batch(program: str, commands: Iterable[str]) -> str:
-    """A shell command that runs several commands of ``ip`` or ``tc``."""
+    """Returns a shell command that runs ``ip`` or ``tc`` in batch mode."""
     return "\n".join((f"{program} -batch - <<END", *commands, "END\n"))

@@ -1,9 +1,9 @@
-"""The nftables table that enforces all NetworkPolicies for the pods of one node. Pure.
+"""The nftables table that enforces all NetworkPolicies for the pods of one node. Does no I/O.
 
-Semantics: the API concept page "Network Policies". A pod is isolated in a direction if a policy with that direction
-selects it. Then it has only the connections that one of these policies allows. A connection between two pods needs
-the permission of both. Replies always pass, and so does traffic between a pod and its own node, because that isn't
-forwarded. A pod always reaches itself, also through a Service.
+Follows the Kubernetes concept page "Network Policies". A pod is isolated in a direction if a policy for that
+direction selects it. An isolated pod can use only the connections that one of those policies allows. A
+connection between two pods must be allowed by both. Replies are always allowed, as is traffic between a pod
+and its own node, which is not forwarded. A pod can always reach itself, including through a Service.
 """
 
 from collections.abc import Mapping
@@ -30,19 +30,21 @@ Key = tuple[str, str]
 """Namespace and name."""
 
 _SIDES: Final[Mapping[Direction, tuple[str, int]]] = {"egress": ("saddr", -1), "ingress": ("daddr", 0)}
-"""The address by which a local pod is found, and the priority of the base chain.
+"""Maps each direction to the address field that identifies the local pod and to the priority of its base
+chain.
 
-An ``accept`` ends only the base chain that it is in, so a packet passes both.
+An ``accept`` ends only its own base chain, so a packet must pass both chains.
 """
 _LONGEST_NAME: Final = 200
 """nftables allows 255 characters."""
 
 
 class PolicyTable:
-    """Takes changes of pods, namespaces and policies one by one; ``table`` has the rules for all of them.
+    """Tracks changes to pods, namespaces and policies incrementally. ``table`` returns the resulting nftables
+    rules.
 
-    A change costs as much as the sets and the namespace that it touches. Nothing is isolated before the first
-    policy.
+    The cost of a change is proportional to the sets and the namespace that it affects. No pod is isolated
+    until a policy exists.
     """
 
     def __init__(self, node_name: str, families: tuple[Family, ...] = ("ip",)) -> None:
@@ -50,7 +52,7 @@ class PolicyTable:
         self._families = families
         self._pods: dict[Key, PolicyPod] = {}
         self._local: dict[Key, tuple[str, tuple[str, ...]]] = {}
-        """The uid of each pod of this node, and the addresses of its sandbox if `isolate` has brought them."""
+        """Maps each pod on this node to its UID and the sandbox IPs passed to ``isolate``, if any."""
         self._namespaces: dict[str, Mapping[str, str]] = {}
         self._policies: dict[str, dict[str, CompiledPolicy]] = {}
         self._members: dict[AddressSet, dict[Key, tuple[str, ...]]] = {}
@@ -66,19 +68,19 @@ class PolicyTable:
         return any(policy.pods.matches(pod.metadata.labels) for policy in policies)
 
     def set_pod(self, pod: Pod) -> None:
-        """Add a pod, or replace it."""
+        """Adds or updates a pod."""
         key, uid = (pod.metadata.namespace, pod.metadata.name), pod.metadata.uid
         newest, ips = self._local.get(key, (uid, ()))
         if uid != newest:
-            return  # a stale update: the pod's successor has a sandbox already
+            return  # stale update: a newer pod with this name has a sandbox
         if pod.spec.node_name == self._node:
             self._local[key] = uid, ips
         self._put_pod(key, policy_pod(pod, ips))
 
     def isolate(self, pod: Pod, ips: tuple[str, ...]) -> None:
-        """Add a pod of this node with the addresses of its new sandbox, which its status doesn't have yet.
+        """Adds a local pod with the IPs of its new sandbox, before they appear in the pod's status.
 
-        So its rules are there before its first container.
+        This puts the pod's rules in place before its first container starts.
         """
         self._local[pod.metadata.namespace, pod.metadata.name] = pod.metadata.uid, ips
         self.set_pod(pod)
@@ -101,7 +103,7 @@ class PolicyTable:
         self._namespaces.pop(name, None)
 
     def set_policy(self, policy: NetworkPolicy) -> None:
-        """Add a policy, or replace it."""
+        """Adds or updates a policy."""
         compiled = compile_policy(policy, self._families)
         self._policies.setdefault(policy.metadata.namespace, {})[policy.metadata.name] = compiled
         for wanted in compiled.sets:
@@ -120,7 +122,9 @@ class PolicyTable:
         self._forget_chains(namespace)
 
     def table(self) -> Table:
-        """Unchanged sets and chains are the same objects as in the last table."""
+        """Builds the nftables table. Unchanged sets and chains are the same objects as in the previous
+        result.
+        """
         policies = [
             (namespace, name, policy)
             for namespace, named in self._policies.items()
@@ -193,7 +197,9 @@ class PolicyTable:
             del self._chains[key]
 
     def _pod_chains(self, key: Key, pod: PolicyPod) -> dict[str, Chain]:
-        """A chain for each direction in which the pod is isolated. It asks every policy that selects the pod."""
+        """Returns a chain for each direction in which the pod is isolated. Each chain jumps to every policy
+        that selects the pod.
+        """
         if key not in self._chains:
             policies = self._policies.get(key[0], {}).items()
             selecting = [(name, policy) for name, policy in policies if policy.pods.matches(pod.labels)]
@@ -209,7 +215,7 @@ class PolicyTable:
 
 
 def _chain(kind: str, namespace: str, name: str) -> str:
-    """``ingress/default/web``: readers of the rules find the object by it."""
+    """Returns a readable chain name that identifies the object, such as ``ingress/default/web``."""
     chain = f"{kind}/{namespace}/{name}"
     if len(chain) > _LONGEST_NAME:
         chain = f"{chain[:_LONGEST_NAME]}-{sha256(chain.encode()).hexdigest()[:12]}"

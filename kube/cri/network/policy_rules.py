@@ -1,7 +1,7 @@
-"""Compiles a NetworkPolicy to nftables rules, and finds the addresses that these rules need. Pure.
+"""Compiles a NetworkPolicy to nftables rules and the address sets that they refer to. Does no I/O.
 
-A rule names its peers by a set of addresses, which the pods of the cluster fill. So a new pod changes sets, and
-a new policy changes rules.
+A rule refers to its peers through a set of pod IPs, so a new pod changes only sets, and a new policy changes
+rules.
 """
 
 import ipaddress
@@ -31,7 +31,9 @@ def family_of(address: str) -> Family:
 
 
 class PolicyPod(msgspec.Struct, frozen=True):
-    """What policies need of a pod. ``ports`` has the protocol, name and number of each named port."""
+    """The pod fields that policies depend on. ``ports`` has the protocol, name and number of each named
+    port.
+    """
 
     namespace: str
     labels: Mapping[str, str]
@@ -40,9 +42,9 @@ class PolicyPod(msgspec.Struct, frozen=True):
 
 
 def policy_pod(pod: Pod, ips: tuple[str, ...] = ()) -> PolicyPod | None:
-    """``ips`` replaces the addresses of the pod's status.
+    """Extracts the fields that policies depend on. ``ips``, if given, overrides the IPs in the pod's status.
 
-    None if no policy applies to the pod, because it has ended, has no address yet, or uses its node's network.
+    Returns None if no policy applies because the pod has terminated, has no IP yet, or uses the host network.
     """
     ips = ips or valid_ips(each.ip for each in pod.status.pod_ips)
     if not ips or pod.spec.host_network or pod.status.phase in {"Succeeded", "Failed"}:
@@ -58,7 +60,9 @@ def policy_pod(pod: Pod, ips: tuple[str, ...] = ()) -> PolicyPod | None:
 
 
 class PeerSet(msgspec.Struct, frozen=True):
-    """The addresses of the pods that a peer selects. ``namespace`` is "" if ``namespaces`` selects it."""
+    """The IPs of the pods that a policy peer selects. ``namespace`` is empty if the peer has a namespace
+    selector.
+    """
 
     family: Family
     namespace: str
@@ -75,7 +79,9 @@ class PeerSet(msgspec.Struct, frozen=True):
         return ADDRESS_TYPES[self.family]
 
     def elements(self, pod: PolicyPod, namespace: Mapping[str, str]) -> Iterator[str]:
-        """The elements for a pod; ``namespace`` has the labels of its namespace."""
+        """Yields the pod's IPs if the peer selects it. ``namespace`` holds the labels of the pod's
+        namespace.
+        """
         if self.namespace not in {"", pod.namespace}:
             return
         if self.namespaces.matches(namespace) and self.pods.matches(pod.labels):
@@ -83,7 +89,7 @@ class PeerSet(msgspec.Struct, frozen=True):
 
 
 class PortSet(msgspec.Struct, frozen=True):
-    """The address and number of a named port in each pod that has it."""
+    """The set of (pod IP, port number) pairs that a named port resolves to."""
 
     family: Family
     protocol: str
@@ -107,7 +113,7 @@ AddressSet = PeerSet | PortSet
 
 
 class Match(msgspec.Struct, frozen=True):
-    """A part of a rule. Without a family it matches packets of both."""
+    """A match expression in an nftables rule. If ``family`` is None, it matches both IPv4 and IPv6."""
 
     text: str = ""
     family: Family | None = None
@@ -126,9 +132,10 @@ class CompiledPolicy(msgspec.Struct, frozen=True):
 
 
 def compile_policy(policy: NetworkPolicy, families: tuple[Family, ...]) -> CompiledPolicy:
-    """The rules accept what the policy allows. ``families`` are those of the cluster's pods.
+    """Compiles a policy to accept rules for the cluster's IP ``families``.
 
-    An invalid peer or port allows nothing, because nftables would refuse the rules of all policies for it.
+    An invalid peer or port is skipped and allows nothing. Otherwise nftables would reject the rules of all
+    policies.
     """
     spec, namespace = policy.spec, policy.metadata.namespace
     allowed: dict[Direction, list[tuple[tuple[NetworkPolicyPeer, ...], tuple[NetworkPolicyPort, ...]]]] = {}
@@ -181,7 +188,7 @@ def _ip_block(block: IPBlock, side: str) -> Iterator[Match]:
 
 
 def _ports(ports: Iterable[NetworkPolicyPort], families: tuple[Family, ...]) -> Iterator[Match]:
-    """One match for all numbers of a protocol, and one for each named port and family."""
+    """Yields one match per protocol for numeric ports, and one match per named port and IP family."""
     ranges: dict[str, list[tuple[int, int]]] = {}
     for port in ports:
         protocol = port.protocol or "TCP"
@@ -205,7 +212,7 @@ def _ports(ports: Iterable[NetworkPolicyPort], families: tuple[Family, ...]) -> 
 
 
 def _merged(ranges: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
-    """The same numbers in ranges that don't overlap, which nftables requires."""
+    """Merges overlapping port ranges, because nftables rejects overlaps."""
     merged: list[tuple[int, int]] = []
     for first, last in sorted(ranges):
         if merged and first <= merged[-1][1] + 1:

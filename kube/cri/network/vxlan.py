@@ -1,7 +1,7 @@
-"""Connects the node networks of several hosts: packets for another host's nodes and pods travel in VXLAN packets.
+"""Connects the node networks of several hosts by tunneling node and pod traffic over VXLAN.
 
-The interface is in the router's network, and this host has only its UDP socket. That needs root. Every process has an
-interface with a number of its own, so several of them can share a host.
+The VXLAN interface is in the router's namespace, and only its UDP socket is on the host. This requires root.
+Each process uses its own VNI, so several processes can share a host.
 """
 
 import asyncio
@@ -19,7 +19,7 @@ from kube.cri.machine import Machine, MachineError
 from kube.cri.network.links import unreachable
 
 PORT: Final = 8472
-"""The default of Linux, which Flannel uses too. Networks with different numbers share it."""
+"""The Linux default VXLAN port, which Flannel also uses. All VNIs share it."""
 LARGEST_NUMBER: Final = (1 << 24) - 1
 _TEXT: Final = re.compile(r"([0-9a-f.:]+) id (\d{1,8})")
 DEVICE: Final = "hosts"
@@ -32,23 +32,24 @@ link set port master switch up
 link set switch up
 link set {device} up
 """
-"""Packets to another process of the same host don't pass through UDP, and the kernel would still send them along the
-route of the sender. A bridge in between makes it look up the receiver's own route.
+"""Commands that put a bridge in front of the VXLAN interface. Packets for another process on the same host
+bypass UDP, and without the bridge the kernel would reuse the sender's route instead of looking up the
+receiver's.
 """
 _METRIC: Final = 2000
-"""The routes to this router's own nodes are better. After a restart, their Nodes name the old interface for a
-moment.
+"""A high metric, so that routes to local nodes win. After a restart, their Node objects briefly name the old
+tunnel endpoint.
 """
 _MTU: Final = 1500
-"""That of the links of pods and nodes."""
+"""The MTU of pod and node links."""
 _HEADERS: Final = {4: 50, 6: 70}
-"""The bytes that VXLAN adds to a packet, by the IP version between the hosts."""
+"""The VXLAN overhead in bytes for each IP version of the underlying network."""
 _PATH_MTU: Final = {4: (socket.IPPROTO_IP, 14), 6: (socket.IPPROTO_IPV6, 24)}
-"""Linux' option for the largest packet on the way of a connected socket."""
+"""The Linux socket option that returns a connected socket's path MTU, for each IP version."""
 
 
 class Host(NamedTuple):
-    """Where the packets for a process's nodes go: the address of its host, and the number of its VXLAN interface."""
+    """A process's VXLAN tunnel endpoint: its host's IP and its VNI."""
 
     ip: str
     number: int
@@ -58,7 +59,7 @@ class Host(NamedTuple):
 
     @classmethod
     def parse(cls, text: str) -> Self | None:
-        """None if it is not the text of a host."""
+        """Parses ``IP id VNI``. Returns None if the string is invalid."""
         found = _TEXT.fullmatch(text)
         with suppress(ValueError):
             if found is not None and 0 < int(found[2]) <= LARGEST_NUMBER:
@@ -76,14 +77,16 @@ class Host(NamedTuple):
 
     @property
     def gateway(self) -> str:
-        """The address of the interface in routes. The routers know it from the Nodes, so they need no
-        neighbour discovery.
+        """The link-local next hop for routes to this endpoint. Routers derive it from the Node objects, so
+        they need no neighbor discovery.
         """
         return str(ipaddress.IPv6Address((0xFE80 << 112) + int(self._digest, 16)))
 
 
 class Tunnels:
-    """The routes from one router to those of other hosts. The interface is made with the first of them."""
+    """The routes from one router to the routers of other hosts. The VXLAN interface is created with the first
+    route.
+    """
 
     def __init__(self, router: Machine, own: Host) -> None:
         self.own = own
@@ -91,8 +94,8 @@ class Tunnels:
         self._routes: Mapping[str, Host] = {}
 
     async def lead(self, routes: Mapping[str, Host]) -> None:
-        """Route these ranges of addresses, and no others, to other hosts. Raises MachineError; then the next call sets
-        all routes again.
+        """Replaces all routes to other hosts with ``routes``. Raises MachineError, after which the next call
+        sets all routes again.
         """
         old, self._routes = self._routes, {}
         if not routes and not old:
@@ -108,9 +111,9 @@ class Tunnels:
             f"route replace {cidr} via inet6 {host.gateway} dev {DEVICE} metric {_METRIC} onlink"
             for cidr, host in routes.items()
         ]
-        changes += map(unreachable, routes)  # stays when the nodes are gone
+        changes += map(unreachable, routes)  # remains after the nodes are deleted
         await self._batch("ip", changes)
-        with suppress(MachineError):  # some of it may have gone before
+        with suppress(MachineError):  # some entries may already be deleted
             await self._batch("ip", (f"route del {cidr} dev {DEVICE}" for cidr in old.keys() - routes.keys()))
             await self._batch("ip", (f"neigh del {host.gateway} dev {DEVICE}" for host in gone))
             await self._batch("bridge", (f"fdb del {_entry(host)}" for host in gone))
@@ -138,7 +141,7 @@ def _entry(host: Host) -> str:
 
 
 def _mtu(ip: str) -> int:
-    """The largest packet that fits into one VXLAN packet to a host."""
+    """Returns the largest packet size that fits in one VXLAN packet to a host."""
     version = ipaddress.ip_address(ip).version
     with socket.socket(socket.AF_INET6 if version == 6 else socket.AF_INET, socket.SOCK_DGRAM) as probe:
         try:
@@ -149,7 +152,7 @@ def _mtu(ip: str) -> int:
 
 
 async def _run_on_host(*command: str) -> None:
-    """Raises MachineError with the last line of the program's errors."""
+    """Runs a command on the host. On failure, raises MachineError with the last line of stderr."""
     process = await asyncio.create_subprocess_exec(*command, stdin=DEVNULL, stdout=DEVNULL, stderr=PIPE)
     _, errors = await output_of(process)
     if process.returncode:

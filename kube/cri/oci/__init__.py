@@ -1,6 +1,6 @@
-"""The runtime ``oci``: real containers, which crun or runc starts and conmon watches.
+"""The ``oci`` runtime: real containers, started by crun or runc and monitored by conmon.
 
-``spec``, ``users`` and ``seccomp`` say in the terms of the OCI runtime specification what a container is. ``engine``
-runs the programs, ``sandbox`` makes what the containers of a pod share, and ``runtime`` puts them together behind the
-interface of ``kube.cri``. Namespaces, mounts and processes belong to the node's ``kube.cri.machine``.
+``spec``, ``users`` and ``seccomp`` build a container's OCI runtime spec. ``engine`` invokes crun or runc,
+``sandbox`` creates what a pod's containers share, and ``runtime`` combines them behind the ``kube.cri``
+interface. The node's namespaces, mounts and processes are managed by ``kube.cri.machine``.
 """

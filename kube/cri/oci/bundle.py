@@ -1,4 +1,4 @@
-"""Writes the bundle of a container, from which the engine starts it, and the runtime's own record."""
+"""Writes a container's OCI bundle and builds the runtime's record of the container."""
 
 import platform
 from pathlib import Path
@@ -20,7 +20,7 @@ from kube.cri.oci.users import container_user
 
 
 class Bundler:
-    """``folder`` has one for each container."""
+    """Writes OCI bundles. ``folder`` has a subdirectory for each container."""
 
     def __init__(self, machine: Machine, shared: Sandboxes, clock: Clock, folder: Path) -> None:
         self._machine = machine
@@ -37,8 +37,8 @@ class Bundler:
         image: ImageRoot,
         target_pid: int = 0,
     ) -> ContainerRecord:
-        """The root file system is mounted. ``target_pid`` is the first process of the container whose processes this
-        one shares.
+        """Writes a container's bundle. Its root file system must already be mounted. ``target_pid`` is the
+        init process of the container whose PID namespace it joins.
 
         Raises RuntimeServiceError if the image has no such user or no command.
         """
@@ -86,7 +86,9 @@ class Bundler:
 
 
 def own_rights(machine: Machine) -> tuple[tuple[str, ...], int]:
-    """The capabilities that containers can get here, and the lowest score for the kernel's out-of-memory killer."""
+    """Returns the capabilities that this process can grant to containers, and the lowest oom_score_adj that
+    it can set.
+    """
     fields = dict(line.split(":", 1) for line in Path("/proc/self/status").read_text().splitlines())
     held = int(fields["CapBnd"], 16)
     names = tuple(name for number, name in enumerate(CAPABILITIES) if held >> number & 1)

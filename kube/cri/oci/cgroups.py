@@ -1,4 +1,4 @@
-"""Reads what the kernel counts for control groups, of version 1 and 2."""
+"""Reads usage statistics from cgroups v1 and v2."""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -16,12 +16,14 @@ _IO: Final = ("reads", "writes", "read_bytes", "written_bytes")
 
 
 def pressure_of(cgroup: str) -> Mapping[str, PsiStats]:
-    """Empty with cgroup v1, which doesn't measure it for groups."""
+    """Returns a cgroup's pressure stall information. The result is empty with cgroup v1, which does not track
+    it.
+    """
     return pressure(host.ROOT / cgroup.lstrip("/"), ".pressure") if is_unified() else EMPTY_MAP
 
 
 def oom_kills(cgroup: str) -> int:
-    """How many processes of the group the kernel has killed because its memory limit was reached."""
+    """Returns how many of the cgroup's processes the OOM killer has killed."""
     file = "memory.events" if is_unified() else "memory.oom_control"
     return _fields("memory", cgroup, file).get("oom_kill", 0)
 
@@ -77,7 +79,7 @@ def memory_usage(cgroup: str, now: float) -> MemoryUsage:
 
 
 def swap_usage(cgroup: str, now: float) -> SwapUsage | None:
-    """None if the kernel doesn't count it."""
+    """Returns the swap usage, or None if swap accounting is disabled."""
     if is_unified():
         usage, limit = (_number("", cgroup, f"memory.swap.{name}") for name in ("current", "max"))
     else:
@@ -88,13 +90,15 @@ def swap_usage(cgroup: str, now: float) -> SwapUsage | None:
 
 
 def _swap_of_both(cgroup: str, kind: str) -> int | None:
-    """Cgroup v1 counts memory, and memory and swap together. None if the kernel doesn't count swap, or sets no limit."""
+    """Returns the cgroup v1 swap usage or limit, computed as memory+swap minus memory. Returns None if swap
+    accounting is disabled or there is no limit.
+    """
     memory, both = (_number("memory", cgroup, f"memory.{of}{kind}_in_bytes") for of in ("", "memsw."))
     return None if memory is None or both is None or both >= 2**62 else max(both - memory, 0)
 
 
 def disk_io(cgroup: str) -> tuple[DiskIo, ...]:
-    """For each disk that the kernel counts."""
+    """Returns the cgroup's I/O counters for each disk."""
     found: dict[str, dict[str, int]] = {}
     if is_unified():
         for words in _lines("", cgroup, "io.stat"):
@@ -110,7 +114,7 @@ def disk_io(cgroup: str) -> tuple[DiskIo, ...]:
 
 
 def _device(number: str) -> str:
-    """The path of the disk with these two numbers, as in ``8:0``."""
+    """Returns the device path for a major:minor number such as ``8:0``."""
     try:
         return f"/dev/{(_DISKS / number).readlink().name}"
     except OSError:
@@ -118,7 +122,7 @@ def _device(number: str) -> str:
 
 
 def pressure(folder: Path, ending: str = "") -> Mapping[str, PsiStats]:
-    """Reads the files ``cpu``, ``memory`` and ``io`` of a folder (Pressure Stall Information)."""
+    """Reads Pressure Stall Information from the ``cpu``, ``memory`` and ``io`` files in a directory."""
     found = {}
     for resource in ("cpu", "memory", "io"):
         with suppress(OSError, ValueError, TypeError):
@@ -128,7 +132,7 @@ def pressure(folder: Path, ending: str = "") -> Mapping[str, PsiStats]:
 
 
 def _psi_data(words: list[str]) -> PsiData:
-    """From ``avg10=0.00 avg60=0.00 avg300=0.00 total=0``."""
+    """Parses ``avg10=0.00 avg60=0.00 avg300=0.00 total=0``."""
     values = dict(word.split("=") for word in words)
     averages = (float(values[f"avg{seconds}"]) for seconds in (10, 60, 300))
     return PsiData(int(values["total"]), *averages)
@@ -143,7 +147,7 @@ def _file(controller: str, cgroup: str, name: str) -> Path:
 
 
 def _lines(controller: str, cgroup: str, name: str) -> list[list[str]]:
-    """The words of each line. Empty if there is no such file."""
+    """Returns each line of a cgroup file split into words, or an empty list if the file is missing."""
     try:
         return [line.split() for line in _file(controller, cgroup, name).read_text().splitlines()]
     except OSError:
@@ -151,12 +155,12 @@ def _lines(controller: str, cgroup: str, name: str) -> list[list[str]]:
 
 
 def _number(controller: str, cgroup: str, name: str) -> int | None:
-    """The number in a file, or None if there is no limit or no file."""
+    """Returns the integer in a cgroup file, or None if the file is missing or the value is unlimited."""
     with suppress(OSError, ValueError):
         return int(_file(controller, cgroup, name).read_text())
     return None
 
 
 def _fields(controller: str, cgroup: str, name: str) -> dict[str, int]:
-    """The numbers in a file with a name and a number in each line. Empty if there is no such file."""
+    """Parses a cgroup file of "name value" lines. Returns an empty dict if the file is missing."""
     return {words[0]: int(words[1]) for words in _lines(controller, cgroup, name) if len(words) == 2}

@@ -1,7 +1,7 @@
 """Starts containers, and commands with a terminal, under conmon.
 
-conmon stays with the processes that it starts: it writes the log in CRI's format, keeps the terminal, offers both to
-clients at the Unix socket ``attach``, and writes the exit code into a file, also while this process does not run.
+conmon monitors the process that it starts, even while the cluster is not running. It writes the log in CRI
+format, holds the terminal, serves both on the Unix socket ``attach``, and writes the exit code to a file.
 """
 
 import asyncio
@@ -22,7 +22,7 @@ SEARCH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class Conmon:
-    """``engine`` is the engine's path with its options."""
+    """Runs conmon. ``engine`` is the path of crun or runc, followed by its options."""
 
     def __init__(self, machine: Machine, engine: Sequence[str]) -> None:
         self._machine = machine
@@ -38,10 +38,10 @@ class Conmon:
         has_terminal: bool,
         once: bool,
     ) -> int:
-        """Create the processes of a container; returns the number of the first one in the machine.
+        """Creates a container and returns the PID of its init process in the machine's PID namespace.
 
-        Its exit code will be in the file ``exit`` of the bundle. Raises RuntimeServiceError with the engine's
-        message, for example if there is no such program in the image.
+        conmon later writes the exit code to the bundle's ``exit`` file. Raises RuntimeServiceError with the
+        engine's message, for example if the command does not exist in the image.
         """
         options = (
             ["--stdin"] * has_input + ["--terminal"] * has_terminal + ["--leave-stdin-open"] * (not once)
@@ -55,9 +55,9 @@ class Conmon:
             return await _answer(answers, errors, bundle)
 
     async def exec(self, container_id: str, folder: Path, talk: Callable[[socket], Awaitable[None]]) -> int:
-        """Run the process in the folder's ``process.json`` with a terminal; returns its exit code.
+        """Runs the process defined in ``folder/process.json`` with a terminal, and returns its exit code.
 
-        ``talk`` exchanges the terminal's data over a connection to conmon, until the process ends.
+        ``talk`` relays terminal data over a connection to conmon until the process exits.
         """
         command = (
             *self._command(container_id, folder, "none"),
@@ -67,13 +67,13 @@ class Conmon:
         start, go = os.pipe()
         try:
             async with answer_pipe() as (answers, sync), answer_pipe() as (ready, attach):
-                os.write(go, b"+")  # conmon may open its socket
+                os.write(go, b"+")  # let conmon open its socket
                 pipes = {"_OCI_SYNCPIPE": sync, "_OCI_ATTACHPIPE": attach, "_OCI_STARTPIPE": start}
                 errors = await self._start(command, pipes)
                 if not await ready.readline():
                     raise RuntimeServiceError(last_line(errors) or "conmon has ended")
                 with connect(folder / "attach") as connection:
-                    os.write(go, b"+")  # the process may start, because its client is there
+                    os.write(go, b"+")  # the client is attached, so let the process start
                     await _answer(answers, errors, folder)
                     await talk(connection)
                     return int(json.loads(await answers.readline(), strict=False)["data"])
@@ -94,8 +94,11 @@ class Conmon:
         )
 
     async def _start(self, command: Sequence[str], pipes: Mapping[str, int]) -> bytes:
-        """Start conmon, which daemonizes; returns its error output. Closes the ``pipes`` here."""
-        # A file, because conmon would inherit a second end of a pipe from uvloop, and never close it.
+        """Starts conmon, which daemonizes, and returns its stderr. Closes this process's copies of
+        ``pipes``.
+        """
+        # Capture stderr in a file. With a pipe, conmon would inherit an extra descriptor from uvloop and
+        # never close it.
         with TemporaryFile() as errors:
             try:
                 process = await self._machine.spawn(
@@ -115,10 +118,10 @@ class Conmon:
 
 
 class ConmonWatch:
-    """Calls ``ended`` once, on the event loop, when the conmon of a bundle has ended.
+    """Calls ``ended`` once, on the event loop, when a bundle's conmon process exits.
 
-    conmon keeps its control file, a FIFO, open for reading. A process that has opened it for writing is notified when
-    the last reader is gone, even if conmon was killed.
+    conmon keeps its control FIFO open for reading. A writer is notified when the last reader closes the FIFO,
+    even if conmon was killed.
     """
 
     def __init__(self, bundle: Path, ended: Callable[[], None]) -> None:
@@ -128,7 +131,7 @@ class ConmonWatch:
         self._call: asyncio.Handle | None = None
         try:
             self._file = os.open(bundle / "ctl", os.O_WRONLY | os.O_NONBLOCK)
-        except OSError:  # there is no reader any more
+        except OSError:  # conmon has already exited
             self._call = self._loop.call_soon(ended)
         else:
             self._loop.add_reader(self._file, self._notice)
@@ -138,7 +141,7 @@ class ConmonWatch:
         self._ended()
 
     def close(self) -> None:
-        """Idempotent."""
+        """Stops watching. Safe to call more than once."""
         if self._call is not None:
             self._call.cancel()
         if self._file is not None:
@@ -161,7 +164,9 @@ def _control(folder: Path, message: str) -> None:
 
 
 async def _answer(answers: asyncio.StreamReader, errors: bytes, bundle: Path) -> int:
-    """The number of the process that conmon has started. Raises RuntimeServiceError with the engine's message."""
+    """Returns the PID of the process that conmon started. Raises RuntimeServiceError with the engine's
+    message.
+    """
     given = json.loads(await answers.readline() or b'{"data": -1}', strict=False)
     if given["data"] >= 0:
         return int(given["data"])

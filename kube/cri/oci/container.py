@@ -1,4 +1,4 @@
-"""One container: its record, its end, and the exit code that conmon has recorded."""
+"""Tracks one container: its saved record, its termination, and the exit code from conmon."""
 
 import asyncio
 from collections.abc import Callable
@@ -18,13 +18,17 @@ from kube.cri.oci.engine import Engine
 from kube.cri.oci.records import ContainerRecord
 
 _KILL_SECONDS: Final = 120.0
-"""A killed process may still wait for a device, for example for a lost network disk."""
+"""How long to wait after SIGKILL. A killed process can stay blocked on I/O, for example on an unreachable
+network disk.
+"""
 _KILLED_EXIT: Final = 137
 _LOG: Final = get_logger(__name__)
 
 
 class Container:
-    """``exited`` is set when the container can't run any more; before that, ``on_exit`` gets the record."""
+    """A container. When it terminates, the ``exited`` event is set and ``on_exit`` is called with its
+    record.
+    """
 
     def __init__(
         self,
@@ -60,7 +64,7 @@ class Container:
         return self.record.config.linux.security_context.namespace_options.pid is not NamespaceMode.CONTAINER
 
     def follow(self) -> None:
-        """Read the exit code when conmon ends."""
+        """Watches conmon and reads the exit code when it exits."""
         self._watch = ConmonWatch(self.bundle, self._notice_end)
 
     def unfollow(self) -> None:
@@ -72,7 +76,7 @@ class Container:
         if not self.read_exit():
             self._tasks.start(self._lose(), name=f"end {self.id}")
         elif self._shares_processes:
-            # Only the end of a namespace's first process ends the others too.
+            # In a shared PID namespace, the kernel does not kill the container's remaining processes.
             self._tasks.start(self.kill(), name=f"end {self.id}")
 
     def read_exit(self) -> bool:
@@ -87,16 +91,16 @@ class Container:
         return True
 
     async def _lose(self) -> None:
-        """End the container because its conmon was killed: its log and its exit code would be lost. containerd does the
-        same when it loses a shim.
+        """Kills a container whose conmon has died, because its log and exit code would be lost. containerd
+        does the same when it loses a shim.
         """
         await self.kill()
         if not self.exited.is_set():
             self.finish(_KILLED_EXIT, "Error")
 
     async def stop(self, seconds: float) -> None:
-        """Send its stop signal, and kill it if it has not ended in time. Raises RuntimeServiceError if it
-        can't be killed.
+        """Sends the stop signal, then kills the container if it does not exit in time. Raises
+        RuntimeServiceError if it can't be killed.
         """
         if seconds > 0:
             await self.engine.kill(self.id, self.record.stop_signal)
@@ -115,8 +119,8 @@ class Container:
         return True
 
     async def kill(self) -> None:
-        """The engine finds all processes by the container's cgroup. In a namespace of its own, the first one
-        is enough.
+        """Sends SIGKILL to every process in the container's cgroup. If the container has its own PID
+        namespace, killing its init process is enough.
         """
         everything = bool(self.record.cgroup) and self._shares_processes
         await self.engine.kill(self.id, "KILL", everything=everything)
@@ -136,7 +140,9 @@ class Container:
         self._on_exit(self.record)
 
     def save(self) -> None:
-        """On a full disk the container keeps running, but the next process finds the last state that was saved."""
+        """Saves the record. If the disk is full, the container keeps running, but a restart recovers only the
+        last saved state.
+        """
         try:
             records.save(self.bundle, self.record)
         except OSError as error:

@@ -1,4 +1,4 @@
-"""The containers of one node, with CRI's calls for them."""
+"""Manages the containers of one node and implements the CRI container calls."""
 
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -41,13 +41,13 @@ _START_ERROR: Final = 128
 
 
 class Containers:
-    """``engines`` has the engine for each runtime handler, and "" for pods without one. ``folder`` has the
-    bundle of each container, and ``sandboxes`` the pods' records. ``new_id`` makes ids, and ``on_exit`` is
-    called when a container has ended.
+    """The containers of one node. ``engines`` maps each runtime handler to its engine, with "" as the
+    default. ``folder`` holds the bundles, and ``sandboxes`` maps IDs to sandbox records. ``new_id`` generates
+    container IDs. ``on_exit`` is called when a container exits.
     """
 
     can_map_files = True
-    """Whether a container's files can belong to other users than on the host."""
+    """Whether this runtime can map file owners into a container's user namespace."""
 
     def __init__(
         self,
@@ -76,14 +76,16 @@ class Containers:
         self._tasks = TaskOwner("containers")
 
     async def start(self, *, is_new: bool) -> None:
-        """Find the containers of the last process. They have ended if the machine ``is_new``."""
+        """Recovers the containers of the previous process. If the machine ``is_new``, they have all
+        exited.
+        """
         self.folder.mkdir(mode=0o700, exist_ok=True)
         for container_id, record in records.load(self.folder, ContainerRecord):
             if record is None or record.sandbox_id not in self._sandboxes:
                 await self._discard(container_id, self._engines[""])
                 continue
             container = self._add(record)
-            if record.process:  # earlier versions wrote it to the disk
+            if record.process:  # rewrite an old-format record without this field
                 container.save()
             record.process = specifications.process_of(self._machine, container.bundle)
             was_starting = container.state is ContainerState.CREATED and (container.bundle / "pid").exists()
@@ -101,18 +103,20 @@ class Containers:
         return made
 
     async def aclose(self) -> None:
-        """Stop watching. The containers run on."""
+        """Stops monitoring the containers and leaves them running."""
         for container in self._containers.values():
             container.unfollow()
         await self._tasks.aclose()
 
     async def forget_all(self) -> None:
-        """The containers and their folders are gone."""
+        """Releases the images of all containers and forgets them. The containers and their directories must
+        already be deleted.
+        """
         await asyncio.gather(*map(self._images.release, self._containers))
         self._containers.clear()
 
     def container(self, container_id: str) -> Container:
-        """Raises NotFoundError."""
+        """Returns a container by ID. Raises NotFoundError."""
         container = self._containers.get(container_id)
         if container is None:
             raise NotFoundError(f"there is no container {container_id}")
@@ -126,19 +130,19 @@ class Containers:
     def process(
         self, container_id: str, command: Sequence[str], *, terminal: bool = False
     ) -> dict[str, object]:
-        """A further process of a running container, in terms of the runtime specification."""
+        """Returns the OCI process spec for executing a command in a running container."""
         container = self.container(container_id)
         if container.state is not ContainerState.RUNNING:
             raise RuntimeServiceError(f"container is in {container.state.value} state")
         return {**container.record.process, "args": list(command), "terminal": terminal}
 
-    # CRI's calls
+    # CRI methods
 
     async def create_container(
         self,
         sandbox_id: str,
         config: ContainerConfig,
-        sandbox_config: PodSandboxConfig | None = None,  # noqa: ARG002  # the runtime has written it down
+        sandbox_config: PodSandboxConfig | None = None,  # noqa: ARG002  # the sandbox record has it
     ) -> str:
         sandbox = self._sandboxes.get(sandbox_id)
         if sandbox is None or sandbox.status.state is not SandboxState.READY:
@@ -213,7 +217,7 @@ class Containers:
         container.save()
         container.follow()
 
-    async def stop_container(self, container_id: str, timeout: float) -> None:  # noqa: ASYNC109  # CRI's own parameter
+    async def stop_container(self, container_id: str, timeout: float) -> None:  # noqa: ASYNC109  # defined by CRI
         container = self._containers.get(container_id)
         if container is not None and container.state is ContainerState.RUNNING:
             await container.stop(timeout)
@@ -239,6 +243,6 @@ class Containers:
             raise RuntimeServiceError("container is not running")
         reopen_log(container.bundle)
 
-    async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ASYNC109  # CRI's own parameter
+    async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ASYNC109  # defined by CRI
         process = self.process(container_id, cmd)
         return await exec_sync(self.container(container_id).engine, container_id, process, timeout)

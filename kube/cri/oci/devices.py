@@ -1,6 +1,6 @@
-"""The devices of this host that a container gets, in terms of the OCI runtime specification.
+"""Lists the host devices for a container in the format of the OCI runtime spec.
 
-Semantics: WithDevices, WithHostDevices and WithPrivilegedDevices of containerd.
+Follows containerd's WithDevices, WithHostDevices and WithPrivilegedDevices.
 """
 
 import os
@@ -13,12 +13,14 @@ from kube.cri.interface import ContainerConfig, Device, RuntimeServiceError
 
 _DEV: Final = "/dev"
 _SKIPPED: Final = frozenset({"pts", "shm", "fd", "mqueue", "console", ".lxc", ".lxd-mounts", ".udev"})
-"""Each container has its own."""
+"""Entries of /dev that are not passed through, because each container has its own."""
 _KINDS: Final = {stat.S_IFCHR: "c", stat.S_IFBLK: "b", stat.S_IFIFO: "p"}
 
 
 def container_devices(config: ContainerConfig) -> tuple[tuple[dict[str, Any], str], ...]:
-    """Each device with the access to it, such as ``rwm``. Privileged containers get all. Raises RuntimeServiceError."""
+    """Returns each device with its permissions, such as ``rwm``. Privileged containers get all host devices.
+    Raises RuntimeServiceError.
+    """
     wanted = config.devices
     if config.linux.security_context.privileged:
         wanted = (*wanted, Device(_DEV, _DEV))
@@ -36,7 +38,9 @@ def container_devices(config: ContainerConfig) -> tuple[tuple[dict[str, Any], st
 
 
 def _files(path: Path, place: str) -> Iterator[tuple[Path, str]]:
-    """The devices at a path, which may be a folder, with their paths in the container."""
+    """Yields (host path, container path) for the device at ``path``, or for all devices under it if it is a
+    directory.
+    """
     if not path.is_dir():
         yield path, place
         return
@@ -47,7 +51,7 @@ def _files(path: Path, place: str) -> Iterator[tuple[Path, str]]:
 
 
 def _described(path: Path, place: str) -> dict[str, Any]:
-    """Raises KeyError if the file is no device."""
+    """Returns the OCI device entry for a file. Raises KeyError if the file is not a device."""
     status = path.stat()
     return {
         "type": _KINDS[stat.S_IFMT(status.st_mode)],

@@ -18,7 +18,7 @@ from kube.cri.oci.conmon import SEARCH, Conmon, last_line
 
 _ENGINES: Final = ("crun", "runc")
 _STATE: Final = "/run/oci"
-"""The engines keep the state of containers below this folder, each in a folder of its own."""
+"""The parent of the engines' state directories."""
 _REMOVE: Final = f"""
 root=/run/roots/${{0##*/}}
 "$@"
@@ -28,8 +28,8 @@ rm -rf --one-file-system "$0" "$root" "{specifications.FOLDER}/${{0##*/}}"
 
 
 def find_engines() -> dict[str, str]:
-    """The paths of the engines on this host by their names, the best first. Raises RuntimeServiceError if a program is
-    missing.
+    """Returns the paths of the installed engines by name, in order of preference. Raises RuntimeServiceError
+    if conmon or both engines are missing.
     """
     if shutil.which("conmon", path=SEARCH) is None:
         raise RuntimeServiceError("real containers need the program conmon")
@@ -41,7 +41,9 @@ def find_engines() -> dict[str, str]:
 
 
 class Engine:
-    """``containers`` has a folder for each container: its bundle, with the specification in ``config.json``."""
+    """Runs crun or runc. ``containers`` holds a bundle directory for each container, with the spec in
+    ``config.json``.
+    """
 
     def __init__(self, machine: Machine, program: str, containers: Path) -> None:
         self._machine = machine
@@ -57,16 +59,18 @@ class Engine:
         return output.split(b"\n")[0].split()[-1].decode()
 
     async def run(self, *command: str, stdin: bytes = b"") -> None:
-        """Run a command of the engine. Raises RuntimeServiceError."""
+        """Runs an engine subcommand. Raises RuntimeServiceError."""
         await self._machine.run(*self._command, *command, stdin=stdin)
 
     async def kill(self, container_id: str, name: str, *, everything: bool = False) -> None:
-        """Send a signal to the first process, or to all. Does nothing if the container has ended."""
+        """Sends a signal to the container's init process, or to all of its processes. Does nothing if the
+        container has exited.
+        """
         with suppress(MachineError):
             await self.run("kill", *(["--all"] if everything else []), container_id, name)
 
     async def remove(self, container_id: str) -> None:
-        """End the container, and remove all that belongs to it."""
+        """Kills the container and removes its mounts and files."""
         bundle = str(self._containers / container_id)
         await self._machine.run(
             "sh", "-c", _REMOVE, bundle, *self._command, "delete", "--force", container_id
@@ -80,9 +84,9 @@ class Engine:
         *,
         stdin: int = DEVNULL,
     ) -> int:
-        """Run a process in a container; returns its exit code. A cancellation kills it.
+        """Runs a process in a container and returns its exit code. Cancellation kills the process.
 
-        ``talk`` exchanges data with it until its output ends.
+        ``talk`` relays the process's input and output until EOF.
         """
         with self._exec_folder(container_id, process) as folder:
             log = folder / "log"
@@ -112,7 +116,9 @@ class Engine:
         process: Mapping[str, Any],
         talk: Callable[[socket, Path], Awaitable[None]],
     ) -> int:
-        """The same with a terminal. ``talk`` gets a connection to conmon, and the folder that it is controlled by."""
+        """Runs a process with a terminal and returns its exit code. ``talk`` receives a connection to conmon
+        and conmon's control directory.
+        """
         with self._exec_folder(container_id, process) as folder:
             try:
                 return await self.conmon.exec(container_id, folder, lambda client: talk(client, folder))

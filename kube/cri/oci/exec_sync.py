@@ -9,14 +9,16 @@ from kube.cri.interface import ExecSyncResponse, ExecTimeoutError
 from kube.cri.oci.engine import Engine
 
 _MAX_OUTPUT: Final = 16 * 1024 * 1024
-"""The rest is dropped, as containerd does."""
+"""Output beyond this size is dropped, as in containerd."""
 _PIECE: Final = 64 * 1024
 
 
 async def exec_sync(
     engine: Engine, container_id: str, process: Mapping[str, Any], seconds: float
 ) -> ExecSyncResponse:
-    """Raises ExecTimeoutError when the time is up; 0 means forever."""
+    """Runs a process and collects its output. Raises ExecTimeoutError after ``seconds``; 0 means no
+    timeout.
+    """
     output, errors = bytearray(), bytearray()
 
     async def collect(running: Process) -> None:

@@ -1,4 +1,4 @@
-"""Finds the file systems of this host that containers see beside its root file system. Pure."""
+"""Finds the host file systems, other than the root, that host image containers can see. Does no I/O."""
 
 from typing import Final
 
@@ -7,8 +7,8 @@ _SYSTEM: Final = ("/boot", "/dev", "/etc", "/proc", "/run", "/snap", "/sys")
 
 
 def other_file_systems(mountinfo: str) -> tuple[str, ...]:
-    """Where disks and network disks are mounted, such as ``/home``, without those inside of others.
-    ``mountinfo`` is the content of ``/proc/self/mountinfo``.
+    """Returns the top-level mount points of local and network disks, such as ``/home``. ``mountinfo`` is the
+    content of ``/proc/self/mountinfo``.
     """
     found: list[str] = []
     for line in mountinfo.splitlines():

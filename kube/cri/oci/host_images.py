@@ -25,17 +25,19 @@ from kube.cri.oci.rootfs import HOST, overlay_option
 from kube.cri.stats import ImageFsInfo
 
 PREFIX: Final = "host-image://"
-"""The ID of such an image is this prefix and its name."""
+"""The ID of a host image is this prefix followed by the image name."""
 INHERITED: Final = ("PATH", "LD_LIBRARY_PATH", "PYTHONPATH", "PYTHONHOME", "LANG", "LC_ALL", "LC_CTYPE")
 """The only environment variables that containers get from this process. Others may hold credentials."""
 
 
 class Images(ImageService, RootFileSystems, Protocol):
-    """Images whose files the runtime mounts itself."""
+    """An image service that also provides root file systems for the runtime to mount."""
 
 
 class HostImages:
-    """Implements Images. It adds the images of ``rules`` to ``others``, except those for which ``has_program`` is true."""
+    """Implements Images. Serves images that match ``rules`` from the host, unless ``has_program`` returns
+    true for them, and delegates the rest to ``others``.
+    """
 
     def __init__(
         self,
@@ -84,8 +86,8 @@ class HostImages:
 
 
 def environment(host: Mapping[str, str]) -> dict[str, str]:
-    """The environment variables of a host image. The activated virtual environment takes precedence over that of this
-    process, because ``kube`` may have been installed with pipx.
+    """Returns the environment variables for a host image. An activated virtual environment takes precedence
+    over this process's own, because ``kube`` may have been installed with pipx.
     """
     variables = {name: host[name] for name in INHERITED if name in host}
     path = variables.get("PATH", os.defpath).split(os.pathsep)
@@ -95,12 +97,13 @@ def environment(host: Mapping[str, str]) -> dict[str, str]:
         variables["PYTHONUSERBASE"] = site.getuserbase()  # its default depends on HOME
     programs = f"{virtual}/bin" if virtual else str(Path(sys.executable).parent)
     variables["PATH"] = os.pathsep.join(dict.fromkeys((programs, *path)))
-    # In the user's own home directory, clients would find ~/.kube/config and prefer it to the pod's service account.
+    # Override HOME, or clients would find the user's ~/.kube/config and prefer it to the pod's service
+    # account.
     return variables | {"HOME": host_root.HOME}
 
 
 async def mount_host(machine: Machine, bundle: Path, config: ContainerConfig, image: ImageConfig) -> None:
-    """Mount the files of this host at ``rootfs`` in the bundle. Raises RuntimeServiceError."""
+    """Mounts the host's files at ``rootfs`` in the bundle. Raises RuntimeServiceError."""
     if not (config.command or config.args or image.entrypoint):
         raise RuntimeServiceError(
             "no command specified: give the container a command, or give its host image an entry point "
@@ -110,7 +113,7 @@ async def mount_host(machine: Machine, bundle: Path, config: ContainerConfig, im
     places = (variables.get(name, "").split(os.pathsep) for name in ("PATH", "PYTHONPATH", "PYTHONUSERBASE"))
     python = Path(variables["PATH"].partition(os.pathsep)[0], "python3")
     code = [*(each for paths in places for each in paths if each.startswith("/")), str(python)]
-    mountinfo = Path("/proc/self/mountinfo").read_text()  # noqa: ASYNC240  # it is in memory
+    mountinfo = Path("/proc/self/mountinfo").read_text()  # noqa: ASYNC240  # procfs does not block
     plan: host_root.Plan = {
         "mountinfo": mountinfo,
         "disks": list(other_file_systems(mountinfo)),

@@ -1,10 +1,12 @@
-"""Mounts the root file system of a container with a host image: the host's files, with all changes kept in memory.
+"""Mounts the root file system for a host image: the host's files, with all writes kept in memory.
 
-It runs as a program in the node's machine, in the container's bundle, with a ``Plan`` as JSON on standard input.
+This module runs as a script in the node's namespaces, with the container's bundle as working directory. It
+reads a ``Plan`` as JSON from stdin.
 
-One overlay over ``/`` is not enough in a user namespace. There the kernel refuses an overlay over a folder that contains
-a mount of the host, so such a folder is rebuilt entry by entry. It also refuses changes in folders that belong to
-the host's root, so the folders that lead to the container's mount points are created in the upper layer beforehand.
+A single overlay on ``/`` does not work in a user namespace. The kernel rejects an overlay on a directory that
+contains a host mount, so such directories are rebuilt entry by entry. It also rejects writes to directories
+owned by the host's root, so the parents of the container's mount points are created in the upper layer in
+advance.
 """
 
 import ctypes
@@ -30,13 +32,15 @@ _LIBC: Final = ctypes.CDLL(None, use_errno=True) if sys.platform == "linux" else
 
 class Plan(TypedDict):
     mountinfo: str
-    """The host's ``/proc/self/mountinfo``, which lacks the node's own mounts."""
+    """The host's ``/proc/self/mountinfo``, which does not include the node's own mounts."""
     disks: list[str]
-    """The mount points of the file systems to show besides the root file system."""
+    """The mount points of the file systems to expose in addition to the root file system."""
     code: list[str]
-    """Paths that every user of the container must reach, even below a private home directory or on a tmpfs."""
+    """Paths that every container user must be able to access, even under a private home directory or on a
+    tmpfs.
+    """
     targets: dict[str, str]
-    """The source of each mount of the container, by its path there."""
+    """Maps the container path of each mount to its source."""
     options: str
     readonly: bool
 
@@ -67,20 +71,20 @@ class _Builder:
             self._show(entry)
         self._create(Path(HOME), 0o777)
         for path, source in self._targets.items():
-            with suppress(OSError):  # the engine tries again, and its error names the mount
+            with suppress(OSError):  # the engine retries and reports a clearer error
                 self._create(path, 0o755 if Path(source).is_dir() else None)
-        if self._plan["readonly"]:  # the engine only remounts the root itself
+        if self._plan["readonly"]:  # the engine remounts only the root as read-only
             for place in self._overlays:
                 _make_read_only(place)
-        _call("umount2", os.fsencode(self._scratch), _DETACH)  # the overlays keep it alive
+        _call("umount2", os.fsencode(self._scratch), _DETACH)  # the overlays keep the tmpfs alive
 
     def _place(self, path: Path) -> Path:
         return self._root / path.relative_to(_ROOT)
 
     def _show(self, path: Path) -> None:
-        """Add an entry of the host to its parent folder, which is in the tmpfs."""
+        """Recreates a host file, symlink or directory in the container's tmpfs root."""
         place = self._place(path)
-        # Other processes may remove the entry meanwhile. One that the user can't read stays empty or absent.
+        # The entry may be deleted concurrently. An unreadable entry is left empty or omitted.
         with suppress(FileNotFoundError, PermissionError):
             mode = path.lstat().st_mode
             if stat.S_ISLNK(mode):
@@ -104,7 +108,7 @@ class _Builder:
             for entry in path.iterdir():
                 self._show(entry)
             return
-        # An overlay shows only one file system.
+        # An overlay does not include nested mounts, so mount them separately.
         shown = [each for each in inner if each in self._shown and each.is_dir()]
         for each in shown:
             if not any(parent in shown for parent in each.parents):
@@ -119,7 +123,7 @@ class _Builder:
             if path in folder.parents and os.path.isdir(folder):  # noqa: PTH112  # it never raises
                 self._copy_folder(folder, own / "upper" / folder.relative_to(path))
         os.chdir(own)
-        lower = os.open(path, os.O_RDONLY)  # a descriptor, because a path in the options would need escapes
+        lower = os.open(path, os.O_RDONLY)  # a path in the mount options would need escaping
         try:
             options = f"lowerdir=/proc/self/fd/{lower},upperdir=upper,workdir=work{self._plan['options']}"
             _mount("overlay", self._place(path), "overlay", 0, options)
@@ -130,14 +134,14 @@ class _Builder:
     def _copy_folder(self, path: Path, place: Path) -> None:
         found = path.stat()
         place.mkdir(parents=True, exist_ok=True)
-        with suppress(OSError):  # an owner outside of the user namespace becomes the container's root
+        with suppress(OSError):  # if the owner is unmapped, the container's root owns it
             os.chown(place, found.st_uid, found.st_gid)
         place.chmod(stat.S_IMODE(found.st_mode) | (0o055 if path in self._open else 0))
 
     def _create(self, path: Path, mode: int | None) -> None:
-        """Create a missing path as a directory with this ``mode``. Without a mode, create an empty file."""
+        """Creates a missing path: a directory with ``mode``, or an empty file if ``mode`` is None."""
         place = self._place(path)
-        if place == place.resolve() and not place.exists():  # a symlink would lead to the host's own files
+        if place == place.resolve() and not place.exists():  # a symlink could point to the host's real files
             place.parent.mkdir(parents=True, exist_ok=True)
             if mode is None:
                 place.touch()

@@ -1,6 +1,7 @@
-"""Mounts folders at further places, where their files belong to the users of a user namespace (mount_setattr).
+"""A script that creates ID-mapped mounts (mount_setattr), so that files appear owned by the users of a user
+namespace.
 
-Arguments: the file of the user namespace, and pairs of a folder and the place where it is mounted.
+Arguments: the user namespace file, followed by pairs of source directory and mount point.
 """
 
 import ctypes
@@ -30,14 +31,16 @@ def main() -> None:
             try:
                 _call(source, _MOUNT_SETATTR, tree, b"", _EMPTY_PATH, attributes, len(attributes))
             except SystemExit:
-                # Linux before 6.3 can't map files in memory. Most Secrets and tokens are readable for all users anyway.
+                # Linux before 6.3 can't ID-map a tmpfs. Most Secrets and tokens are world-readable anyway.
                 if not source.startswith(_SECRETS):
                     raise
             _call(place, _MOVE_MOUNT, tree, b"", _HERE, os.fsencode(place), _FROM_EMPTY_PATH)
 
 
 def _call(path: str, number: int, *arguments: int | bytes) -> int:
-    """Call the kernel, whose numbers are the same on all processors. Exits with the reason if it refuses."""
+    """Makes a system call by number (these numbers are the same on all architectures). Exits with an error
+    message if it fails.
+    """
     words = [ctypes.c_long(each) if isinstance(each, int) else each for each in arguments]
     result = int(ctypes.CDLL(None, use_errno=True).syscall(ctypes.c_long(number), *words))
     if result < 0:

@@ -1,7 +1,9 @@
-"""Reads the mounted root file system of a container that has not started. Links in it never lead out of it.
+"""Reads a container's mounted root file system before the container starts. Symlinks never resolve outside of
+that root.
 
-As a program, it fills the volumes that the image declares: ``python image_files.py ROOT [PATH TARGET]...``. It runs in
-the node's machine, because an ordinary user can read the files of the image's users only there.
+Run as a script, it populates the image's declared volumes: ``python image_files.py ROOT [PATH TARGET]...``.
+It runs in the node's namespaces, because only there can an unprivileged user read files owned by the image's
+users.
 """
 
 import errno
@@ -17,7 +19,7 @@ _MAX_LINKS: Final = 255
 
 
 def resolve(root: Path, path: str) -> Path:
-    """Follow the links in a path as if ``root`` were the root folder. The result need not exist. Raises OSError."""
+    """Resolves symlinks in a path as if ``root`` were ``/``. The result need not exist. Raises OSError."""
     found, links = root, 0
     left = path.split("/")
     while left:
@@ -36,7 +38,7 @@ def resolve(root: Path, path: str) -> Path:
 
 
 def read_text(root: Path, path: str) -> str:
-    """Return the text of a small file, or "" if the file does not exist. Raises OSError."""
+    """Returns the content of a small file, or an empty string if it does not exist. Raises OSError."""
     found = resolve(root, path)
     if not found.is_file():
         return ""
@@ -45,12 +47,14 @@ def read_text(root: Path, path: str) -> str:
 
 
 def fill_volume(root: Path, path: str, target: Path) -> None:
-    """Copy a folder with its owners and modes. If the image lacks it, the volume is empty and belongs to its root."""
+    """Copies a directory from the image, preserving owners and modes. If the image lacks it, creates an empty
+    volume with the same owner as the image's root directory.
+    """
     source = resolve(root, path)
     target.parent.mkdir(exist_ok=True)
     if source.exists():
         command = ("cp", "-aT", "--", source, target)
-        subprocess.run(command, check=True, capture_output=True, errors="replace")  # noqa: S603  # no shell reads the paths
+        subprocess.run(command, check=True, capture_output=True, errors="replace")  # noqa: S603  # no shell is involved
         return
     owner = root.stat()
     target.mkdir()

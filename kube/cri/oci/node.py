@@ -1,4 +1,6 @@
-"""A node with real containers: machine, images, pod network and runtime (see ``kube.cri.node_runtime``)."""
+"""Assembles a node with real containers from its namespaces, images, pod network and runtime (see
+``kube.cri.node_runtime``).
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -40,11 +42,11 @@ cat >config.json
 
 
 _PROGRAMS: Final = ("/bin", "/lib", "/lib64", "/usr")
-"""The folders in which the programs of a host have all that they need."""
+"""The host directories with the binaries and libraries that the test container needs."""
 
 
 class OciNode:
-    """Implements NodeRuntime, also for runtimes that differ in their images and in what their containers run."""
+    """Implements NodeRuntime. Other runtimes reuse it with their own image service and container factory."""
 
     def __init__(
         self,
@@ -110,7 +112,9 @@ def make(options: NodeOptions) -> NodeRuntime:
 
 
 async def trial(folder: Path, *, in_memory: bool = False) -> str:
-    """With ``in_memory``, what a container writes is kept there rather than in the folder."""
+    """Runs a test container and returns the engine's name and version. With ``in_memory``, the writable layer
+    is on a tmpfs instead of in ``folder``.
+    """
     programs.require(programs.missing("conmon", programs.ENGINE, path=SEARCH))
     name, path = next(iter(find_engines().items()))
     machine = Machine("trial", folder)
@@ -124,7 +128,9 @@ async def trial(folder: Path, *, in_memory: bool = False) -> str:
 
 
 async def _run_container(machine: Machine, engine: Engine, *, in_memory: bool) -> None:
-    """Run the program ``true`` of the host, with the machine's folder as its bundle. Raises RuntimeServiceError."""
+    """Runs the host's ``true`` in a container whose bundle is the machine's directory. Raises
+    RuntimeServiceError.
+    """
     capabilities, lowest_oom_score = own_rights(machine)
     config = ContainerConfig(
         name="trial", image="", image_ref="", command=("true",), mounts=_programs(), linux=TRIAL_LIMITS

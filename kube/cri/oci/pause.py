@@ -1,9 +1,9 @@
-"""The first process of a pod whose containers share their process numbers (``shareProcessNamespace``).
+"""The init process of a pod whose containers share a PID namespace (``shareProcessNamespace``).
 
-It only holds the namespace. Containers see it, and those that may trace processes can look at its root folder, so that
-is an empty one.
+It only keeps the namespace alive. Its root directory is empty, because containers with ptrace permission can
+inspect it.
 
-Argument: a folder to mount the empty root on.
+Argument: the directory on which to mount the empty root.
 """
 
 import ctypes
@@ -19,7 +19,7 @@ assert sys.platform == "linux"
 
 
 def main() -> None:
-    # With this, the kernel removes processes whose parents have ended.
+    # Ignoring SIGCHLD makes the kernel reap orphaned processes.
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     folder = sys.argv[1].encode()
     _mount(b"tmpfs", folder, b"tmpfs", 0)

@@ -1,6 +1,6 @@
-"""The security profiles of this host: files with seccomp profiles, and the AppArmor profiles that its kernel knows.
+"""Resolves seccomp and AppArmor profiles on this host.
 
-Semantics: generateSeccompSpecOpts and generateApparmorSpecOpts of containerd's CRI plugin.
+Follows generateSeccompSpecOpts and generateApparmorSpecOpts in containerd's CRI plugin.
 """
 
 from collections.abc import Collection
@@ -20,7 +20,9 @@ _DEFAULTS: Final = ("cri-containerd.apparmor.d", "crio-default", "docker-default
 def seccomp_profile(
     context: LinuxContainerSecurityContext, machine: str, capabilities: Collection[str]
 ) -> dict[str, Any] | None:
-    """``linux.seccomp`` of the specification. None allows all system calls. Raises RuntimeServiceError."""
+    """Returns ``linux.seccomp`` for the OCI spec, or None to allow all system calls. Raises
+    RuntimeServiceError.
+    """
     wanted = context.seccomp
     if context.privileged or wanted.profile_type is ProfileType.UNCONFINED:
         return None
@@ -37,10 +39,11 @@ def seccomp_profile(
 
 
 def apparmor_profile(context: LinuxContainerSecurityContext, known: Path = APPARMOR) -> str:
-    """The name of the profile for a container's processes, or "". Raises RuntimeServiceError.
+    """Returns the name of a container's AppArmor profile, or an empty string for no profile. Raises
+    RuntimeServiceError.
 
-    The kernel lists its profiles in the file ``known``. This runtime loads none: the default is that of
-    another container engine of the host.
+    ``known`` is the file in which the kernel lists its loaded profiles. This runtime loads no profiles, so it
+    uses the default profile of another container runtime on the host.
     """
     wanted = context.apparmor
     if wanted is not None and wanted.profile_type is ProfileType.UNCONFINED:

@@ -1,7 +1,8 @@
-"""Gives a process variables and arguments that are not UTF-8, as those from Secrets may be. Pure.
+"""Passes non-UTF-8 environment variables and arguments, such as values from Secrets, to a container process.
+Does no I/O.
 
-Engines read JSON, which has no way to write such bytes. So the container's shell restores them, and then becomes the
-process. Here they are surrogates, as in ``os.environ``.
+The OCI spec is JSON, which can't hold such bytes. So the container's shell decodes them and then execs the
+real command. In Python the bytes are surrogate escapes, as in ``os.environ``.
 """
 
 import re
@@ -11,14 +12,18 @@ from typing import Any, Final
 
 SHELL: Final = "/bin/sh"
 _SCRIPT: Final = "KUBE_RAW_BYTES"
-"""The variable with the shell's commands. Unlike arguments, other users of the host can't read it."""
+"""The environment variable that holds the shell script. Unlike arguments, it can't be read by other users on
+the host.
+"""
 _RAW: Final = re.compile("[\udc80-\udcff]")
 _ESCAPED: Final = re.compile("[\udc80-\udcff%\\\\]")
 _VARIABLE: Final = re.compile("[A-Za-z_][A-Za-z0-9_]*=")
 
 
 def through_shell(process: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the process unchanged if it has a variable such as ``a.b``, which a shell may drop."""
+    """Wraps a process spec in a shell that decodes the raw bytes. Returns the spec unchanged if it has a
+    variable name such as ``a.b``, which a shell may drop.
+    """
     if not all(_VARIABLE.match(each) for each in process["env"]):
         return process
     exports = "".join(f"export {shlex.quote(each)}; " for each in process["env"] if _RAW.search(each))

@@ -1,4 +1,4 @@
-"""What the runtime stores about sandboxes and containers, so that the next process finds them."""
+"""Saves sandbox and container records to disk, so that they can be recovered after a restart."""
 
 import os
 from collections.abc import Iterator, Mapping
@@ -22,7 +22,9 @@ _FILE: Final = "record.json"
 
 
 class SandboxRecord(msgspec.Struct):
-    """``handler`` names the engine that the pod's RuntimeClass has chosen, or is ""."""
+    """The saved state of a sandbox. ``handler`` is the engine selected by the pod's RuntimeClass, or empty
+    for the default.
+    """
 
     config: PodSandboxConfig
     status: PodSandboxStatus
@@ -30,7 +32,9 @@ class SandboxRecord(msgspec.Struct):
 
 
 class ContainerRecord(msgspec.Struct):
-    """``process`` is that of the runtime specification, from which commands in the container take their environment."""
+    """The saved state of a container. ``process`` is its OCI process spec, from which exec commands inherit
+    their environment.
+    """
 
     sandbox_id: str
     config: ContainerConfig
@@ -39,15 +43,15 @@ class ContainerRecord(msgspec.Struct):
     cgroup: str = ""
     stop_signal: str = "SIGTERM"
     pid: int = 0
-    """The number of the first process in the node's own process namespace."""
+    """The PID of the container's init process in the node's PID namespace."""
 
 
 Record = TypeVar("Record", SandboxRecord, ContainerRecord)
 
 
 def save(folder: Path, record: SandboxRecord | ContainerRecord) -> None:
-    """Replace the record as a whole, so that a crash leaves the old or the new one. Variables and arguments are left
-    out, because they may have Secrets.
+    """Writes a record atomically. Environment variables and arguments are omitted, because they may contain
+    Secrets.
     """
     if isinstance(record, ContainerRecord):
         config = replace(record.config, command=(), args=(), envs=())
@@ -58,7 +62,9 @@ def save(folder: Path, record: SandboxRecord | ContainerRecord) -> None:
 
 
 def load(folder: Path, kind: type[Record]) -> Iterator[tuple[str, Record | None]]:
-    """The ids below a folder with their records. Without one, or with one of another version, the rest is useless."""
+    """Yields each ID in a directory with its record. The record is None if it is missing or has an
+    incompatible format.
+    """
     for each in folder.iterdir():
         try:
             yield each.name, msgspec.json.decode((each / _FILE).read_bytes(), type=kind)
@@ -68,7 +74,7 @@ def load(folder: Path, kind: type[Record]) -> Iterator[tuple[str, Record | None]
 
 @contextmanager
 def file_errors() -> Iterator[None]:
-    """Report the failure of a file operation, for example on a full disk, as the runtime's own error."""
+    """Converts an OSError, for example from a full disk, to RuntimeServiceError."""
     try:
         yield
     except OSError as error:

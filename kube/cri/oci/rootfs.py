@@ -1,7 +1,7 @@
-"""The root file system of a container: a writable folder over the layers of its image, joined by overlayfs.
+"""Mounts a container's root file system: an overlayfs with a writable directory on top of the image layers.
 
-Images that a container mounts as volumes are joined in the same way, without the writable folder. The volumes that
-an image declares (``VOLUME``) are copies of its folders.
+Image volumes are mounted the same way, without the writable directory. Volumes that an image declares with
+``VOLUME`` are copies of its directories.
 """
 
 import posixpath
@@ -20,7 +20,9 @@ from kube.cri.machine import Machine
 from kube.cri.oci import image_files
 
 MOUNT_OVERLAY: Final = "env LIBMOUNT_FORCE_MOUNT2=always mount -t overlay overlay"
-"""Without the variable, util-linux 2.39 and later use a system call that allows an option 256 bytes, or 53 layers."""
+"""Without LIBMOUNT_FORCE_MOUNT2, util-linux 2.39 and later use a system call that limits each option to 256
+bytes (53 layers).
+"""
 _MOUNT_IMAGE: Final = f"""
 mkdir -p "$0/none" "$0/files"
 cd "$0"
@@ -28,7 +30,9 @@ cd "$0"
 found=$(readlink -f "files/$2")
 case "$found/" in "$(readlink -f files)"/*) [ -e "$found" ] && echo "$found" ;; esac
 """
-"""Prints the path of a part of the image, unless it leads out of the image. An overlay needs two folders."""
+"""A script that mounts an image and prints the resolved subpath, unless it escapes the image. ``none`` is
+there because an overlay needs two directories.
+"""
 
 
 HOST: Final = Path("/")
@@ -65,17 +69,18 @@ others=../rootfs${PWD%/*/*}
 umount -l "$others"/*/rootfs "$others"/*/upper 2>/dev/null || true
 umount -l "$PWD"
 """
-"""The same in a user namespace, where no overlay may lie over a folder in which something is mounted. Such
-folders are shown themselves, and the container can change what the user can change. Without the root file systems of
-the other containers, because otherwise each container would have twice as many mounts as the last one.
+"""A script that overlays the host's root one top-level directory at a time, because a user namespace forbids
+overlays on directories that contain mounts. Such directories are bind-mounted instead, so the container can
+write wherever the user can. Other containers' root file systems are unmounted, or the number of mounts would
+double with each container.
 """
 
 
 async def mount_rootfs(machine: Machine, bundle: Path, layers: Sequence[Path]) -> None:
-    """Mount it at ``rootfs`` in the bundle. The topmost layer is the first one.
+    """Mounts the root file system at ``rootfs`` in the bundle. ``layers`` are ordered from top to bottom.
 
-    With the layer HOST, containers see the files of this host. What they write is kept in memory, because a layer can't
-    contain the folder in which it is changed.
+    With the layer HOST, the container sees the host's files. Its writes are kept in memory, because a lower
+    layer can't contain the upper directory.
     """
     for name in ("upper", "work", "rootfs", "l"):
         (bundle / name).mkdir()
@@ -83,15 +88,15 @@ async def mount_rootfs(machine: Machine, bundle: Path, layers: Sequence[Path]) -
         script = _IN_MEMORY if machine.is_root else _FOLDER_BY_FOLDER
         await machine.run("sh", "-ec", script, cwd=bundle / "upper")
         return
-    (bundle / "upper").chmod(0o755)  # which becomes the mode of the container's root folder
+    (bundle / "upper").chmod(0o755)  # sets the mode of the container's root directory
     lower = _link(bundle / "l", layers)
     options = f"lowerdir={lower},upperdir=upper,workdir=work{overlay_option(machine)}"
     await machine.run(*MOUNT_OVERLAY.split(), "-o", options, "rootfs", cwd=bundle)
 
 
 def overlay_option(machine: Machine) -> str:
-    """The end of an overlay's options. In a user namespace, even as its root, layers mark their opaque folders with
-    another attribute (see ``kube.cri.images.unpack``).
+    """Returns the suffix for overlay mount options. In a user namespace, even as root, opaque directories are
+    marked with a ``user.*`` attribute (see ``kube.cri.images.unpack``).
     """
     return "" if machine.is_root and not in_user_namespace() else ",userxattr"
 
@@ -99,8 +104,8 @@ def overlay_option(machine: Machine) -> str:
 async def copy_volumes(
     machine: Machine, bundle: Path, volumes: Iterable[str], config: ContainerConfig
 ) -> ContainerConfig:
-    """Give the container a copy of each of the image's ``volumes`` at whose path it mounts nothing itself, and return
-    its configuration with them. The root file system is mounted. Raises RuntimeServiceError.
+    """Copies each of the image's ``volumes`` that no mount overrides, and returns the config with mounts for
+    the copies. The root file system must be mounted. Raises RuntimeServiceError.
     """
     missing = set(map(_absolute, volumes)) - {_absolute(mount.container_path) for mount in config.mounts}
     pairs = [(path, str(bundle / "copies" / str(number))) for number, path in enumerate(sorted(missing))]
@@ -118,7 +123,7 @@ def _absolute(path: str) -> str:
 async def mount_images(
     machine: Machine, images: RootFileSystems, bundle: Path, config: ContainerConfig
 ) -> ContainerConfig:
-    """Mount the images that are volumes of the container, and return its configuration with their paths. Raises
+    """Mounts the container's image volumes and returns the config with their host paths filled in. Raises
     RuntimeServiceError.
     """
     mounts = []
@@ -133,13 +138,13 @@ async def mount_images(
                 raise RuntimeServiceError(
                     f"failed to mount image volume: {image.name} has no {mount.image_sub_path}"
                 )
-            mount = replace(mount, host_path=path.decode().strip(), image=None)  # noqa: PLW2901  # now with its path
+            mount = replace(mount, host_path=path.decode().strip(), image=None)  # noqa: PLW2901  # fills in the host path
         mounts.append(mount)
     return replace(config, mounts=tuple(mounts))
 
 
 async def make_folders(machine: Machine, mounts: Iterable[Mount]) -> None:
-    """Create what is mounted but doesn't exist, as containerd does: pods may name new folders of the node. Raises
+    """Creates missing mount sources as directories on the node, as containerd does. Raises
     RuntimeServiceError.
     """
     paths = [mount.host_path for mount in mounts if _may_be_missing(machine, mount.host_path)]
@@ -149,14 +154,14 @@ async def make_folders(machine: Machine, mounts: Iterable[Mount]) -> None:
 
 
 def _may_be_missing(machine: Machine, path: str) -> bool:
-    """Whether the node may lack a path. Its /run is another one than this process has."""
+    """Returns whether a path may be missing on the node, whose /run differs from this process's."""
     place = Path(path).resolve()
     return not (machine.path(place) if place.is_relative_to("/run") else place).exists()
 
 
 def _link(folder: Path, layers: Sequence[Path]) -> str:
-    """Give the layers short names, because all options of a mount together have at most 4 KB. Without
-    layers, the empty folder takes their place.
+    """Creates short symlinks to the layers and returns the ``lowerdir`` value, because mount options are
+    limited to 4 KB. If there are no layers, the empty directory is used.
     """
     for number, layer in enumerate(layers):
         (folder / str(number)).symlink_to(layer)

@@ -43,10 +43,11 @@ rm -rf --one-file-system "$0" "$@"
 
 
 class OciRuntime:
-    """Implements RuntimeService. ``machine`` has started, and its folder holds the runtime's files too.
+    """Implements RuntimeService. ``machine`` must be started, and its directory also holds the runtime's
+    files.
 
-    A pod's runtime handler is the name of an engine, ``crun`` or ``runc``. ``make_containers`` has the arguments of
-    `Containers`.
+    A pod's runtime handler is an engine name, ``crun`` or ``runc``. ``make_containers`` takes the same
+    arguments as ``Containers``.
     """
 
     recursive_read_only = True
@@ -102,10 +103,12 @@ class OciRuntime:
         has_users = self.machine.is_root and self.containers.can_map_files
         return tuple(RuntimeHandler(name, self.recursive_read_only, has_users) for name in self._engines)
 
-    # The process
+    # Runtime lifecycle
 
     async def start(self, *, is_new: bool) -> None:
-        """Find the sandboxes and containers of the last process. They have ended if the machine ``is_new``."""
+        """Recovers the sandboxes and containers of the previous process. If the machine ``is_new``, they have
+        all exited.
+        """
         self._folder.mkdir(mode=0o700, exist_ok=True)
         self.version = await self._engines[""].version()
         for sandbox_id, sandbox in records.load(self._folder, SandboxRecord):
@@ -119,19 +122,20 @@ class OciRuntime:
         self._has_started = True
 
     async def aclose(self) -> None:
-        """Stop watching. The containers run on."""
+        """Stops monitoring the containers and leaves them running."""
         self._has_started = False
         await self.containers.aclose()
         await self._tasks.aclose()
 
     async def remove_all(self) -> None:
-        """End all processes of the machine, and remove the containers. The machine ends next.
+        """Kills all processes in the machine and removes the containers, in preparation for stopping the
+        machine.
 
-        Only the records of pods that have ended stay, so that the next process finds their logs.
+        Only the records of terminated pods are kept, so that their logs are available after a restart.
         """
         folders = str(self.containers.folder), str(self._folder)
         await self.machine.run("sh", "-c", _REMOVE_ALL, *folders)
-        with suppress(OSError):  # on a full disk
+        with suppress(OSError):  # the disk may be full
             self._save_ended()
         await self.containers.forget_all()
         self._sandboxes.clear()
@@ -211,7 +215,7 @@ class OciRuntime:
         await asyncio.gather(*[self.stop_container(each, 0) for each in self._of_sandbox(sandbox_id)])
         await self._network.detach(sandbox_id)
         sandbox.status = replace(sandbox.status, state=SandboxState.NOT_READY)
-        with suppress(OSError):  # on a full disk; the next process then stops the sandbox again
+        with suppress(OSError):  # if the disk is full, the sandbox is stopped again after a restart
             records.save(self._folder / sandbox_id, sandbox)
 
     async def remove_pod_sandbox(self, sandbox_id: str) -> None:
@@ -229,7 +233,9 @@ class OciRuntime:
         return [each.status.id for each in self.containers.of_sandboxes((sandbox_id,))]
 
     async def network_namespace(self, pod_uid: str) -> str:
-        """The path in the machine of the pod's network namespace, or "" for that of the node."""
+        """Returns the path of the pod's network namespace inside the machine, or an empty string for a
+        host-network pod.
+        """
         sandbox_id = (await self.list_pod_sandboxes()).get(pod_uid)
         if sandbox_id is None:
             raise NotFoundError(f"the pod {pod_uid} has no sandbox")

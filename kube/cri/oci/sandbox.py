@@ -1,7 +1,7 @@
-"""What the containers of a pod share: namespaces, shared memory, host name and resolv.conf.
+"""Creates what the containers of a pod share: namespaces, shared memory, host name and resolv.conf.
 
-Namespaces need no process to last. They are mounted on files below ``/run/sandboxes`` in the node's machine, and the
-network's on ``/run/netns/SANDBOX_ID``. Only a namespace of processes ends with its first process (``pause``).
+The namespaces are kept alive by bind mounts in the node's machine, under ``/run/sandboxes`` and at
+``/run/netns/SANDBOX_ID``. Only a shared PID namespace needs a process (``pause``).
 """
 
 import os
@@ -34,7 +34,9 @@ umount -l "$0"/* 2>/dev/null
 rm -rf --one-file-system "$0" "$1"
 """
 _OPEN: Final = {"net/ipv4/ip_unprivileged_port_start": "0", "net/ipv4/ping_group_range": "0 2147483647"}
-"""Pods have their network for themselves, so every user may open low ports and send pings there (as containerd 2)."""
+"""Default sysctls that let any user bind low ports and send pings in a pod's private network, as in
+containerd 2.
+"""
 
 
 def network_namespace(sandbox_id: str) -> str:
@@ -42,7 +44,7 @@ def network_namespace(sandbox_id: str) -> str:
 
 
 class Sandboxes:
-    """Makes and removes sandboxes. ``folder`` has one for the files of each."""
+    """Creates and removes sandboxes. ``folder`` has a subdirectory for each sandbox."""
 
     def __init__(self, machine: Machine, folder: Path) -> None:
         self._machine = machine
@@ -51,8 +53,8 @@ class Sandboxes:
     def maker_of_users(
         self, sandbox_id: str, config: PodSandboxConfig
     ) -> Callable[[], Awaitable[None]] | None:
-        """Makes the namespaces of a pod whose users are others on the host, with an empty network. None if they are the
-        same.
+        """Returns a function that creates the pod's user namespace and the namespaces that it owns, or None
+        if the pod uses the host's users.
         """
         users = config.linux.security_context.namespace_options.userns_options
         return None if config.host_users else partial(self._make_users, sandbox_id, users)
@@ -62,7 +64,9 @@ class Sandboxes:
         await self._machine.run("sh", "-ec", user_namespace.MAKE, *paths, *user_namespace.maps(users))
 
     async def make(self, sandbox_id: str, config: PodSandboxConfig) -> None:
-        """The network namespace exists already, unless the pod is in that of the node."""
+        """Creates a sandbox. Its network namespace must already exist, unless the pod uses the host
+        network.
+        """
         own = self._folder / sandbox_id
         own.mkdir(mode=0o700, parents=True)
         hostname = "" if config.host_network else config.hostname
@@ -77,7 +81,7 @@ class Sandboxes:
             (shared / file).touch()
         settings = {} if config.host_network else dict(_OPEN)
         if not self._machine.is_root or in_user_namespace():
-            settings.pop("net/ipv4/ping_group_range", None)  # its groups don't all exist in a user namespace
+            settings.pop("net/ipv4/ping_group_range", None)  # the range includes unmapped GIDs
         settings |= {_setting(name): value for name, value in config.linux.sysctls.items()}
         await self._machine.run(
             *("unshare" if config.host_users else "nsenter", f"--ipc={place}/ipc", f"--uts={place}/uts"),
@@ -105,7 +109,7 @@ class Sandboxes:
                 raise MachineError(f"failed to share the processes of the pod: {line.decode().strip()}")
 
     async def remove(self, sandbox_id: str) -> None:
-        """Idempotent, also for sandboxes that were never whole."""
+        """Removes a sandbox, even a partially created one. Idempotent."""
         await self._machine.run(
             "sh", "-c", _REMOVE, f"{_SHARED}/{sandbox_id}", str(self._folder / sandbox_id)
         )
@@ -117,7 +121,7 @@ class Sandboxes:
         return PodUsers(f"{_SHARED}/{sandbox_id}/user", users.uids[0].host_id, users.gids[0].host_id)
 
     def namespaces(self, sandbox_id: str, config: PodSandboxConfig) -> Iterator[tuple[str, str]]:
-        """The types and paths of the namespaces that all containers of the pod share."""
+        """Yields the type and path of each namespace that the pod's containers share."""
         options = config.linux.security_context.namespace_options
         if not config.host_users:
             yield "user", f"{_SHARED}/{sandbox_id}/user"
@@ -130,10 +134,10 @@ class Sandboxes:
             yield "pid", f"{_SHARED}/{sandbox_id}/pid"
 
     def files(self, sandbox_id: str, config: PodSandboxConfig, *, readonly: bool) -> Iterator[Mount]:
-        """The files and folders of the pod that each container sees."""
+        """Yields the pod-level mounts that every container gets."""
         own = self._folder / sandbox_id
         is_node = config.linux.security_context.namespace_options.ipc is NamespaceMode.NODE
-        yield Mount("/dev/shm", "/dev/shm" if is_node else f"{_SHARED}/{sandbox_id}/shm")  # noqa: S108  # the kernel's path
+        yield Mount("/dev/shm", "/dev/shm" if is_node else f"{_SHARED}/{sandbox_id}/shm")  # noqa: S108  # a standard mount point
         yield Mount("/etc/hostname", str(own / "hostname"), readonly=readonly)
         resolv = own / "resolv.conf" if config.dns_config is not None else Path("/etc/resolv.conf")
         yield Mount("/etc/resolv.conf", str(resolv), readonly=readonly)
@@ -148,6 +152,8 @@ def resolv_conf(config: DNSConfig) -> str:
 
 
 def _setting(name: str) -> str:
-    """The file of a kernel setting below /proc/sys. With slashes as separators, names may contain dots."""
+    """Converts a sysctl name to its path under /proc/sys. A name that uses slashes as separators may contain
+    dots.
+    """
     has_dots = "." in name.partition("/")[0]
     return name.translate(str.maketrans("./", "/.")) if has_dots else name

@@ -1,6 +1,6 @@
-"""The system calls that containers with the seccomp profile ``RuntimeDefault`` may use. Pure.
+"""The system calls that the seccomp profile ``RuntimeDefault`` allows. Does no I/O.
 
-The names are those of containerd's default profile (contrib/seccomp). All other calls fail with EPERM.
+The list matches containerd's default profile (contrib/seccomp). All other calls fail with EPERM.
 """
 
 from collections.abc import Collection
@@ -59,7 +59,7 @@ _MACHINES: Final = {
     "s390x": (("S390", "S390X"), "s390_pci_mmio_read s390_pci_mmio_write s390_runtime_instr"),
     "riscv64": (("RISCV64",), "riscv_flush_icache riscv_hwprobe"),
 }
-"""By the kernel's name of the machine: the architectures whose programs run, and further calls."""
+"""Maps each ``uname -m`` value to its seccomp architectures and its architecture-specific system calls."""
 
 _CAPABILITIES: Final = {
     "CAP_BPF": "bpf",
@@ -89,14 +89,16 @@ _ENOSYS: Final = 38
 
 
 def default_profile(machine: str, capabilities: Collection[str]) -> dict[str, Any]:
-    """``linux.seccomp`` of a runtime specification. ``machine`` is the kernel's name of it: ``x86_64``."""
+    """Returns the default ``linux.seccomp`` for an OCI spec. ``machine`` is the ``uname -m`` value, such as
+    ``x86_64``.
+    """
     architectures, more = _MACHINES.get(machine, ((), ""))
     names = _ALWAYS.split() + more.split()
     for capability in capabilities:
         names += _CAPABILITIES.get(capability, "").split()
     calls = [
         {"names": names, "action": "SCMP_ACT_ALLOW"},
-        # All address families but these two, which are the attack surface of many exploits.
+        # Allow all address families except AF_ALG and AF_VSOCK, which many exploits target.
         _allow("socket", _AF_ALG, "SCMP_CMP_LT"),
         _allow("socket", _AF_ALG + 1, "SCMP_CMP_EQ"),
         _allow("socket", _AF_VSOCK, "SCMP_CMP_GT"),
@@ -106,7 +108,7 @@ def default_profile(machine: str, capabilities: Collection[str]) -> dict[str, An
         index = 1 if machine == "s390x" else 0
         calls += [
             _allow("clone", _NEW_NAMESPACES, "SCMP_CMP_MASKED_EQ", index),
-            # The arguments of clone3 can't be checked. With this error the C library takes clone instead.
+            # seccomp can't inspect the arguments of clone3. ENOSYS makes the C library fall back to clone.
             {"names": ["clone3"], "action": "SCMP_ACT_ERRNO", "errnoRet": _ENOSYS},
         ]
     return {

@@ -1,6 +1,6 @@
-"""Says what a container is in the terms of the OCI runtime specification (``config.json`` of a bundle). Pure.
+"""Builds a container's OCI runtime spec (the bundle's ``config.json``). Does no I/O.
 
-Semantics: containerd's internal/cri/opts, with the defaults of its pkg/oci.
+Follows containerd's internal/cri/opts, with the defaults from its pkg/oci.
 """
 
 import re
@@ -25,7 +25,7 @@ _DEFAULT_NAMES: Final = """
     AUDIT_WRITE
 """
 CAPABILITIES: Final = tuple(f"CAP_{name}" for name in _NAMES.split())
-"""In the order of the kernel's numbers."""
+"""All capabilities, indexed by their kernel number."""
 _PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _MOUNTS: Final = (
     ("/proc", "proc", "proc", "nosuid noexec nodev"),
@@ -44,22 +44,22 @@ _PROPAGATION: Final = {
 
 
 class Place(msgspec.Struct, frozen=True, kw_only=True):
-    """What the node gives to a container.
+    """The node-specific inputs to a container's OCI spec.
 
-    ``namespaces`` has the paths of the namespaces that the container shares, by their type in the specification.
-    ``cgroup`` is "" if the node can't set limits. Scores below ``lowest_oom_score`` can't be set.
+    ``namespaces`` maps each OCI namespace type to the path of the shared namespace to join. ``cgroup`` is
+    empty if the node can't set limits. ``lowest_oom_score`` is the lowest oom_score_adj that can be set.
     """
 
     hostname: str
     rootfs: str
     namespaces: dict[str, str]
     files: tuple[Mount, ...] = ()
-    """Files and folders of the pod, unless the container's own mounts replace them."""
+    """Pod-level mounts. A container mount at the same path takes precedence."""
     cgroup: str = ""
     capabilities: Collection[str] = ()
     lowest_oom_score: int = -1000
     devices: tuple[tuple[Mapping[str, Any], str], ...] = ()
-    """The container's devices in terms of the specification, each with the access to it."""
+    """The container's devices as OCI spec entries, each paired with its permissions."""
     seccomp: Mapping[str, Any] | None = None
     apparmor: str = ""
     is_unified: bool = False
@@ -72,7 +72,7 @@ def runtime_spec(
     user: LinuxContainerUser,
     place: Place,
 ) -> dict[str, Any]:
-    """``config.json`` of the container. Raises RuntimeServiceError."""
+    """Builds the container's ``config.json``. Raises RuntimeServiceError."""
     context = config.linux.security_context
     mounts = tuple(_mounts(config, place))
     linux: dict[str, Any] = {
@@ -86,7 +86,7 @@ def runtime_spec(
         "rootfsPropagation": _root_propagation(config.mounts),
     }
     if place.is_unified:
-        # As kubelets ask for: when memory runs out, all processes of the container end rather than one of them.
+        # Like the kubelet, have the OOM killer kill all of the container's processes instead of just one.
         linux["resources"]["unified"] = {"memory.oom.group": "1", **config.linux.resources.unified}
     if place.cgroup:
         linux["cgroupsPath"] = place.cgroup
@@ -116,13 +116,13 @@ def runtime_spec(
 
 
 def _permission(device: tuple[Mapping[str, Any], str]) -> dict[str, Any]:
-    """The control group's rule for a device."""
+    """Returns the cgroup rule that allows access to a device."""
     given, access = device
     return {"allow": True, "access": access, **{name: given[name] for name in ("type", "major", "minor")}}
 
 
 def resources_spec(resources: LinuxContainerResources) -> dict[str, Any]:
-    """``linux.resources``: the limits, for a new container and for the update of a running one."""
+    """Builds ``linux.resources``, for creating a container or updating a running one."""
     limit = resources.memory_limit_in_bytes
     values: dict[str, dict[str, int | str]] = {
         "cpu": {
@@ -132,7 +132,7 @@ def resources_spec(resources: LinuxContainerResources) -> dict[str, Any]:
             "cpus": resources.cpuset_cpus,
             "mems": resources.cpuset_mems,
         },
-        # With the same limit for memory and swap, a container doesn't swap.
+        # A memory+swap limit equal to the memory limit disables swap.
         "memory": {"limit": limit, "swap": resources.memory_swap_limit_in_bytes or limit},
     }
     spec: dict[str, Any] = {
@@ -154,7 +154,7 @@ def _arguments(config: ContainerConfig, image: ImageConfig) -> list[str]:
         return [*config.command, *config.args]
     entrypoint = (
         () if image.entrypoint == ("",) else image.entrypoint
-    )  # ENTRYPOINT [""] removes that of the base
+    )  # ENTRYPOINT [""] clears the base image's entrypoint
     arguments = [*entrypoint, *(config.args or image.cmd)]
     if not arguments:
         raise RuntimeServiceError("no command specified")
@@ -162,7 +162,9 @@ def _arguments(config: ContainerConfig, image: ImageConfig) -> list[str]:
 
 
 def _environment(config: ContainerConfig, image: ImageConfig, hostname: str) -> list[str]:
-    """Later entries replace earlier ones, and a name without ``=`` only removes a default."""
+    """Merges the default, image and container environment variables, in that order. An image entry without
+    ``=`` unsets a default.
+    """
     variables = {"PATH": _PATH, "HOSTNAME": hostname}
     if config.tty:
         variables["TERM"] = "xterm"
@@ -173,14 +175,16 @@ def _environment(config: ContainerConfig, image: ImageConfig, hostname: str) -> 
 
 
 def stop_signal(config: ContainerConfig, image: ImageConfig) -> str:
-    """The signal in a form that both engines know. runc has no names for real-time signals, which systemd needs."""
+    """Returns the stop signal in a form that both engines accept. Real-time signals, which systemd needs,
+    become numbers because runc does not know their names.
+    """
     name = (config.stop_signal or image.stop_signal or "SIGTERM").upper()
     found = _REAL_TIME_SIGNAL.fullmatch(name)
     return name if found is None else str((34 if found[1] == "MIN" else 64) + int(found[2] or 0))
 
 
 def container_capabilities(config: ContainerConfig, held: Collection[str]) -> list[str]:
-    """``held`` has the capabilities of the node itself, which can't give others."""
+    """Returns the container's capabilities, limited to those that the node itself has (``held``)."""
     context = config.linux.security_context
     if context.privileged:
         return list(held)
@@ -205,7 +209,9 @@ def _namespaces(config: ContainerConfig, place: Place) -> Iterator[dict[str, str
 
 
 def _mounts(config: ContainerConfig, place: Place) -> Iterator[dict[str, Any]]:
-    """A container's own mounts replace the usual ones at their paths. Outer folders come first."""
+    """Yields the OCI mounts, parent directories first. A container mount replaces the default mount at the
+    same path.
+    """
     own = {str(PurePosixPath(mount.container_path)): mount for mount in config.mounts}
     for mount in place.files:
         own.setdefault(mount.container_path, mount)
@@ -228,7 +234,9 @@ def _mounts(config: ContainerConfig, place: Place) -> Iterator[dict[str, Any]]:
 
 
 def _root_propagation(mounts: Collection[Mount]) -> str:
-    """The root must let through what the mounts are to exchange with the node."""
+    """Returns the root file system's propagation mode, which must be at least as permissive as that of every
+    mount.
+    """
     kinds = {mount.propagation for mount in mounts}
     for kind in (MountPropagation.BIDIRECTIONAL, MountPropagation.HOST_TO_CONTAINER):
         if kind in kinds:

@@ -1,6 +1,7 @@
-"""Keeps the specifications of containers and commands in memory, because their variables and arguments may have Secrets.
+"""Stores OCI specs on a tmpfs instead of on disk, because environment variables and arguments may contain
+Secrets.
 
-The engine finds each through a link at its usual place.
+The engine finds each spec through a symlink at the usual path.
 """
 
 import json
@@ -14,15 +15,16 @@ from kube.cri.machine import Machine
 from kube.cri.oci import image_files, raw_bytes
 
 FOLDER: Final = Path("/run/specifications")
-"""It is in the machine, and has a folder for each container."""
+"""A path inside the machine, with a subdirectory for each container."""
 CONFIG: Final = "config.json"
 _ORIGINAL: Final = "original.json"
-"""The process of a container as it was asked for, if the engine gets another one."""
+"""The file that keeps a container's original process spec when the engine is given a rewritten one."""
 
 
 def write(machine: Machine, container_id: str, name: str, content: Mapping[str, Any], link: Path) -> Path:
-    """``content`` is a process, or for CONFIG a whole specification. ``link`` lies in the container's bundle, whose root
-    file system is mounted. Returns the file, as this process reaches it. Raises OSError.
+    """Writes a spec to the tmpfs and symlinks it from ``link``, a path in the bundle. ``content`` is a full
+    spec for CONFIG, and otherwise a process spec. The root file system must be mounted. Returns the file's
+    path as seen from this process. Raises OSError.
     """
     inside = FOLDER / container_id / name
     file = machine.path(inside)
@@ -39,7 +41,9 @@ def write(machine: Machine, container_id: str, name: str, content: Mapping[str, 
 
 
 def _with_raw_bytes(content: Mapping[str, Any], root: Path) -> bytes:
-    """Without the help of a shell, bytes that are not UTF-8 become U+FFFD, as with containerd."""
+    """Encodes a spec that contains non-UTF-8 bytes. If the image has no shell to decode them, they become
+    U+FFFD, as in containerd.
+    """
     if image_files.resolve(root, raw_bytes.SHELL).is_file():
         process = raw_bytes.through_shell(content.get("process", content))
         content = {**content, "process": process} if "process" in content else process
@@ -48,8 +52,8 @@ def _with_raw_bytes(content: Mapping[str, Any], root: Path) -> bytes:
 
 
 def process_of(machine: Machine, bundle: Path) -> Mapping[str, Any]:
-    """The process of a container that an earlier kubelet has created. It is empty if the machine has ended since. Raises
-    OSError.
+    """Loads the process spec of a container created before a restart. Returns an empty mapping if the machine
+    has stopped since then. Raises OSError.
     """
     link = bundle / CONFIG
     try:
@@ -58,7 +62,7 @@ def process_of(machine: Machine, bundle: Path) -> Mapping[str, Any]:
         )
     except (FileNotFoundError, msgspec.DecodeError):
         return {}
-    if not link.is_symlink():  # earlier versions wrote it to the disk
+    if not link.is_symlink():  # migrate an old-format spec from disk to the tmpfs
         link.unlink()
         write(machine, bundle.name, CONFIG, spec, link)
     original = machine.path(FOLDER / bundle.name / _ORIGINAL)

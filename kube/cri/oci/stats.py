@@ -1,6 +1,6 @@
-"""Measures the pods of a node: their control groups, their network, and what their containers have written.
+"""Collects pod statistics from cgroups, network interfaces and writable layers.
 
-The figures are those of cadvisor, which also measures the disk at most once a minute.
+The metrics match cAdvisor's. As in cAdvisor, disk usage is measured at most once a minute.
 """
 
 import asyncio
@@ -27,11 +27,11 @@ from kube.cri.stats import (
 _DISK_SECONDS: Final = 60.0
 _DEFAULT_INTERFACE: Final = "eth0"
 _COLUMNS: Final = (0, 2, 8, 10, 1, 3, 9, 11)
-"""Those of ``net/dev`` with the values of a NetworkInterfaceUsage."""
+"""The columns of ``/proc/net/dev``, in the order of NetworkInterfaceUsage's fields."""
 
 
 class StatsReader:
-    """``bundles`` has a folder for each container."""
+    """Reads pod and container statistics. ``bundles`` has a subdirectory for each container."""
 
     def __init__(self, machine: Machine, bundles: Path, clock: Clock) -> None:
         self._machine = machine
@@ -89,7 +89,7 @@ class StatsReader:
 
 
 def network_usage(path: Path, now: float) -> NetworkUsage | None:
-    """The interfaces of a network namespace, from its file ``net/dev``. None if its process has just ended."""
+    """Parses a network namespace's ``net/dev`` file. Returns None if the process has just exited."""
     try:
         lines = [line.partition(":") for line in path.read_text().splitlines() if ":" in line]
     except OSError:

@@ -1,4 +1,4 @@
-"""The streams of real containers: logs, commands, attached clients and ports."""
+"""Logs, exec, attach and port forwarding for real containers."""
 
 import asyncio
 import os
@@ -22,7 +22,7 @@ from kube.cri.streaming import ContainerLog, Terminal
 
 _PIECE: Final = 32 * 1024
 _STDERR: Final = 3
-"""conmon's number for the stream, in the first byte of each packet."""
+"""conmon's stream number for stderr, sent as the first byte of a packet."""
 
 
 class OciStreams:
@@ -55,7 +55,7 @@ class OciStreams:
     async def attach(self, container_id: str, terminal: Terminal) -> None:
         container = self._runtime.containers.container(container_id)
         bundle, config = container.bundle, container.record.config
-        # As with containerd, a client leaves at the end of its input if the process may read on.
+        # As in containerd, the client detaches at EOF if the container's stdin stays open.
         leaves = terminal.has_stdin and (config.tty or not config.stdin_once)
         try:
             client = connect(bundle / "attach")
@@ -74,7 +74,7 @@ class OciStreams:
         self._relay.forget(pod_uid)
 
     async def connect(self, pod_uid: str, port: int) -> Streams:
-        """A server that listens at ``localhost`` may have chosen IPv6. If neither answers, the error is that of IPv4."""
+        """Connects to a pod's port on 127.0.0.1, falling back to ::1. If both fail, raises the IPv4 error."""
         namespace = await self._runtime.network_namespace(pod_uid)
         try:
             return await self._open("127.0.0.1", port, namespace)
@@ -104,7 +104,7 @@ class OciStreams:
 
 
 async def _relay_pipes(running: Process, terminal: Terminal) -> None:
-    """Connect a client with the three streams of a process, until its output ends."""
+    """Relays between a client and a process's stdin, stdout and stderr until the output closes."""
     assert running.stdin is not None
     assert running.stdout is not None
     assert running.stderr is not None
@@ -130,8 +130,8 @@ async def _write_input(stream: asyncio.StreamWriter, terminal: Terminal) -> None
 async def _relay_packets(
     client: socket.socket, folder: Path, terminal: Terminal, *, leaves: bool = False
 ) -> None:
-    """Connect a client with conmon, until the process ends or the client ``leaves`` at the end of its input.
-    ``folder`` has conmon's control file.
+    """Relays between a client and conmon until the process exits or, if ``leaves`` is true, until the
+    client's input closes. ``folder`` holds conmon's control file.
     """
     loop = asyncio.get_running_loop()
     client.setblocking(False)
@@ -147,7 +147,7 @@ async def _relay_packets(
             resize_terminal(folder, *size)
 
     async with TaskOwner("attach", on_error=lambda *_: None) as tasks:
-        if terminal.has_stdin:  # otherwise the input stays open for other clients
+        if terminal.has_stdin:  # otherwise keep stdin open for other clients
             tasks.start(write_input(), name="input")
         if terminal.is_tty:
             tasks.start(follow_size(), name="size")

@@ -1,8 +1,6 @@
-"""Pods whose users are others on the host (``hostUsers: false``): root in such a pod has no rights outside of
-it.
+"""User namespaces for pods with ``hostUsers: false``. Root in such a pod has no privileges on the host.
 
-The files of images and volumes keep their owners. They are mounted once more for each container, and there
-they belong to the pod's users (``idmap``).
+Image and volume files keep their owners on disk. Each container gets ID-mapped mounts of them (``idmap``).
 """
 
 import os
@@ -34,9 +32,10 @@ touch "$1"
 mount --bind "/proc/$!/ns/net" "$1"
 kill $!
 """
-"""A shell script that makes the namespaces of a pod. They belong to that of the users, so its root has rights in them.
+"""A shell script that creates a pod's namespaces. They are owned by the pod's user namespace, so the pod's
+root is privileged in them.
 
-Arguments: the folder for the namespaces, the file for that of the network, and the maps of users and groups.
+Arguments: the directory for the namespace files, the network namespace file, the UID map and the GID map.
 """
 _MOUNT: Final = f"""
 trap 'umount -l l/* 2>/dev/null' EXIT  # the overlay keeps them
@@ -49,7 +48,7 @@ mount --bind rootfs "$place"
 
 
 class PodUsers(NamedTuple):
-    """The path of the pod's user namespace, and the host's numbers of the pod's root."""
+    """The path of a pod's user namespace, and the host UID and GID of the pod's root user."""
 
     namespace: str
     uid: int
@@ -57,7 +56,7 @@ class PodUsers(NamedTuple):
 
 
 def maps(users: UserNamespace) -> tuple[str, ...]:
-    """The content of ``uid_map`` and ``gid_map``."""
+    """Returns the contents of ``uid_map`` and ``gid_map``."""
     return tuple(
         "\n".join(f"{each.container_id} {each.host_id} {each.length}" for each in mappings)
         for mappings in (users.uids, users.gids)
@@ -65,13 +64,15 @@ def maps(users: UserNamespace) -> tuple[str, ...]:
 
 
 def root_path(container_id: str, users: PodUsers | None) -> str:
-    """Where the engine finds the root file system. The pod's users can't enter the folders of this runtime."""
+    """Returns the rootfs path for the OCI spec. User-namespaced pods need a separate path, because their
+    users can't enter the runtime's directories.
+    """
     return "rootfs" if users is None else f"/run/roots/{container_id}"
 
 
 def mapped_volumes(machine: Machine, bundle: Path, config: ContainerConfig) -> ContainerConfig:
-    """The container with the places where its volumes belong to the pod's users. Mounts that the host shares stay, and
-    so do mounted images, because most kernels can't map an overlay.
+    """Returns the config with each volume redirected to a new mount point for its ID-mapped mount. Mounts
+    with propagation are unchanged. So are image volumes, because most kernels can't ID-map an overlay.
     """
     mounts = []
     for number, mount in enumerate(config.mounts):
@@ -96,8 +97,8 @@ async def mount_for_users(
     users: PodUsers,
     volumes: Sequence[tuple[str, str]],
 ) -> None:
-    """Mount the root file system and the volumes, which are pairs of a path and its place. Raises
-    RuntimeServiceError.
+    """Creates ID-mapped mounts for the root file system and for ``volumes``, which are (source, mount point)
+    pairs. Raises RuntimeServiceError.
     """
     for name in ("upper", "work", "rootfs", "l"):
         (bundle / name).mkdir()

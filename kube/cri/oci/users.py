@@ -1,6 +1,6 @@
-"""Finds the user and groups of a container in the image's ``/etc/passwd`` and ``/etc/group``. Pure.
+"""Looks up a container's user and groups in the image's ``/etc/passwd`` and ``/etc/group``. Does no I/O.
 
-Semantics: WithUser and WithAdditionalGIDs of containerd's pkg/oci.
+Follows WithUser and WithAdditionalGIDs in containerd's pkg/oci.
 """
 
 from collections.abc import Iterator
@@ -15,7 +15,9 @@ _ID_MAX: Final = 2**31 - 1
 def container_user(
     context: LinuxContainerSecurityContext, image_user: str, passwd: str, group: str
 ) -> LinuxContainerUser:
-    """``image_user`` is the user of the image, such as ``USER:GROUP``. Raises RuntimeServiceError."""
+    """Resolves the UID, GID and supplemental groups. ``image_user`` is the image's user, such as
+    ``USER:GROUP``. Raises RuntimeServiceError.
+    """
     wanted, _, wanted_group = image_user.partition(":")
     if context.run_as_user is not None or context.run_as_username:
         wanted = context.run_as_username if context.run_as_user is None else str(context.run_as_user)
@@ -25,20 +27,20 @@ def container_user(
     name, uid, gid = _find_user(wanted or "0", passwd)
     if wanted_group:
         gid = _find_group(wanted_group, group)
-    if max(uid, gid) > _ID_MAX:  # an engine could cut the number off, and so make the user root
+    if max(uid, gid) > _ID_MAX:  # an engine could truncate the ID to 0 (root)
         raise RuntimeServiceError(
             f'invalid USER value "{uid}:{gid}": {"uid" if uid > _ID_MAX else "gid"} out of range'
         )
     groups = {gid, *context.supplemental_groups}
     if name and context.supplemental_groups_policy is SupplementalGroupsPolicy.MERGE:
-        # A group with the user's name counts as the primary one, which runAsGroup replaces.
+        # Skip the group named after the user: it counts as the primary group, which runAsGroup replaces.
         others = (fields for fields in _lines(group, 4) if fields[0] != name)
         groups.update(int(fields[2]) for fields in others if name in fields[3].split(","))
     return LinuxContainerUser(uid, gid, tuple(sorted(groups)))
 
 
 def _find_user(wanted: str, passwd: str) -> tuple[str, int, int]:
-    """The name, number and group of a user. A number needs no entry."""
+    """Returns a user's name, UID and GID. A numeric user does not need a passwd entry."""
     for fields in _lines(passwd, 4):
         is_wanted = int(fields[2]) == int(wanted) if _is_number(wanted) else fields[0] == wanted
         if is_wanted and _is_number(fields[3]):
@@ -58,7 +60,7 @@ def _find_group(wanted: str, group: str) -> int:
 
 
 def _lines(text: str, count: int) -> Iterator[list[str]]:
-    """The fields of each line that has so many of them, and a number as the third."""
+    """Yields the fields of each passwd or group line that has at least ``count`` fields and a numeric ID."""
     for line in text.splitlines():
         fields = line.strip().split(":")
         if len(fields) >= count and _is_number(fields[2]):
@@ -66,4 +68,5 @@ def _lines(text: str, count: int) -> Iterator[list[str]]:
 
 
 def _is_number(text: str) -> bool:
-    return text.isascii() and text.isdigit() and len(text) < 19  # as in Go, longer ones are no integers
+    # As in Go, longer strings don't parse as integers.
+    return text.isascii() and text.isdigit() and len(text) < 19

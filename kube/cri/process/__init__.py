@@ -1,5 +1,5 @@
-"""The runtime ``process``: programs of this host, and coroutines of this process, as the containers of pods.
+"""The ``process`` runtime, which runs host programs and in-process coroutines as containers.
 
-They need no image, but a rule of the cluster's owner (``kube.cri.programs``). All else is as in the runtime ``oci``: a
-container has namespaces, limits, a log, and commands that run beside it.
+Instead of an image, each program needs a rule from the cluster's operator (``kube.cri.programs``). Everything
+else works as in the ``oci`` runtime: containers have namespaces, limits and logs, and support exec.
 """

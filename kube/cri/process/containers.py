@@ -1,7 +1,8 @@
-"""Containers whose programs come from the cluster owner's rules.
+"""Containers that run the programs configured by the cluster's image rules.
 
-A pod decides about arguments, variables and files, but not about the program. So its volumes lie where they can't hide
-files of the host, and arguments that name a volume are changed, as for simulated pods (``kube.cri.programs``).
+A pod controls arguments, environment variables and files, but not which program runs. Its volumes are
+therefore mounted where they can't hide host files, and arguments that refer to a volume are rewritten, as for
+simulated pods (``kube.cri.programs``).
 """
 
 import os
@@ -26,7 +27,7 @@ from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostPrograms
 
 _SYSTEM_FILES: Final = frozenset({"/etc/hosts", "/dev/termination-log", ACCOUNT_PATH})
-"""Paths of the kubelet, where no program of the host expects anything else."""
+"""Mounts added by the kubelet. They keep their paths, because they hide nothing that a host program needs."""
 
 
 class ProgramContainers(Containers):
@@ -36,7 +37,7 @@ class ProgramContainers(Containers):
         super().__init__(*arguments, **options)
         self._programs = programs
         self._wanted: dict[str, tuple[ContainerConfig, ImageRule]] = {}
-        """By id: the configurations of containers whose program runs outside of them."""
+        """Maps the ID of each container whose program runs outside of it to its original config and rule."""
         self._stand_ins: dict[str, StandIn] = {}
 
     async def create_container(
@@ -70,7 +71,7 @@ class ProgramContainers(Containers):
                 await self.stop_container(container_id, 0)
                 raise
 
-    async def stop_container(self, container_id: str, timeout: float) -> None:  # noqa: ASYNC109  # CRI's own parameter
+    async def stop_container(self, container_id: str, timeout: float) -> None:  # noqa: ASYNC109  # defined by CRI
         if container_id in self._stand_ins:
             await self._stand_ins[container_id].stop(timeout)
         await super().stop_container(container_id, timeout)
@@ -89,7 +90,9 @@ class ProgramContainers(Containers):
     def process(
         self, container_id: str, command: Sequence[str], *, terminal: bool = False
     ) -> dict[str, object]:
-        """Commands are programs of the host too, for example those of exec probes."""
+        """Returns the process spec for an exec command, such as a probe. The command is a host program, so a
+        rule must allow it.
+        """
         if self.container(container_id).record.config.image_ref.startswith(host_images.PREFIX):
             return super().process(container_id, command, terminal=terminal)
         program = command[0]
@@ -103,7 +106,7 @@ class ProgramContainers(Containers):
 
 
 def _disks() -> Iterator[Mount]:
-    """The host's other file systems, which containers can only read."""
+    """Yields read-only mounts for the host's non-root file systems."""
     for path in other_file_systems(Path("/proc/self/mountinfo").read_text()):
         yield Mount(path, path, readonly=True, recursive_read_only=True)
 
@@ -115,8 +118,8 @@ def program_config(
     folder: str,
     files: Sequence[Mount] = (),
 ) -> ContainerConfig:
-    """The container as the host can run it, with the variables and the working directory of this process. ``files`` are
-    the mounts that must keep the name that they have in the container. Pure.
+    """Returns the container config adapted to run on the host, with this process's environment and working
+    directory. ``files`` are the mounts that must keep their in-container file name. Does no I/O.
     """
     folders = {
         mount.container_path: f"/run/files/{number}/{Path(mount.container_path).name}"

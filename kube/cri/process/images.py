@@ -1,4 +1,4 @@
-"""What the runtime ``process`` has in place of images: the cluster owner's rules, and the files of this host."""
+"""The image service of the ``process`` runtime, backed by image rules and the host's files."""
 
 from pathlib import Path
 
@@ -44,8 +44,8 @@ class ProgramImages:
     async def image_fs_info(self) -> ImageFsInfo:
         return ImageFsInfo(image_filesystems=(FilesystemUsage(self._clock.now(), "/", 0, 0),))
 
-    async def rootfs(self, image_id: str, holder: str = "") -> ImageRoot:  # noqa: ARG002  # the host's files stay
+    async def rootfs(self, image_id: str, holder: str = "") -> ImageRoot:  # noqa: ARG002  # host files are never removed
         return ImageRoot(ImageConfig(), (Path("/"),))
 
     async def release(self, holder: str) -> None:
-        """Nothing was held."""
+        """Does nothing, because there are no layers to release."""

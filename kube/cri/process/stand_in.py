@@ -1,7 +1,7 @@
-"""Lets a coroutine of this process, or a program at some address, take the place of a container's own program.
+"""Substitutes an in-process coroutine, or a program at a network address, for a container's program.
 
-The container has a small shell script as its first process. So the pod has the usual namespaces, and the coroutine's
-lines and its exit code reach the container's log and status in the usual way.
+The container runs a small shell script as PID 1. This gives the pod its usual namespaces, and lets the
+coroutine's output and exit code reach the container's log and status in the usual way.
 """
 
 import asyncio
@@ -37,11 +37,13 @@ while IFS= read -r line; do
 done
 """,
 )
-"""Each line of its input begins with its meaning: a line for the output or for the errors, or the exit code."""
+"""The container's command. Each input line starts with a tag: ``o`` for stdout, ``e`` for stderr or ``x`` for
+the exit code.
+"""
 
 
 class StandIn:
-    """``container`` runs the SCRIPT."""
+    """Connects a coroutine or external program to ``container``, which runs SCRIPT."""
 
     def __init__(self, machine: Machine, programs: HostPrograms, container: Container) -> None:
         self._machine = machine
@@ -49,7 +51,7 @@ class StandIn:
         self._container = container
         self._program: Program | None = None
         self._passages: list[Passage] = []
-        # The tasks fail when the container has ended.
+        # Ignore task errors, which are expected when the container exits.
         self._tasks = TaskOwner("stand-in", on_error=lambda *_: None)
 
     async def start(self, sandbox: SandboxRecord, config: ContainerConfig, rule: ImageRule) -> None:
@@ -66,11 +68,12 @@ class StandIn:
             self._tasks.start(self._write(client, program), name="log")
             self._tasks.start(self._end_with(client, program), name="end")
         if not sandbox.config.host_network:
-            for port in dict.fromkeys(port for _, port in config.ports):  # one may have TCP and UDP
+            # A port may be listed for both TCP and UDP.
+            for port in dict.fromkeys(port for _, port in config.ports):
                 await self._open(sandbox, config.image, port)
 
     async def _open(self, sandbox: SandboxRecord, image: str, port: int) -> None:
-        """Listen in the pod's network, and pass connections on to the program's port on this host."""
+        """Listens in the pod's network and forwards connections to the program's port on the host."""
 
         async def dial() -> Streams:
             found = await self._programs.address(image, sandbox.config.uid, port, self._program)
@@ -79,7 +82,8 @@ class StandIn:
             return await asyncio.open_connection(*found)
 
         has_ipv6 = any(":" in ip for ip in sandbox.status.ips)
-        family, host = (socket.AF_INET6, "::") if has_ipv6 else (socket.AF_INET, "0.0.0.0")  # of the pod
+        # In the pod's network.
+        family, host = (socket.AF_INET6, "::") if has_ipv6 else (socket.AF_INET, "0.0.0.0")
         opened = await self._machine.open_socket(family, namespace=network_namespace(sandbox.status.id))
         opened.bind((host, port))
         passage = Passage(f"port {port}", lambda _: dial())
@@ -97,14 +101,14 @@ class StandIn:
         await loop.sock_sendall(client, f"x{program.exit_code}\n".encode())
 
     async def _end_with(self, client: socket.socket, program: Program) -> None:
-        """Read what conmon sends, which is the container's output, until the container ends."""
+        """Discards the container's output from conmon until the container exits, then kills the program."""
         with client, suppress(OSError):
             while await asyncio.get_running_loop().sock_recv(client, 65536):
                 pass
         program.kill()
 
     async def stop(self, seconds: float) -> None:
-        """Cancel the coroutine, and give it time to end."""
+        """Cancels the coroutine and waits up to ``seconds`` for it to finish."""
         if self._program is not None:
             await self._program.stop(seconds)
 

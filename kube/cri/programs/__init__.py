@@ -1,5 +1,5 @@
-"""Programs of this host that run for simulated pods, because the cluster's owner has given a rule for their image.
+"""Runs host programs for simulated pods whose image matches a configured rule.
 
-``rules`` finds the program for an image, ``rewriting`` fits a pod's arguments to the host, and ``runner`` starts
-and stops the programs. Pods can't add rules.
+``rules`` finds the program for an image, ``rewriting`` adapts a pod's arguments to the host, and ``runner``
+starts and stops the programs. Pods can't add rules.
 """

@@ -9,12 +9,12 @@ from kube.cri.interface import ContainerConfig, Mount
 
 
 def is_renamed_file(mount: Mount) -> bool:
-    """Whether a mount is a file that has another name on the host than in the container."""
+    """Returns whether a mount is a file whose name on the host differs from its name in the container."""
     return Path(mount.host_path).name != Path(mount.container_path).name and os.path.isfile(mount.host_path)  # noqa: PTH113  # it never raises
 
 
 def with_file_names(container: ContainerConfig, pod_folder: Path) -> ContainerConfig:
-    """Replace each such file by a symlink that has its name in the container. Raises OSError."""
+    """Replaces each renamed file mount with a symlink that has the in-container file name. Raises OSError."""
     mounts = list(container.mounts)
     for number, mount in enumerate(mounts):
         if is_renamed_file(mount):

@@ -1,8 +1,8 @@
-"""Ends the programs that a cluster has started, even if the cluster's process was killed.
+"""A watchdog script that kills a cluster's programs even if the cluster's process was killed.
 
-This script runs in a process of its own. The cluster's process writes lines to its standard input: ``+PID``
-when a program has started, ``-PID`` when it has ended, and ``/FOLDER`` for a folder to remove. When the cluster's
-process ends, so does the input. Then this script kills the remaining programs and removes the folders.
+The cluster's process writes lines to the script's stdin: ``+PID`` when a program starts, ``-PID`` when it
+exits, and ``/PATH`` for a directory to remove. When the cluster's process exits, stdin closes, and the script
+kills the remaining programs and removes the directories.
 """
 
 import os

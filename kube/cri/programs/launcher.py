@@ -1,10 +1,10 @@
-"""Starts a program for a pod, and shows it the files of the pod's service account at their usual path.
+"""Starts a pod's program with the service account files mounted at their standard path.
 
-Clients of Kubernetes read ``/var/run/secrets/kubernetes.io/serviceaccount``, and many of them accept no other
-path. So this script, which runs in the program's process first, enters a mount namespace of its own and mounts
-the pod's folder there. Where the system forbids that, the program starts without it.
+Many Kubernetes clients read only ``/var/run/secrets/kubernetes.io/serviceaccount``. So before it execs the
+program, this script enters a new mount namespace and mounts the pod's directory there. If the system forbids
+that, the program starts without the mount.
 
-Arguments: an empty folder of the pod, the folder with the account, and the program with its arguments.
+Arguments: an empty scratch directory, the service account directory, and the program with its arguments.
 """
 
 import ctypes
@@ -21,11 +21,11 @@ _BIND, _RECURSIVE, _PRIVATE = 0x1000, 0x4000, 0x4_0000
 
 def main() -> None:
     empty, account, *program = sys.argv[1:]
-    with suppress(OSError):  # the variable KUBECONFIG has the same access
+    with suppress(OSError):  # KUBECONFIG provides the same credentials
         _enter_namespace()
         _mount_account(Path(empty), account)
     try:
-        os.execvp(program[0], program)  # noqa: S606  # the rule of the cluster's owner names this program
+        os.execvp(program[0], program)  # noqa: S606  # the program comes from a trusted rule
     except OSError as error:
         sys.exit(f"{program[0]}: {error.strerror}")
 
@@ -42,7 +42,7 @@ def _mount(source: str, target: str, kind: str, flags: int) -> None:
 
 
 def _enter_namespace() -> None:
-    """Root needs only a mount namespace. Other users may have one in a user namespace."""
+    """Enters a new mount namespace. An unprivileged user needs a new user namespace for that."""
     own = Path("/proc/self").stat()
     user, group = own.st_uid, own.st_gid
     try:
@@ -56,8 +56,8 @@ def _enter_namespace() -> None:
 
 
 def _mount_account(empty: Path, account: str) -> None:
-    """Mount the account's folder at its path. If the path does not exist, the nearest folder that does is covered by
-    one with the same content and the path.
+    """Mounts the service account directory at ACCOUNT_PATH. If that path does not exist, its nearest existing
+    parent is covered with a tmpfs that has the same entries plus the new path.
     """
     path = Path(ACCOUNT_PATH)
     existing = next(parent for parent in (path, *path.parents) if parent.exists())
@@ -75,7 +75,7 @@ def _mount_account(empty: Path, account: str) -> None:
 
 
 def _show(entry: Path, place: Path) -> None:
-    """Make a file or folder of the host appear at another place too."""
+    """Makes a host file or directory also appear at ``place``."""
     if entry.is_symlink():
         place.symlink_to(entry.readlink())
         return

@@ -1,7 +1,7 @@
-"""Finds out whether a program listens at a port of this host.
+"""Checks whether a program is listening on a host port.
 
-Without this check, users of the cluster could reach every local service of the host through a pod's ports. It needs
-Linux; elsewhere only those ports are forwarded that the cluster has given to the program.
+Without this check, cluster users could reach any local service on the host through a pod's ports. The check
+needs Linux. On other systems, only ports that the cluster assigned to the program are forwarded.
 """
 
 from collections.abc import Iterator
@@ -14,13 +14,13 @@ _LISTEN: Final = "0A"
 
 
 def listens(session: int, port: int) -> bool:
-    """Whether a process of the session, which the program has begun, has a listening socket at the TCP port."""
+    """Returns whether any process in the session is listening on the TCP port."""
     sockets = {f"socket:[{inode}]" for inode in _inodes(port)}
     return bool(sockets) and any(not sockets.isdisjoint(_files(process)) for process in _members(session))
 
 
 def _inodes(port: int) -> Iterator[str]:
-    """The inodes of the sockets that listen at a port."""
+    """Yields the inodes of the sockets that listen on a port."""
     for table in ("tcp", "tcp6"):
         with suppress(OSError):
             for line in (_PROC / "net" / table).read_text().splitlines()[1:]:
@@ -38,7 +38,7 @@ def _members(session: int) -> Iterator[Path]:
 
 
 def _files(process: Path) -> Iterator[str]:
-    """The names of a process's open files."""
+    """Yields the targets of a process's open file descriptors."""
     with suppress(OSError):
         for file in (process / "fd").iterdir():
             with suppress(OSError):

@@ -1,4 +1,4 @@
-"""The log of a program, and the description of its pod that a coroutine gets."""
+"""A program's in-memory log, and the pod object that is passed to a coroutine."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -13,7 +13,7 @@ MAX_LOG_BYTES: Final = 10 * 1024 * 1024
 MAX_LINE: Final = 16 * 1024
 """Longer lines are split, as container runtimes split them."""
 _LINE_BYTES: Final = 128
-"""The memory that a line takes beside its text."""
+"""The memory overhead per line, in bytes."""
 
 
 class ProgramLog:
@@ -42,7 +42,7 @@ class ProgramLog:
         return True
 
     def write(self, text: bytes, stream: Literal["stdout", "stderr"] = "stdout") -> None:
-        """Add a line, or a part of one if it does not end with a line break."""
+        """Appends a line, or a partial line if ``text`` has no trailing newline."""
         for start in range(0, len(text), MAX_LINE):
             part = text[start : start + MAX_LINE]
             self._lines.append(LogLine(self._now(), part, stream))
@@ -55,24 +55,28 @@ class ProgramLog:
         self._changed.set()
 
     def complete(self) -> None:
-        """Add no more lines, because the program has ended."""
+        """Marks the log as complete after the program has exited."""
         self._is_complete = True
         self._changed.set()
 
 
 class Launch(NamedTuple):
-    """For a coroutine that starts the pod's process itself, as ``kube shake`` does in order to kill and restart it."""
+    """Hooks for a coroutine that starts the pod's process itself, as ``kube shake`` does in order to kill and
+    restart it.
+    """
 
     command: Callable[[Sequence[str]], list[str]]
-    """Completes a command as that of a rule. Raises RuntimeServiceError."""
+    """Adds the pod's arguments to a command, as for a rule's command. Raises RuntimeServiceError."""
     adopt: Callable[[int], None]
-    """Takes the id of the process, which leads a session."""
+    """Registers the PID of the started process, which must be a session leader."""
     address: Callable[[int], Awaitable[tuple[str, int] | None]]
-    """Where the process listens for a port of the pod, or None."""
+    """Returns the host address for a pod port, or None if the process is not listening."""
 
 
 class PodProgram:
-    """The pod for which a coroutine runs: ``async def answer(pod: PodProgram)``."""
+    """The pod that a coroutine runs in. It is passed as the argument: ``async def answer(pod:
+    PodProgram)``.
+    """
 
     def __init__(
         self,
@@ -85,23 +89,23 @@ class PodProgram:
         launch: Launch | None = None,
     ) -> None:
         self.launch = launch
-        """Not public: it may change."""
+        """Internal, and subject to change."""
         self.name = pod.name
         self.namespace = pod.namespace
         self.container = container.name
         self.args: Sequence[str] = container.args
         self.environment = environment
-        """The container's variables, and those that lead to the API server."""
+        """The container's environment variables, plus those needed to reach the API server."""
         self._mounts = {mount.container_path: mount.host_path for mount in container.mounts}
         self._port = port
         self._log = log
 
     def port(self, number: int) -> int:
-        """The port of 127.0.0.1 at which to listen for the pod's port ``number``."""
+        """Returns the port on 127.0.0.1 to listen on for the pod's port ``number``."""
         return self._port(number)
 
     def path(self, path: str) -> Path:
-        """The file of this host that is mounted at a path of the container. Raises KeyError."""
+        """Returns the host path for a mounted path in the container. Raises KeyError if it is not mounted."""
         for mounted, folder in self._mounts.items():
             if path == mounted or path.startswith(f"{mounted}/"):
                 return Path(folder + path.removeprefix(mounted))

@@ -1,8 +1,8 @@
-"""Image references that name a program themselves: ``host:///usr/bin/date`` is a program of this host, and
-``python://shop.app:serve`` a coroutine function of the embedding program.
+"""Image references that name a program directly: ``host:///usr/bin/date`` is a host program, and
+``python://shop.app:serve`` is a coroutine function in the embedding application.
 
-Only nodes with the runtime ``process`` know them. A pod could otherwise start any program, so the cluster's
-owner allows each by a rule that consists of its reference, in which ``*`` stands for any text.
+Only the ``process`` runtime supports them. To keep pods from starting arbitrary programs, each reference must
+be allowed by a rule. The rule is the reference itself, optionally with ``*`` wildcards.
 """
 
 import re
@@ -16,7 +16,9 @@ HOST: Final = "host://"
 PYTHON: Final = "python://"
 RUNTIME: Final = "process"
 _REFERENCE: Final = re.compile(r"host://(?!(?:.*/)?\.\.(?:/|$))\S+|python://\w+(?:\.\w+)*:\w+")
-"""With ``..`` a path could leave the folder for which a rule is meant."""
+"""Matches a program reference. ``..`` is rejected, because it could escape the directory that a rule
+allows.
+"""
 
 
 def is_reference(image: str) -> bool:
@@ -24,9 +26,9 @@ def is_reference(image: str) -> bool:
 
 
 def coroutine(image: str) -> Callable[[Any], Awaitable[object]]:
-    """The function that a reference names. Raises RuntimeServiceError."""
+    """Imports the function that a ``python://`` reference names. Raises RuntimeServiceError."""
     module, _, name = image.removeprefix(PYTHON).partition(":")
     try:
-        return getattr(import_module(module), name)  # type: ignore[no-any-return]  # the cluster's owner names it
+        return getattr(import_module(module), name)  # type: ignore[no-any-return]  # imported dynamically
     except (ImportError, AttributeError) as error:
         raise RuntimeServiceError(f'failed to resolve reference "{image}": {error}') from None

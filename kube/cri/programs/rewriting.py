@@ -1,8 +1,9 @@
-"""Fits the arguments and variables of a pod to the host, where its files and ports have other names. Pure.
+"""Rewrites the paths and ports in a pod's arguments and environment variables to their host equivalents. Does
+no I/O.
 
-Programs of several pods share the host's ports. So each port that a pod declares gets a free port of the host, and
-is replaced where an argument or variable names it: ``--port=8443``, ``:8443``, ``0.0.0.0:8443``. A port that no
-argument names stays the same on the host.
+The programs of all pods share the host's ports. Each declared port is therefore replaced with a free host
+port wherever an argument or environment variable mentions it: ``--port=8443``, ``:8443``, ``0.0.0.0:8443``. A
+port that is never mentioned stays the same on the host.
 """
 
 import re
@@ -15,11 +16,13 @@ _UNSAFE: Final = re.compile(
     r"PATH|HOME|SHELL|TMPDIR|IFS|ENV|BASH_\w+|(?:LD|DYLD|GLIBC|MALLOC|PYTHON|PERL|RUBY|NODE|JAVA|JDK|GIT|SSL|OPENSSL)_?\w*"
     r"|\w*_(?:OPTIONS|OPTS|PRELOAD)|GCONV_PATH|CLASSPATH"
 )
-"""With these variables a pod could make the host run other programs. So the host's values are kept."""
+"""Environment variables that pods may not set, because they could make the host run other programs."""
 
 
 class Rewriting:
-    """``folders`` has the host's folder of each mount path. ``port`` returns the host's port for one of the pod's."""
+    """Rewrites ports and paths in strings. ``folders`` maps each mount path to its host directory. ``port``
+    maps a pod port to a host port.
+    """
 
     def __init__(self, ports: Iterable[int], port: Callable[[int], int], folders: Mapping[str, str]) -> None:
         self._declared = frozenset(ports)
@@ -36,7 +39,7 @@ class Rewriting:
         return text
 
     def variable(self, name: str) -> str:
-        """The name of a variable, which may end with a port: ``SERVE_PORT_80``."""
+        """Rewrites a port at the end of an environment variable's name, as in ``SERVE_PORT_80``."""
         before, line, number = name.rpartition("_")
         is_port = number.isascii() and number.isdecimal() and int(number[:6]) in self._declared
         return f"{before}{line}{self._port(int(number))}" if before and is_port else name
@@ -59,5 +62,5 @@ def _paths_pattern(paths: tuple[str, ...]) -> re.Pattern[str] | None:
 
 
 def is_safe(variable: str) -> bool:
-    """Whether a pod may set a variable of a program on the host."""
+    """Returns whether a pod may set this environment variable for a host program."""
     return _UNSAFE.fullmatch(variable.upper()) is None

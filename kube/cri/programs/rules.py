@@ -1,4 +1,4 @@
-"""The rules that connect images with programs. Pure."""
+"""Rules that map images to host programs. Does no I/O."""
 
 import re
 import shlex
@@ -21,23 +21,27 @@ _ADDRESS: Final = re.compile(r"(\[[0-9a-fA-F:]+\]|[\w.-]+):([0-9]{1,5})")
 
 
 class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Names the program that answers for the pods of an image, in one of the fields ``command``, ``run`` and
-    ``address``.
+    """Specifies the program that runs for an image's pods, in exactly one of the fields ``command``, ``run``
+    and ``address``.
 
-    ``image`` is a name as in pods. Without a tag it stands for all tags, and ``*`` stands for any text. A rule that has
-    only a reference such as ``host:///usr/bin/date`` or ``python://shop.app:*`` allows pods to name such programs
-    themselves (``kube.cri.programs.references``). Raises ValueError for a rule that can't be followed.
+    ``image`` is an image name as written in a pod. Without a tag it matches all tags, and ``*`` matches any
+    text. A rule with only a reference such as ``host:///usr/bin/date`` or ``python://shop.app:*`` lets pods
+    name matching programs directly (``kube.cri.programs.references``). Raises ValueError for an invalid rule.
     """
 
     image: str
     command: Sequence[str] | str = ()
-    """A program of this host. It gets the pod's arguments after these."""
+    """A host program and its arguments. The pod's arguments are appended."""
     run: Callable[["PodProgram"], Awaitable[object]] | None = None
-    """A coroutine function of the embedding program. Its end is the container's end, and a number its exit code."""
+    """A coroutine function in the embedding application. The container exits when it returns, and an int
+    result is the exit code.
+    """
     address: str = ""
-    """``HOST:PORT`` of a program that runs already, for example in a debugger. All ports of the pod lead there."""
+    """The ``HOST:PORT`` of a program that is already running, for example in a debugger. All of the pod's
+    ports forward to it.
+    """
     environment: Mapping[str, str] = EMPTY_MAP
-    """Variables for the program, which replace those of the pod."""
+    """Environment variables for the program, which override the pod's."""
 
     def __post_init__(self) -> None:
         if not self.image:
@@ -69,9 +73,10 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
 
 def find_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:
-    """The first rule whose pattern fits the image's name, or the one that the reference of a program stands for.
+    """Returns the first rule that matches the image, or None. For an allowed program reference, returns a
+    rule that runs that program.
 
-    Raises RuntimeServiceError if there is no such coroutine function.
+    Raises RuntimeServiceError if the referenced coroutine function does not exist.
     """
     if is_reference(image):
         if not any(rule.allows_reference and fits(rule.image, image) for rule in rules):
@@ -86,7 +91,7 @@ def find_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:
 
 
 def has_rule(rules: Sequence[ImageRule], image: str) -> bool:
-    """Like ``find_rule``, but it imports no coroutine function."""
+    """Returns whether ``find_rule`` would find a rule, without importing a coroutine function."""
     if is_reference(image):
         return any(rule.allows_reference and fits(rule.image, image) for rule in rules)
     return find_rule(rules, image) is not None
@@ -94,7 +99,7 @@ def has_rule(rules: Sequence[ImageRule], image: str) -> bool:
 
 @memoize(1024)
 def image_names(image: str) -> tuple[str, ...]:
-    """The names of an image: as written, and its whole one, each with and without the tag."""
+    """Returns an image's name as written and fully qualified, each with and without the tag."""
     name = parse_image_name(image)
     if name is None:
         return (image,)
@@ -105,8 +110,8 @@ def image_names(image: str) -> tuple[str, ...]:
 
 
 def parse_rules(data: Any, source: str = "") -> tuple[ImageRule, ...]:
-    """The rules in the bytes of a YAML file, or in its content as Python values: a list of mappings with the fields of
-    ImageRule. Raises ValueError.
+    """Parses a list of mappings with ImageRule's fields, given as YAML bytes or as Python values. Raises
+    ValueError.
     """
     return tuple(
         each.rule() for each in config_files.ConfigFile(data, source, verbatim=True).decode(list[_Written])
@@ -114,7 +119,7 @@ def parse_rules(data: Any, source: str = "") -> tuple[ImageRule, ...]:
 
 
 class _Written(msgspec.Struct):
-    """A rule in a file, which has no coroutine."""
+    """A rule as written in a file, where ``run`` is not available."""
 
     image: str
     command: list[str] | str = ""
@@ -124,7 +129,7 @@ class _Written(msgspec.Struct):
     def __post_init__(self) -> None:
         if "\xa0" in self.command:
             raise config_files.FieldError("command", "it has a no-break space: type a plain one")
-        self.rule()  # so that its errors are reported with their line
+        self.rule()  # validate now, so that errors include the line number
 
     def rule(self) -> ImageRule:
         return ImageRule(
@@ -133,7 +138,9 @@ class _Written(msgspec.Struct):
 
 
 def parse_short_rule(text: str) -> ImageRule:
-    """``IMAGE=COMMAND``, ``IMAGE=HOST:PORT``, ``host://PROGRAM`` or ``python://MODULE:FUNCTION``. Raises ValueError."""
+    """Parses ``IMAGE=COMMAND``, ``IMAGE=HOST:PORT``, ``host://PROGRAM`` or ``python://MODULE:FUNCTION``.
+    Raises ValueError.
+    """
     if text.startswith((HOST, PYTHON)):
         return ImageRule(image=text)
     image, _, answer = text.partition("=")

@@ -1,4 +1,6 @@
-"""Starts programs of this host for containers, and ends them with their containers, their cluster or this process."""
+"""Starts host programs for containers, and stops them when the container, the cluster or this process
+stops.
+"""
 
 import asyncio
 import json
@@ -27,14 +29,14 @@ from kube.cri.programs.rewriting import Rewriting, is_safe
 from kube.cri.programs.rules import ImageRule, find_rule
 
 _LAST_OUTPUT_SECONDS: Final = 1.0
-"""The time for the rest of a program's output after its end, which other processes may hold open."""
+"""How long to wait for remaining output after a program exits, since its children may hold the pipes open."""
 _KILL_SECONDS: Final = 5.0
-"""A coroutine that ignores its cancellation is left alone after this time."""
+"""How long to wait for a cancelled coroutine before abandoning it."""
 _LOOPBACK: Final = "127.0.0.1"
-_IN_MEMORY: Final = Path("/dev/shm")  # noqa: S108  # the folders in it get names that can't be guessed
+_IN_MEMORY: Final = Path("/dev/shm")  # noqa: S108  # subdirectories get random names
 
 Access = Callable[[], tuple[str, bytes] | None]
-"""Returns the API server's URL and its certificate authority (PEM), or None if it has no URL."""
+"""Returns the API server's URL and CA certificate (PEM), or None if it has no URL."""
 
 
 class Program:
@@ -46,29 +48,29 @@ class Program:
         self._open: set[int] = set()
         self.task: asyncio.Task[None]
         self.pid = 0
-        """The program's process and process group; 0 for a coroutine."""
+        """The program's PID and process group ID, or 0 for a coroutine."""
         self._adopted = 0
 
     def adopt(self, session: int) -> None:
-        """Let a session that the coroutine has started answer at the pod's ports."""
+        """Allows a process session started by the coroutine to serve the pod's ports."""
         self._adopted = session
 
     async def listens(self, port: int) -> bool:
-        """Whether the program has opened this port of the host itself."""
+        """Returns whether the program itself is listening on this host port."""
         session = self.pid or self._adopted
         if self.exit_code is not None or not session:
             return False
-        # The search scans all processes of the host, which would block all other requests.
+        # Use a thread, because scanning all host processes would block the event loop.
         if port not in self._open and await asyncio.to_thread(listens, session, port):
             self._open.add(port)
         return port in self._open
 
     def terminate(self) -> None:
-        """Ask the program to end."""
+        """Sends SIGTERM, or cancels the coroutine."""
         self._end(lambda pid: os.kill(pid, signal.SIGTERM))
 
     def kill(self) -> None:
-        """End the program and all that it has started, as when PID 1 of a container ends."""
+        """Kills the program and its children, as happens when a container's PID 1 exits."""
         self._end(kill_group)
 
     def _end(self, end: Callable[[int], None]) -> None:
@@ -81,7 +83,7 @@ class Program:
             self.task.cancel()
 
     async def stop(self, seconds: float) -> None:
-        """Ask it to end, and kill it if it has not ended in time."""
+        """Terminates the program, and kills it if it does not exit within ``seconds``."""
         self.terminate()
         if not await ended(self.task, seconds):
             self.kill()
@@ -89,7 +91,7 @@ class Program:
 
 
 class HostPrograms:
-    """The programs of all nodes of a cluster."""
+    """Runs the host programs for all nodes of a cluster."""
 
     def __init__(self, rules: Sequence[ImageRule], clock: Clock, access: Access) -> None:
         self._rules = rules
@@ -108,14 +110,14 @@ class HostPrograms:
     def folder(self, pod_uid: str) -> Path:
         if self._root is None:
             self._root = self._memory = Path(mkdtemp(prefix="kube-pods-"))
-            with suppress(OSError):  # only Linux has a folder in memory
+            with suppress(OSError):  # only Linux has /dev/shm
                 self._memory = Path(mkdtemp(prefix="kube-pods-", dir=_IN_MEMORY))
         folder = self._root / pod_uid
         folder.mkdir(mode=0o700, exist_ok=True)
         return folder
 
     def memory_folder(self, pod_uid: str) -> Path:
-        """A private folder for the Secrets and tokens of a pod. It is in memory if the system has such folders."""
+        """Returns a private directory for a pod's Secrets and tokens, on a tmpfs if the system has one."""
         on_disk = self.folder(pod_uid)
         return on_disk if self._memory is None else self._memory / pod_uid
 
@@ -132,7 +134,7 @@ class HostPrograms:
     async def address(
         self, image: str, pod_uid: str, port: int, program: Program | None
     ) -> tuple[str, int] | None:
-        """Where a port of a pod can be reached, or None if ``program`` does not listen there."""
+        """Returns the host address for a pod's port, or None if ``program`` is not listening there."""
         rule = self.rule(image)
         if rule is not None and rule.address:
             return rule.target
@@ -148,7 +150,9 @@ class HostPrograms:
         container: ContainerConfig,
         exited: Callable[[int], None],
     ) -> Program:
-        """``exited`` gets the exit code, as a shell reports it. Raises RuntimeServiceError."""
+        """Starts a container's program. ``exited`` is later called with the shell-style exit code. Raises
+        RuntimeServiceError.
+        """
         self.folder(pod.uid)
         if self._guard is None:
             await self._start_guard()
@@ -201,7 +205,9 @@ class HostPrograms:
     def _access_variables(
         self, pod: PodSandboxConfig, container: ContainerConfig, folders: Mapping[str, str]
     ) -> dict[str, str]:
-        """Variables that lead clients to the API server, with the token of the pod's service account."""
+        """Returns the environment variables that point clients at the API server, with the pod's service
+        account token.
+        """
         access = self._access()
         if access is None:
             return {}
@@ -265,7 +271,7 @@ class HostPrograms:
                 await self._guard.stdin.drain()
 
     async def _follow(self, process: asyncio.subprocess.Process, program: Program) -> None:
-        """Keep a program's output until it ends."""
+        """Copies a process's output to its log until it exits, then records the exit code."""
         assert process.stdout is not None
         assert process.stderr is not None
         readers = [
@@ -277,7 +283,7 @@ class HostPrograms:
             for reader in readers:
                 await ended(reader, _LAST_OUTPUT_SECONDS)
         finally:
-            program.kill()  # so that no process remains that the program has started
+            program.kill()  # kill any remaining child processes
             for reader in readers:
                 reader.cancel()
         program.exit_code = code if code >= 0 else 128 - code
@@ -291,7 +297,7 @@ class HostPrograms:
         exited(program.exit_code)
 
     async def aclose(self) -> None:
-        """End all programs, and remove all files."""
+        """Kills all programs and removes their files."""
         for program in tuple(self._programs):
             program.kill()
         for program in tuple(self._programs):
@@ -308,7 +314,7 @@ async def _run(answer: Callable[[PodProgram], Awaitable[object]], pod: PodProgra
     try:
         result = await answer(pod)
         program.exit_code = result if isinstance(result, int) else 0
-    except Exception:  # noqa: BLE001  # it belongs in the container's log
+    except Exception:  # noqa: BLE001  # reported in the container's log
         for line in traceback.format_exc().splitlines(keepends=True):
             program.log.write(line.encode(), "stderr")
         program.exit_code = 1

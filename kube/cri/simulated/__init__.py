@@ -1,1 +1,1 @@
-"""The simulated runtime, whose containers do what their pods' annotations say."""
+"""The simulated runtime, whose containers are scripted by pod annotations."""

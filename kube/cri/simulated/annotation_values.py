@@ -1,8 +1,8 @@
-"""Parses the values of annotations: ``5s``, ``5 Seconds``, ``1m 30s``, ``Forever``, ``1..5s``, ``1, 1, 0``.
-Pure.
+"""Parses annotation values such as ``5s``, ``5 Seconds``, ``1m 30s``, ``Forever``, ``1..5s`` and ``1, 1, 0``.
+Does no I/O.
 
-Each function parses the whole text and raises ValueError for any invalid part. So a mistake in a list shows
-at the first start of the container, not at the third.
+Each function parses the whole string and raises ValueError if any part is invalid, so an error late in a list
+is reported at the container's first start.
 """
 
 import re
@@ -16,7 +16,7 @@ FOREVER: Final = float("inf")
 MAX_EXIT_CODE: Final = 255
 
 Span = tuple[float, float]
-"""The shortest and the longest duration in seconds. The actual one is chosen at random between them."""
+"""The minimum and maximum of a duration in seconds. The actual value is chosen at random in this range."""
 
 _CODE: Final = re.compile(r"[0-9]{1,3}")
 _COUNT: Final = re.compile(r"[0-9]{1,18}")
@@ -27,7 +27,7 @@ _TRUTH: Final = {"true": True, "yes": True, "on": True, "false": False, "no": Fa
 
 @memoize(1024)
 def durations(text: str) -> tuple[Span, ...]:
-    """One duration for each start of a container."""
+    """Parses a comma-separated list of durations, one for each start of a container."""
     return tuple(_span(step) for step in text.casefold().split(","))
 
 
@@ -50,7 +50,7 @@ def _seconds(text: str) -> float:
 
 
 def exit_code(text: str) -> int:
-    """``3``, or the name of the signal that ends the process: ``SIGKILL`` for 137."""
+    """Parses an exit code such as ``3``, or a signal name such as ``SIGKILL`` (137)."""
     text = text.strip()
     if (number := _SIGNALS.get(text.upper().removeprefix("SIG"))) is not None:
         return 128 + number
@@ -60,7 +60,7 @@ def exit_code(text: str) -> int:
 
 
 def count(text: str) -> float:
-    """A number of times, or infinity for ``forever``."""
+    """Parses a count. Returns infinity for ``forever``."""
     text = text.strip().casefold()
     if text == "forever":
         return FOREVER
@@ -70,7 +70,7 @@ def count(text: str) -> float:
 
 
 def nano_units(text: str) -> int:
-    """A quantity that is not negative, in billionths: 250000000 for ``250m``."""
+    """Parses a non-negative quantity in billionths, so ``250m`` is 250000000."""
     amount = parse_quantity(Quantity(text.strip()))
     if amount < 0:
         raise ValueError(text)

@@ -1,8 +1,8 @@
 """Reads and checks the annotations that control a simulated pod.
 
-``sim.kube-actors.dev/KEY`` is for every container of the pod, ``sim.kube-actors.dev/KEY.CONTAINER`` for one.
-docs/guides/simulated-nodes.md has a table of the keys. A mistake in an annotation raises BehaviourError, and the pod's
-containers do not start.
+``sim.kube-actors.dev/KEY`` applies to every container of the pod, and ``sim.kube-actors.dev/KEY.CONTAINER``
+to one container. docs/guides/simulated-nodes.md lists the keys. An invalid annotation raises BehaviourError,
+and the pod's containers do not start.
 """
 
 import difflib
@@ -32,9 +32,11 @@ PREFIX: Final = "sim.kube-actors.dev/"
 USAGE: Final = "kwok.x-k8s.io/usage-"
 """The prefix of KWOK's annotations with the same meaning as ``cpu-usage`` and ``memory-usage``."""
 UNSCRIPTED: Final = "kube-actors.dev/unscripted"
-"""The kubelet of a strict cluster lists in this annotation the containers that fail unless a program runs for them."""
+"""In strict mode, the kubelet uses this annotation to list the containers that must fail unless a host
+program runs for them.
+"""
 DEFAULT_RUN_TIME: Final = 1.0
-"""Seconds that a container runs if its pod does not always restart, so that Jobs complete."""
+"""The default run time in seconds when restartPolicy is not Always, so that Jobs complete."""
 STOP_EXIT_CODE: Final = 143
 """The exit code of a process without a handler for SIGTERM: 128 + 15."""
 
@@ -75,7 +77,9 @@ class BehaviourError(ValueError):
 
 
 class Behaviour(msgspec.Struct, frozen=True):
-    """The behaviour of a container in one run. Times are seconds, and infinity means "never" or "forever"."""
+    """The behaviour of one run of a container. Times are in seconds, and infinity means "never" or
+    "forever".
+    """
 
     start_delay: float = 0.0
     run_time: float = FOREVER
@@ -86,7 +90,7 @@ class Behaviour(msgspec.Struct, frozen=True):
     live_until: float = FOREVER
     started_after: float = 0.0
     readiness: Timeline = ALWAYS_TRUE
-    """The results of the readiness probe over time. Before ``ready_after`` it fails in any case."""
+    """The results of the readiness probe over time. The probe always fails before ``ready_after``."""
     liveness: Timeline = ALWAYS_TRUE
     startup: Timeline = ALWAYS_TRUE
     create_error: str = ""
@@ -96,13 +100,13 @@ class Behaviour(msgspec.Struct, frozen=True):
     log_repeat: float = 1
     exec: tuple[Answer, ...] = ()
     cpu_usage: Timeline = constant(1_000_000)
-    """In billionths of a processor."""
+    """CPU usage in nanocores."""
     memory_usage: Timeline = constant(1 << 20)
-    """In bytes."""
+    """Memory usage in bytes."""
     output: tuple[tuple[float, str], ...] = ()
-    """The lines that a plain command prints, each with its time as in ``Plan``. Ignored if there are ``logs``."""
+    """The lines that a simple command prints, as (seconds since start, line). Ignored if ``logs`` is set."""
     touched: tuple[str, ...] = ()
-    """The files that a plain command creates."""
+    """The files that a simple command creates."""
 
 
 class PullBehaviour(msgspec.Struct, frozen=True):
@@ -110,7 +114,7 @@ class PullBehaviour(msgspec.Struct, frozen=True):
     failures: float = 0
     """How many pulls fail before one succeeds. Infinity means that all fail."""
     absent: bool = False
-    """Whether the node lacks the image at first, so that it has to be pulled."""
+    """Whether the image is initially missing from the node and must be pulled."""
 
 
 ALWAYS: Final = Behaviour()
@@ -120,7 +124,7 @@ _PRESENT: Final = PullBehaviour()
 
 
 def is_scripted(annotations: Mapping[str, str]) -> bool:
-    """Whether any annotation is for the simulated runtime."""
+    """Returns whether any annotation configures the simulated runtime."""
     return any(key.startswith((PREFIX, USAGE)) for key in annotations)
 
 
@@ -129,7 +133,7 @@ def has_script(annotations: Mapping[str, str], container: str) -> bool:
 
 
 def refusal(image: str) -> Behaviour:
-    """What a container without a script does in a strict cluster."""
+    """Returns the behaviour of an unscripted container in strict mode: it fails with an explanation."""
     why = (
         f"The node is simulated and does not run {image}, and the simulation is strict. "
         f"Give the pod a script, or accept the image with the rule pods: [{{image: '{image}'}}]."
@@ -144,10 +148,12 @@ def default_behaviour(
     variables: tuple[tuple[str, str], ...] = (),
     files: frozenset[str] = frozenset(),
 ) -> Behaviour:
-    """The behaviour of a container without annotations. ``files`` are those that exist in its volumes.
+    """Returns the behaviour of a container without annotations. ``files`` are the paths that exist in its
+    volumes.
 
-    A container follows its command if that is plain. Otherwise an init container exits at once, sidecars and ephemeral
-    containers never exit, and the run time of any other container depends on the pod's restart policy.
+    A simple command (see ``plain_commands``) is interpreted. Otherwise, init containers exit immediately,
+    sidecars and ephemeral containers never exit, and the run time of other containers depends on the pod's
+    restart policy.
     """
     if command and (found := plan(command, variables, files)) is not None:
         return Behaviour(
@@ -169,8 +175,8 @@ def behaviour_of(
     *,
     who: str = "",
 ) -> Behaviour:
-    """The behaviour of a container at its ``attempt``-th start, counted from 0. ``who`` is the name of the pod, for
-    which random values with a seed of their own are the same in every run. Raises BehaviourError.
+    """Returns a container's behaviour for its ``attempt``-th start, counted from 0. ``who`` is the pod name,
+    which is combined with the ``seed`` annotation to make random values repeatable. Raises BehaviourError.
     """
     if not annotations or not is_scripted(annotations):
         return default
@@ -194,8 +200,8 @@ def adapted(
     chance: random.Random,
     who: str = "",
 ) -> Behaviour:
-    """The behaviour of a container after its pod's annotations have changed. Values without a change are not drawn again.
-    Raises BehaviourError.
+    """Returns a container's behaviour after its pod's annotations have changed. Random values are redrawn
+    only for changed annotations. Raises BehaviourError.
     """
     chance = _own_chance(annotations, chance, who, container, attempt)
     changes: dict[str, object] = {}
@@ -213,7 +219,7 @@ def scripts_pull(annotations: Mapping[str, str]) -> bool:
 
 
 def pull_behaviour(annotations: Mapping[str, str], chance: random.Random) -> PullBehaviour:
-    """Raises BehaviourError."""
+    """Returns the image pull behaviour that the annotations specify. Raises BehaviourError."""
     if not scripts_pull(annotations):
         return _PRESENT
     delay = annotations.get(f"{PREFIX}{_PULL_DELAY}")
@@ -228,9 +234,11 @@ def pull_behaviour(annotations: Mapping[str, str], chance: random.Random) -> Pul
 
 
 def _own_chance(annotations: Mapping[str, str], chance: random.Random, *what: object) -> random.Random:
-    """A random source that depends on the annotation ``seed`` and on ``what``, or else ``chance``."""
+    """Returns an RNG seeded from the ``seed`` annotation and ``what``, or ``chance`` if there is no such
+    annotation.
+    """
     seed = annotations.get(f"{PREFIX}{SEED}")
-    return chance if seed is None else random.Random(f"{seed} {what}")  # repeatable on purpose
+    return chance if seed is None else random.Random(f"{seed} {what}")  # deliberately deterministic
 
 
 def may_fail_later(annotations: Mapping[str, str]) -> bool:
@@ -240,14 +248,16 @@ def may_fail_later(annotations: Mapping[str, str]) -> bool:
 
 
 def has_readiness(annotations: Mapping[str, str], container: str) -> bool:
-    """Whether annotations set the readiness, so that a container without a readiness probe is probed too."""
+    """Returns whether annotations script the container's readiness, in which case it is probed even without a
+    readiness probe.
+    """
     if not annotations or not is_scripted(annotations):
         return False
     return any(_find(annotations, key, container) is not None for key in ("readiness", "readiness-delay"))
 
 
 def check_keys(annotations: Mapping[str, str], containers: Collection[str]) -> None:
-    """Check that each annotation has a known key and names no unknown container. Raises BehaviourError."""
+    """Raises BehaviourError if an annotation has an unknown key or names an unknown container."""
     for annotation in annotations:
         if not annotation.startswith(PREFIX):
             continue
@@ -266,7 +276,7 @@ def check_keys(annotations: Mapping[str, str], containers: Collection[str]) -> N
 
 
 def check_value(key: str, text: str) -> None:
-    """Raises ValueError if no annotation with this key can have the value."""
+    """Raises ValueError if ``text`` is not a valid value for the annotation key."""
     (KEYS[key][1] if key in KEYS else OF_PODS[key]).parse(text)
 
 
@@ -278,7 +288,7 @@ def _read(annotation: str, text: str, kind: Kind) -> Any:
 
 
 def _find(annotations: Mapping[str, str], key: str, container: str) -> tuple[str, str] | None:
-    """The annotation that applies to a container, and its text."""
+    """Returns the name and value of the annotation that applies to a container, or None."""
     names = [f"{PREFIX}{key}.{container}", f"{PREFIX}{key}"]
     if key.endswith("-usage"):
         names.append(f"{USAGE}{key.removesuffix('-usage')}")

@@ -1,7 +1,7 @@
-"""Random values of scripts: ``1s..5s``, ``normal(5s, 1s)``, ``exponential(30s)``, ``lognormal(10s, 0.5)``,
-``weighted(1s: 9, 1m: 1)``. Pure.
+"""Random values in scripts: ``1s..5s``, ``normal(5s, 1s)``, ``exponential(30s)``, ``lognormal(10s, 0.5)``,
+``weighted(1s: 9, 1m: 1)``. Does no I/O.
 
-Programs give the classes, whose text is the form that annotations and files have.
+Python code uses the classes directly. Their ``str()`` is the form used in annotations and files.
 """
 
 import random
@@ -18,14 +18,16 @@ from kube.cri.simulated import annotation_values
 
 
 class Distribution(Struct, frozen=True):
-    """``draw`` never returns less than 0. Times are seconds."""
+    """The base class of random distributions. ``draw`` never returns a negative value. Times are in
+    seconds.
+    """
 
     @abstractmethod
     def draw(self, chance: random.Random) -> float: ...
 
 
 class Uniform(Distribution, frozen=True):
-    """Every value between these two is equally likely."""
+    """The uniform distribution between ``low`` and ``high``."""
 
     low: float
     high: float
@@ -42,7 +44,7 @@ class Uniform(Distribution, frozen=True):
 
 
 class Normal(Distribution, frozen=True):
-    """The normal distribution, in which negative values become 0."""
+    """The normal distribution, with negative values clamped to 0."""
 
     mean: float
     deviation: float
@@ -59,7 +61,7 @@ class Normal(Distribution, frozen=True):
 
 
 class Exponential(Distribution, frozen=True):
-    """The time between events that are independent of each other."""
+    """The exponential distribution, which models the time between independent events."""
 
     mean: float
 
@@ -75,8 +77,8 @@ class Exponential(Distribution, frozen=True):
 
 
 class LogNormal(Distribution, frozen=True):
-    """Half of the values are above the median. ``sigma`` is the standard deviation of their logarithm: with 1, one
-    value in six is above 2.7 times the median.
+    """The log-normal distribution. ``sigma`` is the standard deviation of the logarithm: with a ``sigma`` of
+    1, one value in six is above 2.7 times the median.
     """
 
     median: float
@@ -94,7 +96,7 @@ class LogNormal(Distribution, frozen=True):
 
 
 class Weighted(Distribution, frozen=True):
-    """Values with their weights, each of which may be a distribution itself."""
+    """A weighted choice among values. Each value may itself be a distribution."""
 
     weights: Mapping[Any, float] = EMPTY_MAP
 
@@ -113,7 +115,7 @@ class Weighted(Distribution, frozen=True):
 
 
 def drawn(value: Any, chance: random.Random) -> Any:
-    """The value itself, or a random one if it is a distribution."""
+    """Draws from ``value`` if it is a distribution, and otherwise returns it unchanged."""
     return value.draw(chance) if isinstance(value, Distribution) else value
 
 
@@ -134,7 +136,7 @@ _SIMPLE: Final[Mapping[str, type[Distribution]]] = {
 
 
 def parse(text: str, plain: Callable[[str], Any]) -> Any:
-    """A distribution, or the value that ``plain`` parses. Raises ValueError."""
+    """Parses a distribution, or a single value using ``plain``. Raises ValueError."""
     call = _CALL.fullmatch(text.strip())
     if call is None:
         return plain(text)
@@ -156,13 +158,15 @@ def _made(kind: type[Distribution], values: list[Any]) -> Distribution:
 
 
 def duration(text: str) -> float | Uniform:
-    """The seconds of a duration or of a range. Raises ValueError."""
+    """Parses a duration or a range of durations as seconds. Raises ValueError."""
     ((low, high),) = annotation_values.durations(text)
     return low if low == high else Uniform(low, high)
 
 
 def time(given: Any) -> float | Distribution:
-    """The seconds of a time in any of its forms. Raises ValueError with a message for users."""
+    """Converts a number, string or distribution to seconds or a Distribution. Raises ValueError with a
+    message for users.
+    """
     if isinstance(given, Distribution) or (isinstance(given, int | float) and given >= 0):
         return given
     try:
@@ -173,7 +177,7 @@ def time(given: Any) -> float | Distribution:
 
 
 def split(text: str) -> Iterator[str]:
-    """The parts between the commas that are in no parentheses."""
+    """Splits a string at the commas that are outside of parentheses."""
     depth = start = 0
     for position, sign in enumerate(text):
         if sign == "(":

@@ -1,4 +1,4 @@
-"""The files that simulated containers create in their volumes. Only their names exist. Pure."""
+"""Tracks the files that simulated containers create in their volumes. Only the names are stored."""
 
 from collections.abc import Iterable, Sequence
 
@@ -6,7 +6,7 @@ from kube.cri.interface import Mount
 
 
 class SimulatedFiles:
-    """The files of one machine, as paths that begin with the ``host_path`` of a volume."""
+    """The simulated files of one node, stored as paths that start with a volume's ``host_path``."""
 
     def __init__(self) -> None:
         self._paths: set[str] = set()
@@ -20,7 +20,7 @@ class SimulatedFiles:
         )
 
     def add(self, paths: Iterable[str], mounts: Sequence[Mount]) -> None:
-        """A container has created these files. Those outside of its volumes are lost with it."""
+        """Records files that a container created. Files outside of its volumes are ignored."""
         self._paths.update(
             f"{mount.host_path}{path.removeprefix(mount.container_path)}"
             for path in paths

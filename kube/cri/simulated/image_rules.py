@@ -1,4 +1,4 @@
-"""Which images exist for simulated nodes, and how long their pulls take. Pure."""
+"""Rules that say which images exist for simulated nodes and how long their pulls take. Does no I/O."""
 
 import random
 from collections.abc import Sequence
@@ -21,17 +21,19 @@ else:
 
 
 class ImageScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, rename="kebab"):
-    """``image`` is a name as in pods. Without a tag it stands for all tags, and ``*`` stands for any text. Raises
-    FieldError.
+    """A rule for simulated image pulls. ``image`` is an image name as written in a pod. Without a tag it
+    matches all tags, and ``*`` matches any text. Raises FieldError if a field is invalid.
     """
 
     image: str
     exists: bool = True
-    """Otherwise each pull fails."""
+    """If false, every pull fails."""
     pull_time: AnyTime = 0.0
-    """How long a pull takes. Then the nodes lack the image at first; without it, it is on every node."""
+    """How long a pull takes. If this is set, the image is initially missing from the nodes; otherwise every
+    node has it.
+    """
     node: str = "*"
-    """The names of the nodes to which the rule applies, in which ``*`` stands for any text."""
+    """A pattern for the names of the nodes that the rule applies to. ``*`` matches any text."""
 
     def __post_init__(self) -> None:
         try:
@@ -46,7 +48,7 @@ def rule_for(rules: Sequence[ImageScript], image: str) -> ImageScript | None:
 
 
 def find_pull(rules: Sequence[ImageScript], image: str, chance: random.Random) -> PullBehaviour | None:
-    """What the first rule for an image says, or None if there is no rule."""
+    """Returns the pull behaviour from the first rule that matches the image, or None if no rule matches."""
     rule = rule_for(rules, image)
     if rule is None:
         return None

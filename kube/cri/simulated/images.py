@@ -1,4 +1,6 @@
-"""The images of a simulated node, which has every image, unless a pod's annotations make pulls slow or fail."""
+"""The image service of a simulated node. Every image is present unless annotations or rules make its pull
+slow or fail.
+"""
 
 from collections.abc import Sequence
 from hashlib import sha256
@@ -17,7 +19,7 @@ from kube.cri.stats import ImageFsInfo
 _MISSING: Final = PullBehaviour(failures=inf, absent=True)
 _MISSING_TAGS: Final = ("404", "non-existent", "nonexistent")
 MAX_IMAGES: Final = 1024
-"""A node drops the least recently used images from its table of pulls, as if it had collected their garbage."""
+"""The capacity of a node's pull table. Least recently used images are evicted, as if garbage collected."""
 
 
 class SimulatedImages:
@@ -28,7 +30,7 @@ class SimulatedImages:
         self._chance = chance
         self._rules = rules
         self._pulls: LruCache[str, int] = LruCache(MAX_IMAGES)
-        """By image: the number of failed pulls, or -1 after one has succeeded."""
+        """Maps each image to its number of failed pulls, or to -1 after a successful pull."""
 
     async def image_status(self, spec: ImageSpec) -> Image | None:
         if spec.image not in self._pulls:
@@ -49,13 +51,15 @@ class SimulatedImages:
         return image_of(spec.image)
 
     def is_instant(self, spec: ImageSpec) -> bool:
-        """Whether no annotation or rule can make a pull slow or fail."""
+        """Returns True if no annotation or rule can make the pull slow or fail."""
         if says_missing(spec.image) or scripts_pull(spec.annotations):
             return False
         return not self._rules or rule_for(self._rules, spec.image) is None
 
     def _behaviour(self, spec: ImageSpec) -> PullBehaviour:
-        """The pod's annotations count first, then the rules. Raises RuntimeServiceError."""
+        """Returns the pull behaviour. Pod annotations take precedence over rules. Raises
+        RuntimeServiceError.
+        """
         try:
             found = pull_behaviour(spec.annotations, self._chance)
         except BehaviourError as error:
@@ -67,7 +71,7 @@ class SimulatedImages:
         return _MISSING if says_missing(spec.image) else found
 
     def _try_pull(self, image: str, failures: float) -> None:
-        """Count a pull, which fails the first ``failures`` times."""
+        """Records a pull attempt. The first ``failures`` attempts raise RuntimeServiceError."""
         tried = self._pulls.get(image, 0)
         if 0 <= tried < failures:
             self._pulls[image] = tried + 1
@@ -75,11 +79,13 @@ class SimulatedImages:
         self._pulls[image] = -1
 
     async def list_images(self) -> tuple[Image, ...]:
-        """The images that were pulled. All others exist only when a container uses them."""
+        """Lists only the images that were pulled. Other images exist implicitly when a container uses
+        them.
+        """
         return tuple(image_of(image) for image, tried in self._pulls.items() if tried < 0)
 
     async def remove_image(self, spec: ImageSpec) -> None:
-        """The next container that needs the image pulls it again."""
+        """Forgets the pull, so that the next container that needs the image pulls it again."""
         if spec.image in self._pulls:
             del self._pulls[spec.image]
 
@@ -89,7 +95,9 @@ class SimulatedImages:
 
 @memoize(256)
 def says_missing(image: str) -> bool:
-    """Whether the name itself says that there is no such image: ``web:non-existent``, ``invalid.example.com/web``."""
+    """Returns whether the name marks the image as nonexistent, as in ``web:non-existent`` or
+    ``invalid.example.com/web``.
+    """
     name = parse_image_name(image)
     if name is None:
         return False
@@ -99,7 +107,7 @@ def says_missing(image: str) -> bool:
 
 @memoize(256)
 def full_name(image: str) -> str:
-    """The full name of an image, as runtimes show it: ``docker.io/library/nginx:latest``."""
+    """Returns the fully qualified image name, such as ``docker.io/library/nginx:latest``."""
     name = parse_image_name(image)
     if name is None:
         return image
@@ -108,7 +116,7 @@ def full_name(image: str) -> str:
 
 @memoize(256)
 def image_of(image: str) -> Image:
-    """Makes an image from its name alone, with a digest and a size from 10 to 200 MB."""
+    """Builds a fake image, deriving its digest and a size of 10 to 200 MB from its name."""
     full = full_name(image)
     digest = sha256(full.encode()).hexdigest()
     name = parse_image_name(image)

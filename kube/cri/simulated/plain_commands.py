@@ -1,8 +1,9 @@
-"""Lets a simulated container sleep, print and exit as its command says, if the command is plain. Pure.
+"""Interprets simple shell commands, so that a simulated container sleeps, prints and exits as its command
+says. Does no I/O.
 
-A plain command is ``sleep``, ``echo``, ``touch``, ``exit``, ``true``, ``false`` or ``:``, or a shell's script of these,
-joined by ``;``, ``&&`` or line breaks, which may be the two branches of an ``if``. A script with an endless loop runs
-forever. Any other command has no effect.
+A simple command is ``sleep``, ``echo``, ``touch``, ``exit``, ``true``, ``false`` or ``:``. It can also be a
+shell script of these, joined by ``;``, ``&&`` or newlines, optionally in the two branches of an ``if``. A
+script with an infinite loop runs forever. Any other command has no effect.
 """
 
 import operator
@@ -41,8 +42,8 @@ _VARIABLE: Final = re.compile(r"\$(?:(\w+)|\{(\w+)\})")
 
 
 class Plan(NamedTuple):
-    """``output`` are the printed lines, each with the seconds from the start on, and ``touched`` the files that the
-    command creates.
+    """The simulated effects of a command. ``output`` holds (seconds since start, line) pairs, and ``touched``
+    lists the files that the command creates.
     """
 
     run_time: float
@@ -61,10 +62,10 @@ def plan(
     variables: tuple[tuple[str, str], ...] = (),
     files: frozenset[str] = frozenset(),
 ) -> Plan | None:
-    """Returns None for a command that has no effect. ``variables`` are those of the container. Only a shell replaces
-    them in its script. ``files`` are those that containers have created in its volumes.
+    """Returns the effects of a command, or None if it is not understood. ``variables`` is the container's
+    environment, which is expanded only in shell scripts. ``files`` are the paths that exist in its volumes.
     """
-    if command == ("pause",):  # the argument with which the images of Kubernetes' tests do nothing
+    if command == ("pause",):  # the no-op command of the Kubernetes e2e test images
         return Plan(inf, 0, ())
     is_script = shell_script(command) and len(command[2]) <= MAX_SCRIPT
     try:
@@ -80,7 +81,7 @@ def plan(
 
 
 def _holds(test: str, variables: Mapping[str, str], files: frozenset[str]) -> bool:
-    """The result of a shell's ``[ … ]``. Raises _UnknownError and ValueError."""
+    """Evaluates a shell ``[ … ]`` test. Raises _UnknownError or ValueError."""
 
     def result(found: re.Match[str]) -> str:
         first, sign, second = (part for part in found.groups() if part is not None)
@@ -106,8 +107,8 @@ def _never_ends(script: str) -> bool:
 
 
 def _statements(script: str, variables: Mapping[str, str]) -> Iterator[tuple[str, list[str]]]:
-    """The words of each statement, and the separator before it. Raises _UnknownError."""
-    if "'" in script and "$" in script:  # the quotes decide which variables a shell expands
+    """Yields (preceding separator, words) for each statement. Raises _UnknownError."""
+    if "'" in script and "$" in script:  # single quotes would change which variables are expanded
         raise _UnknownError
     for line in script.splitlines():
         lexer = shlex.shlex(line, posix=True, punctuation_chars=True)
@@ -125,7 +126,7 @@ def _statements(script: str, variables: Mapping[str, str]) -> Iterator[tuple[str
 
 
 def _replaced(word: str, variables: Mapping[str, str]) -> str:
-    """The word with the values of its variables. Raises _UnknownError for an unknown one."""
+    """Expands the variables in a word. Raises _UnknownError if a variable is not set."""
     rest = _VARIABLE.sub("", word)
     if "$" in rest or "`" in rest:
         raise _UnknownError
@@ -140,12 +141,12 @@ def _value(found: re.Match[str], variables: Mapping[str, str]) -> str:
 
 
 def _run(statements: Iterator[tuple[str, list[str]]]) -> Plan:
-    """Raises _UnknownError and ValueError."""
+    """Computes the effects of the statements. Raises _UnknownError or ValueError."""
     output: list[tuple[float, str]] = []
     touched: list[str] = []
     time, code = 0.0, 0
     end: tuple[float, int] | None = None
-    for sign, words in statements:  # all of them are read, because an unknown one behind the end counts too
+    for sign, words in statements:  # continue past exit: an unknown command still counts
         if not words or (sign == "&&" and code):
             continue
         name, *arguments = words

@@ -1,4 +1,4 @@
-"""The simulated runtime's state of each pod and container."""
+"""The per-pod and per-container state of the simulated runtime."""
 
 import asyncio
 from collections.abc import Callable
@@ -18,7 +18,7 @@ class Timer(Protocol):
 
 
 After = Callable[[float, Callable[[], object]], Timer]
-"""Calls a function after so many seconds (``kube.base.timers.Timers.after``)."""
+"""Schedules a callback after a delay in seconds (``kube.base.timers.Timers.after``)."""
 
 
 class SimulatedContainer(Struct, eq=False):
@@ -28,17 +28,17 @@ class SimulatedContainer(Struct, eq=False):
     default: Behaviour = ALWAYS
     """The behaviour without annotations."""
     memory_limit: int = 0
-    """In bytes; 0 for none."""
+    """The limit in bytes, or 0 if unlimited."""
     timer: Timer | None = None
     config: ContainerConfig | None = None
-    """Set if a program of the host runs for the container."""
+    """Set only if a host program runs for the container."""
     program: "Program | None" = None
     waiters: set[asyncio.Future[None]] | None = None
-    """They are resolved when the container exits."""
+    """Futures that are resolved when the container exits."""
 
 
 class SimulatedPod:
-    """A pod's newest sandbox. It replaces the older ones, which have stopped."""
+    """The state of a pod. Only its newest sandbox is kept, because older sandboxes have stopped."""
 
     __slots__ = ("annotations", "config", "container_names", "containers", "name", "sandbox", "view")
 
@@ -48,7 +48,7 @@ class SimulatedPod:
         self.annotations = config.annotations
         self.container_names = config.container_names
         self.config: PodSandboxConfig | None = None
-        """Set if there are rules for images."""
+        """Set only if the cluster has rules for host programs."""
         self.containers: list[SimulatedContainer] = []
         self.view: PodStatus | None = None
         """The cached result of `pod_status`; any change clears it."""

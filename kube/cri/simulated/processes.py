@@ -1,6 +1,7 @@
-"""The processes of simulated containers: when they begin, when they end on their own, and the events about that.
+"""Simulates container processes: their start, their exit and the resulting events.
 
-A process that runs forever needs no task and no timer. One that starts late or ends on its own needs a timer.
+A process that runs forever needs no task or timer. A timer is used only for a delayed start or a scheduled
+exit.
 """
 
 import asyncio
@@ -16,11 +17,11 @@ from kube.cri.simulated.pod import After, SimulatedContainer
 
 KILLED_EXIT_CODE: Final = 137
 OOM_KILLED: Final = "OOMKilled"
-"""The reason of a container that has used more memory than its limit."""
+"""The termination reason of a container that exceeded its memory limit."""
 
 
 class SimulatedProcesses:
-    """The processes of one machine."""
+    """The simulated processes of one node."""
 
     def __init__(self, clock: Clock, after: After) -> None:
         self.listener: EventListener | None = None
@@ -40,7 +41,7 @@ class SimulatedProcesses:
         container.pod.view = None
 
     def plan_end(self, container: SimulatedContainer) -> None:
-        """Set a timer for the end of a running container, if it ends on its own."""
+        """Schedules the exit of a running container, unless it runs forever."""
         _cancel(container)
         behaviour, limit = container.behaviour, container.memory_limit
         run_time, code, reason = behaviour.run_time, behaviour.exit_code, ""
@@ -53,7 +54,9 @@ class SimulatedProcesses:
             )
 
     def end(self, container: SimulatedContainer, code: int = KILLED_EXIT_CODE, reason: str = "") -> None:
-        """Idempotent. The caller knows of the end, so there is no event."""
+        """Marks a container as exited without emitting an event, since the caller already knows.
+        Idempotent.
+        """
         _cancel(container)
         status = container.status
         if status.state is ContainerState.EXITED:
@@ -73,12 +76,12 @@ class SimulatedProcesses:
             _resolve(waiter)
 
     def ended(self, container: SimulatedContainer, code: int, reason: str = "") -> None:
-        """The process has ended on its own."""
+        """Marks a container as exited and emits the STOPPED event."""
         self.end(container, code, reason)
         self._notify(EventType.STOPPED, container)
 
     async def pause(self, container: SimulatedContainer, seconds: float) -> None:
-        """Wait so many seconds, or until the container exits."""
+        """Waits for ``seconds`` or until the container exits."""
         if container.status.state is ContainerState.EXITED:
             return
         waiter = asyncio.get_running_loop().create_future()

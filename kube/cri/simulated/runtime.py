@@ -58,7 +58,7 @@ else:
     stats = OnDemand("kube.cri.simulated.stats")
 
 _IDLE: Final = frozenset({"pause", "agnhost"})
-"""Images that people use because their containers do nothing, forever."""
+"""Images that are commonly used as containers that idle forever."""
 
 
 class SimulatedRuntime:
@@ -72,7 +72,7 @@ class SimulatedRuntime:
     def __init__(
         self, clock: Clock, after: After, chance: Chance, programs: "HostPrograms | None" = None
     ) -> None:
-        """``programs`` run for the images that the cluster's owner has given rules for."""
+        """``programs`` runs host programs for the images that match its rules."""
         self._programs = programs
         self._clock = clock
         self._chance = chance
@@ -81,10 +81,10 @@ class SimulatedRuntime:
         self._containers: dict[str, SimulatedContainer] = {}
         self._addresses = AddressPool()
         self._second_addresses: AddressPool | None = None
-        """Those of the second IP family, on a dual-stack node."""
+        """The IP pool of the second family on a dual-stack node."""
         self._files = SimulatedFiles()
         self.delay = 0.0
-        """Seconds that are added to the start of each container on this machine."""
+        """Extra seconds added to every container start on this node."""
 
     def __len__(self) -> int:
         """The number of pods with a sandbox."""
@@ -100,14 +100,14 @@ class SimulatedRuntime:
             self._pool(1).set_range(second)
 
     def _pool(self, index: int) -> AddressPool:
-        """The pool of a pod's first or second address."""
+        """Returns the IP pool of the first (0) or second (1) IP family."""
         if not index:
             return self._addresses
         self._second_addresses = self._second_addresses or AddressPool()
         return self._second_addresses
 
     def vanish(self) -> None:
-        """Lose all pods and containers without an event, as when the machine loses power."""
+        """Drops all pods and containers without emitting events, to simulate a power loss."""
         self._processes.listener = None
         for container in self._containers.values():
             self._processes.end(container)
@@ -120,9 +120,10 @@ class SimulatedRuntime:
         config: PodSandboxConfig,
         containers: Sequence[tuple[ContainerConfig, ContainerStatus]],
     ) -> None:
-        """Continue a pod of another cluster as if it had always run here. The newest containers come first.
+        """Restores a pod from another cluster as if it had always run here. ``containers`` are ordered newest
+        first.
 
-        A pod for which a program runs is left out, so its containers restart.
+        A pod that uses a host program is skipped, so its containers restart.
         """
         if self._programs is not None and any(self._programs.rule(each.image) for each, _ in containers):
             return
@@ -133,7 +134,7 @@ class SimulatedRuntime:
             self._pool(index).reserve(ip)
         for each, status in containers:
             behaviour = default = self._default(each)
-            with suppress(RuntimeServiceError):  # the next start of the container reports the mistake
+            with suppress(RuntimeServiceError):  # the container's next start reports the error
                 behaviour = self._behaviour(pod, replace(each, attempt=status.attempt), default)
             limit = each.linux.resources.memory_limit_in_bytes
             container = self._containers[status.id] = SimulatedContainer(
@@ -198,7 +199,7 @@ class SimulatedRuntime:
             self._programs.forget(pod.sandbox.uid)
 
     def _pod_of(self, sandbox_id: str) -> SimulatedPod | None:
-        """None for a sandbox that was removed or replaced."""
+        """Returns a sandbox's pod, or None if the sandbox was removed or replaced."""
         pod = self._pods.get(sandbox_id.partition("/")[0])
         return None if pod is None or pod.sandbox.id != sandbox_id else pod
 
@@ -208,7 +209,7 @@ class SimulatedRuntime:
         self,
         sandbox_id: str,
         config: ContainerConfig,
-        sandbox_config: PodSandboxConfig | None = None,  # noqa: ARG002  # the pod has what is needed of it
+        sandbox_config: PodSandboxConfig | None = None,  # noqa: ARG002  # already stored on the pod
     ) -> str:
         pod = self._pod_of(sandbox_id)
         if pod is None or pod.sandbox.state is SandboxState.NOT_READY:
@@ -250,7 +251,9 @@ class SimulatedRuntime:
         return default
 
     def _behaviour(self, pod: SimulatedPod, config: ContainerConfig, default: Behaviour) -> Behaviour:
-        """Raises RuntimeServiceError for an annotation with a mistake, and if the container can't be created."""
+        """Returns a container's behaviour. Raises RuntimeServiceError if an annotation is invalid or scripts
+        a create error.
+        """
         try:
             if pod.annotations:
                 check_keys(pod.annotations, pod.container_names)
@@ -269,9 +272,11 @@ class SimulatedRuntime:
     def rescript(
         self, pod_uid: str, annotations: Mapping[str, str], container_names: tuple[str, ...]
     ) -> bool:
-        """Let a pod follow its new annotations at once. Returns whether any of them is for this runtime.
+        """Applies a pod's changed annotations to its containers immediately. Returns whether any old or new
+        annotation configures this runtime.
 
-        Raises BehaviourError for a mistake. Running containers are then unaffected, and no others start.
+        Raises BehaviourError for an invalid annotation. Running containers are then unaffected, and new
+        containers do not start.
         """
         pod = self._pods.get(pod_uid)
         if pod is None or pod.annotations == annotations:
@@ -310,7 +315,9 @@ class SimulatedRuntime:
         self._processes.start(container, container.behaviour.start_delay + self.delay)
 
     async def _start_program(self, container: SimulatedContainer, config: ContainerConfig) -> bool:
-        """Returns False if the rule only names an address. Raises RuntimeServiceError."""
+        """Starts the container's host program. Returns False if its rule only has an address. Raises
+        RuntimeServiceError.
+        """
         programs, pod = self._programs, container.pod.config
         rule = None if programs is None else programs.rule(config.image)
         assert programs is not None
@@ -324,10 +331,10 @@ class SimulatedRuntime:
         return True
 
     def pause(self, container: SimulatedContainer, seconds: float) -> Awaitable[None]:
-        """Wait so many seconds, or until the container exits."""
+        """Waits for ``seconds`` or until the container exits."""
         return self._processes.pause(container, seconds)
 
-    async def stop_container(self, container_id: str, timeout: float) -> None:  # noqa: ASYNC109  # CRI's own parameter
+    async def stop_container(self, container_id: str, timeout: float) -> None:  # noqa: ASYNC109  # defined by CRI
         container = self._containers.get(container_id)
         if container is None or container.status.state is ContainerState.EXITED:
             return
@@ -363,7 +370,7 @@ class SimulatedRuntime:
             container.status.state is ContainerState.RUNNING for container in pod.containers
         )
 
-    async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ARG002, ASYNC109  # CRI's own parameters
+    async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ARG002, ASYNC109  # defined by CRI
         """Every command succeeds without output."""
         self.container(container_id)
         return ExecSyncResponse()
@@ -376,7 +383,7 @@ class SimulatedRuntime:
                 self._processes.plan_end(container)
 
     async def reopen_container_log(self, container_id: str) -> None:
-        """Logs are not in files."""
+        """Does nothing, because simulated logs are not stored in files."""
 
     async def list_pod_sandbox_stats(self) -> tuple[PodSandboxStats, ...]:
         now = self._clock.now()
@@ -392,7 +399,7 @@ class SimulatedRuntime:
         )
 
     async def port_address(self, pod_uid: str, port: int) -> tuple[str, int]:
-        """Where a port of a pod can be reached. Raises RuntimeServiceError if no program answers there."""
+        """Returns the host address for a pod's port. Raises RuntimeServiceError if no program serves it."""
         pod, programs = self._pods.get(pod_uid), self._programs
         containers = [] if pod is None else pod.containers
         images = [container.status.user_specified_image for container in containers]
@@ -409,7 +416,7 @@ class SimulatedRuntime:
         )
 
     def container(self, container_id: str) -> SimulatedContainer:
-        """Raises NotFoundError."""
+        """Returns a container by ID. Raises NotFoundError."""
         container = self._containers.get(container_id)
         if container is None:
             raise NotFoundError(f"there is no container {container_id}")

@@ -1,6 +1,5 @@
-"""The kinds of values that scripts of simulated containers have: their text forms, and their descriptions in errors.
-
-Pure.
+"""The value types used in simulated container scripts, with their parsers and their descriptions for error
+messages.
 """
 
 import random
@@ -15,12 +14,12 @@ from kube.cri.simulated.distributions import drawn, duration
 from kube.cri.simulated.timelines import Timeline
 
 _SHOWN: Final = 100
-"""The most characters of a value that a message shows."""
+"""The maximum number of characters of a value to quote in an error message."""
 
 
 class Kind(Struct, frozen=True):
-    """A kind of value. ``read`` parses it, ``pick`` chooses the part for one run, and ``allowed`` describes
-    it for messages.
+    """A value type. ``read`` parses a value, ``pick`` selects the value for one container start, and
+    ``allowed`` describes the type in error messages.
     """
 
     read: Callable[[str], Any]

@@ -1,4 +1,4 @@
-"""Runs the commands of a simulated container as its transcript says."""
+"""Runs exec commands in a simulated container by replaying its transcript."""
 
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
@@ -7,7 +7,7 @@ from kube.cri.simulated.transcript import Answer, Step, find, is_shell
 from kube.cri.streaming import Terminal
 
 NOT_FOUND: Final = 127
-"""The exit code of shells for an unknown command."""
+"""The exit code that shells use for "command not found"."""
 _PROMPT: Final = b"$ "
 _MAX_LINE: Final = 64 * 1024
 _INTERRUPT, _END, _ERASE = 0x03, 0x04, 0x7F
@@ -18,7 +18,9 @@ Sleep = Callable[[float], Awaitable[None]]
 async def run_command(
     answers: Sequence[Answer], command: Sequence[str], terminal: Terminal, sleep: Sleep
 ) -> int:
-    """The exit code. A shell without a script reads commands from its input, and answers each."""
+    """Replays a command and returns its exit code. An interactive shell reads commands from stdin and replays
+    each of them.
+    """
     steps = find(answers, command)
     if steps is not None:
         return await _play(steps, terminal, sleep)
@@ -62,14 +64,16 @@ async def _shell(answers: Sequence[Answer], terminal: Terminal, sleep: Sleep) ->
 
 
 class _Lines:
-    """The lines of the input. In a terminal they are echoed and can be corrected, as the kernel does it."""
+    """Reads input line by line. On a TTY it echoes input and supports line editing, like the kernel's line
+    discipline.
+    """
 
     def __init__(self, terminal: Terminal) -> None:
         self._terminal = terminal
         self._rest = iter(b"")
 
     async def next(self) -> str | None:
-        """The next line, or None at the end of the input."""
+        """Returns the next line, or None at EOF."""
         line = bytearray()
         if self._terminal.is_tty:
             await self._terminal.write(_PROMPT)

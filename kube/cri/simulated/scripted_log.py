@@ -1,6 +1,6 @@
-"""The log that a script gives: lines over time.
+"""The scripted log of a simulated container.
 
-They are computed from the text and the time, so that a log needs no memory and no timer.
+Lines are computed on demand from the script and the current time, so the log needs no storage and no timer.
 """
 
 from bisect import bisect_right
@@ -12,11 +12,13 @@ from kube.cri.interface import ContainerStatus
 from kube.cri.streaming import LogLine
 
 MAX_LINES: Final = 10_000
-"""Only so many lines can be read, as with a kubelet that rotates the files."""
+"""Only this many recent lines are readable, to mimic the kubelet's log rotation."""
 
 
 class Script(NamedTuple):
-    """The lines with the seconds from the start on, and how often all of them are written, every ``period``."""
+    """A log script. ``lines`` holds (seconds since start, line) pairs. The whole sequence is written
+    ``times`` times, once per ``period``.
+    """
 
     lines: tuple[tuple[float, str], ...] = ()
     period: float = 0.0
@@ -24,7 +26,7 @@ class Script(NamedTuple):
 
 
 def evenly(text: str, interval: float, times: float) -> Script:
-    """The lines of a text, one every ``interval`` seconds."""
+    """Returns a script that writes one line of ``text`` every ``interval`` seconds."""
     texts = text.splitlines()
     if times == inf:
         interval = interval or 1.0
@@ -33,8 +35,8 @@ def evenly(text: str, interval: float, times: float) -> Script:
 
 
 class ScriptedLog:
-    """Implements ContainerLog. ``status`` returns the container's status, ``now`` the wall time, and ``pause``
-    waits so many seconds, or until the container exits.
+    """Implements ContainerLog. ``status`` returns the container's status and ``now`` returns the wall-clock
+    time. ``pause`` waits for the given seconds or until the container exits.
     """
 
     def __init__(

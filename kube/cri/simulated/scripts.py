@@ -1,4 +1,6 @@
-"""A script of containers as a program or a file gives it. Its text form is the annotations of ``behaviour``. Pure."""
+"""A container script, given in Python or in a file. It is serialized as the annotations that ``behaviour``
+reads. Does no I/O.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
@@ -27,8 +29,9 @@ else:
 class Script(
     Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True, rename="kebab"
 ):
-    """The fields are the annotations' keys, which docs/guides/simulated-nodes.md describes. A list has one value for each start of the
-    container or, for the use of resources and the results of probes, the phases of a timeline. Raises FieldError.
+    """Scripts a simulated container. The fields are the annotation keys described in
+    docs/guides/simulated-nodes.md. A list gives one value per container start or, for resource usage and
+    probe results, the phases of a timeline. Raises FieldError if a value is invalid.
     """
 
     start_delay: Durations | None = None
@@ -66,12 +69,12 @@ class Script(
 
     @property
     def annotations(self) -> Mapping[str, str]:
-        """For the metadata of a pod."""
+        """The script as pod annotations."""
         return {f"{PREFIX}{key}": text for key, text in self.texts.items()}
 
     @property
     def texts(self) -> Mapping[str, str]:
-        """The values by key."""
+        """Maps each key that is set to its value as a string."""
         return {name.replace("_", "-"): text for name, text in asdict(self).items() if text is not None}
 
 

@@ -1,4 +1,4 @@
-"""The use of resources by simulated containers, which their annotations set."""
+"""The resource usage of simulated containers, as set by their annotations."""
 
 from collections.abc import Iterable
 
@@ -10,7 +10,9 @@ from kube.cri.stats import ContainerStats, CpuUsage, MemoryUsage, PodSandboxStat
 def sandbox_stats(
     sandbox_id: str, uid: str, containers: Iterable[tuple[ContainerStatus, Behaviour | None]], now: float
 ) -> PodSandboxStats:
-    """A container that is a program of the host has no behaviour (None), and its use is not measured."""
+    """Returns a pod's statistics. A container that runs a host program has None as its behaviour and reports
+    no usage.
+    """
     running = [each for each in containers if each[0].state is ContainerState.RUNNING]
     return PodSandboxStats(
         id=sandbox_id,

@@ -1,4 +1,4 @@
-"""The logs and commands of simulated containers, as their pods script them."""
+"""Scripted logs, exec and attach for simulated containers."""
 
 import asyncio
 from collections.abc import Sequence
@@ -46,13 +46,13 @@ class SimulatedStreams:
         return await scripted_commands.run_command(answers, command, terminal, self._clock.sleep)
 
     def forget(self, pod_uid: str) -> None:
-        """The ports of simulated pods belong to their programs."""
+        """Does nothing, because the host programs own the ports of simulated pods."""
 
     async def connect(self, pod_uid: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         return await asyncio.open_connection(*await self.port_address(pod_uid, port))
 
     async def attach(self, container_id: str, terminal: Terminal) -> None:
-        """The client sees the lines that the log gets from now on. Its input is ignored."""
+        """Streams new log lines to the client and ignores its input."""
         log = self.container_log(container_id)
         number = log.lines().stop
         while await log.wait(number):

@@ -1,4 +1,4 @@
-"""Values over time: ``64Mi for 30s, 64Mi..1Gi for 1m, repeat``. Pure."""
+"""Values that change over time, such as ``64Mi for 30s, 64Mi..1Gi for 1m, repeat``. Does no I/O."""
 
 import re
 from collections.abc import Callable
@@ -15,7 +15,9 @@ _PHASE: Final = re.compile(r"(.+?)(?:\.\.(.+?))?(?:\s+for\s+(.+))?", re.IGNORECA
 
 
 class Phase(Struct, frozen=True):
-    """A value for so many seconds. With ``to``, the value changes evenly until it is that at the end."""
+    """A value that holds for ``seconds``. If ``to`` is set, the value changes linearly to ``to`` over that
+    time.
+    """
 
     value: Any
     seconds: float = inf
@@ -28,13 +30,13 @@ class Phase(Struct, frozen=True):
 
 
 class Timeline(Struct, frozen=True):
-    """Numbers over time. The last value stays, unless the timeline ``repeats``."""
+    """A numeric value over time. The last value holds forever, unless the timeline ``repeats``."""
 
     phases: tuple[Phase, ...]
     repeats: bool = False
 
     def at(self, age: float) -> float:
-        """The value after so many seconds."""
+        """Returns the value after ``age`` seconds."""
         if self.repeats:
             age %= self._period
         for phase in self.phases:
@@ -44,7 +46,7 @@ class Timeline(Struct, frozen=True):
         return _value(self.phases[-1], self.phases[-1].seconds)
 
     def total(self, age: float) -> float:
-        """The integral over the first so many seconds."""
+        """Returns the integral over the first ``age`` seconds."""
         found = 0.0
         if self.repeats:
             rounds, age = divmod(age, self._period)
@@ -56,7 +58,7 @@ class Timeline(Struct, frozen=True):
         return found + age * _value(self.phases[-1], self.phases[-1].seconds) if age > 0 else found
 
     def first_above(self, limit: float) -> float:
-        """The age at which the value first exceeds the limit. Infinity means never."""
+        """Returns the age at which the value first exceeds the limit, or infinity if it never does."""
         begin = 0.0
         for phase in self.phases:
             if phase.value > limit:
@@ -87,7 +89,7 @@ def constant(value: float) -> Timeline:
 
 
 def parse(text: str, plain: Callable[[str], float]) -> Timeline:
-    """``plain`` parses a value. Raises ValueError."""
+    """Parses a timeline, using ``plain`` to parse each value. Raises ValueError."""
     parts = [part.strip() for part in text.split(",")]
     repeats = len(parts) > 1 and parts[-1].casefold() == REPEAT
     phases = [_phase(part, plain) for part in (parts[:-1] if repeats else parts)]

@@ -1,4 +1,4 @@
-"""Parses transcripts, which script the output of commands in simulated containers. Pure.
+"""Parses transcripts, which script the output of commands in simulated containers. Does no I/O.
 
     $ cat /etc/hostname
     web-0
@@ -6,8 +6,8 @@
     2> ls: no such file
     [exit 2]
 
-A line that begins with ``$`` is a command, in which ``*`` stands for any text. The lines below it are its output.
-docs/guides/scripted-pods.md describes all forms.
+A line that starts with ``$`` is a command, in which ``*`` matches any text. The following lines are its
+output. docs/guides/scripted-pods.md describes all forms.
 """
 
 import re
@@ -26,8 +26,8 @@ _SHELLS: Final = ("sh", "bash", "ash", "zsh")
 
 
 class Step(NamedTuple):
-    """``value``: the text for an output, seconds for ``sleep``, a code for ``exit``. ``stdin`` copies the input to
-    the output.
+    """One step of a scripted command. ``value`` is the output text, the seconds for ``sleep`` or the code for
+    ``exit``. The ``stdin`` action copies input to output.
     """
 
     action: Action
@@ -42,7 +42,7 @@ class Answer(NamedTuple):
 
 @memoize(32)
 def parse(text: str) -> tuple[Answer, ...]:
-    """Raises ValueError."""
+    """Raises ValueError if the transcript is invalid."""
     answers: list[tuple[str, list[Step]]] = []
     for line in text.splitlines():
         if line.startswith("$"):
@@ -69,7 +69,9 @@ def _step(line: str) -> Step:
 
 
 def find(answers: Sequence[Answer], command: Sequence[str]) -> tuple[Step, ...] | None:
-    """The steps of the first answer that fits. ``sh -c COMMAND`` may also be written as the command alone."""
+    """Returns the steps of the first matching entry, or None. ``sh -c COMMAND`` also matches an entry for
+    COMMAND alone.
+    """
     texts = [" ".join(command)]
     if shell_script(command):
         texts.append(" ".join(_words(command[2])))
@@ -82,7 +84,7 @@ def find(answers: Sequence[Answer], command: Sequence[str]) -> tuple[Step, ...] 
 def _words(line: str) -> list[str]:
     try:
         return shlex.split(line)
-    except ValueError:  # a quotation mark is open
+    except ValueError:  # unclosed quote
         return line.split()
 
 

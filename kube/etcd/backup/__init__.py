@@ -1,6 +1,6 @@
 """Backups of a store as files in etcd's own format.
 
-``bolt`` is the database format, ``etcd_schema`` etcd's data in it, ``file`` the whole file, and ``restore``
-makes the first snapshot of a new store of it. The commands are in ``kube.cli.store.snapshot``; the snapshots
-of a data directory are in ``kube.store.wal``.
+``bolt`` implements the database format, ``etcd_schema`` maps etcd's data to it, ``file`` handles the backup
+file, and ``restore`` turns a backup into the first snapshot of a new store. The commands are in
+``kube.cli.store.snapshot``. The snapshots in a data directory are handled by ``kube.store.wal``.
 """

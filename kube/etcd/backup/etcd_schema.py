@@ -1,13 +1,14 @@
 """Converts between the buckets of etcd's database and this store's ``StateSnapshot``.
 
-(Source: etcd's ``server/storage/schema`` and ``mvcc``. Reads files of 3.4, 3.5 and 3.6, and writes those of
-3.5.) The bucket ``key`` has every version and tombstone by its revision, in 17 bytes: the main revision,
-``_``, and the number among the changes of that revision; a tombstone has a ``t`` at the end. The bucket
-``meta`` has two compacted revisions: reads below ``scheduledCompactRev`` are refused, and the memory below
-``finishedCompactRev`` is free.
+Follows etcd's ``server/storage/schema`` and ``mvcc``. Reads files from etcd 3.4, 3.5 and 3.6, and writes the
+3.5 format. The ``key`` bucket holds every version and tombstone under a 17-byte revision: the main revision,
+``_`` and the sub-revision. A tombstone has a trailing ``t``. The ``meta`` bucket holds two compaction
+revisions: reads below ``scheduledCompactRev`` are rejected, and versions below ``finishedCompactRev`` have
+been deleted.
 
-Users and roles are not read, since this store has none, nor members, since a restored store has new ones. A
-lease begins its whole ttl again, whatever a checkpoint says: it may last longer, never shorter.
+Users and roles are not imported, because this store has no authentication. Members are not imported, because
+a restored store gets new ones. Leases restart with their full TTL regardless of checkpoints, so they may last
+longer but never expire early.
 """
 
 import heapq
@@ -48,19 +49,17 @@ _TOMBSTONE: Final = b"t"
 _NUMBER: Final = Layout(">Q")
 _LAST_INT64: Final = (1 << 63) - 1
 _RUN: Final = 2048
-"""Elements that are sorted in one step."""
+"""The number of elements sorted between yields."""
 
 _T = TypeVar("_T")
 
 
 class SchemaError(Exception):
-    """The file is a bbolt database, but not etcd's, or etcd would not have written it so; the text says what
-    is wrong.
-    """
+    """The file is a bbolt database, but its contents are not valid etcd data."""
 
 
 class Users(msgspec.Struct, frozen=True):
-    """The numbers of users and roles in a backup. ``enabled``: whether clients had to log in."""
+    """The number of users and roles in a backup, and whether authentication was ``enabled``."""
 
     enabled: bool
     users: int
@@ -68,13 +67,13 @@ class Users(msgspec.Struct, frozen=True):
 
 
 class EtcdState(msgspec.Struct, frozen=True):
-    """The contents of etcd's database. ``state`` is without members."""
+    """The contents of an etcd database. ``state`` has no members."""
 
     state: StateSnapshot
     users: Users
 
 
-# ---- to etcd's buckets
+# ---- Encoding etcd's buckets
 
 
 class _Small:
@@ -92,7 +91,9 @@ class _Small:
 
 
 class _Keys:
-    """The bucket with every version, in the order of revisions. Changes of one revision keep their order."""
+    """The ``key`` bucket, which holds every version in revision order. Changes within one revision keep their
+    order.
+    """
 
     name = KEY
 
@@ -134,14 +135,14 @@ class _Leases:
         return ((len(key), len(value)) for key, value in self.items())
 
     def items(self) -> Iterator[tuple[bytes, bytes]]:
-        """The entries: ``leasepb.Lease`` by id."""
+        """Yields (lease ID, encoded ``leasepb.Lease``) pairs."""
         for lease in self._leases:
             yield _NUMBER.pack(lease.id % (1 << 64)), int_field(1, lease.id) + int_field(2, lease.ttl)
 
 
 def buckets_of(snapshot: Snapshot, state: StateSnapshot) -> Generator[None, None, tuple[BucketToWrite, ...]]:
-    """The buckets of etcd's database, sorted by name. The work is done in steps, since some data must be
-    sorted. ``state`` is the snapshot's.
+    """Returns etcd's buckets for a snapshot and its ``state``, sorted by name. Yields periodically while
+    sorting.
     """
     bases = yield from sort_in_steps(state.kv.bases, attrgetter("mod_revision", "key"))
     leases = yield from sort_in_steps(state.leases, lambda lease: lease.id % (1 << 64))
@@ -162,7 +163,7 @@ def buckets_of(snapshot: Snapshot, state: StateSnapshot) -> Generator[None, None
 
 
 def sort_in_steps(items: Sequence[_T], key: Callable[[_T], Any]) -> Generator[None, None, list[_T]]:
-    """``items`` sorted, in steps of a few milliseconds."""
+    """Returns the sorted items. Yields every few milliseconds so that the caller can do other work."""
     runs: list[list[_T]] = []
     for at in range(0, len(items), _RUN):
         runs.append(sorted(items[at : at + _RUN], key=key))
@@ -190,13 +191,13 @@ def _meta(snapshot: Snapshot, kv: KVSnapshot) -> list[tuple[bytes, bytes]]:
 
 
 def _conf_state(conf: ConfState) -> bytes:
-    """``raftpb.ConfState`` in the JSON that Go writes."""
+    """Encodes ``raftpb.ConfState`` as JSON, the way Go does."""
     learners = {"learners": conf.learners} if conf.learners else {}
     return msgspec.json.encode({"voters": conf.voters, **learners, "auto_leave": False})
 
 
 def _member(member: MemberInfo) -> bytes:
-    """``membership.Member`` in the JSON that Go writes."""
+    """Encodes ``membership.Member`` as JSON, the way Go does."""
     found: dict[str, object] = {"id": member.id, "peerURLs": member.peer_urls}
     if member.is_learner:
         found["isLearner"] = True
@@ -207,11 +208,11 @@ def _member(member: MemberInfo) -> bytes:
     return msgspec.json.encode(found)
 
 
-# ---- from etcd's buckets
+# ---- Decoding etcd's buckets
 
 
 def read_state(database: Database) -> EtcdState:
-    """Raises DamagedError, SchemaError."""
+    """Reads the store's state from an etcd database. Raises DamagedError or SchemaError."""
     buckets = dict(database.buckets())
     for needed in (KEY, _META):
         if needed not in buckets:
@@ -232,7 +233,7 @@ def read_state(database: Database) -> EtcdState:
 
 
 def _entries(buckets: dict[bytes, Bucket], name: bytes) -> Iterator[tuple[bytes, bytes]]:
-    """The entries of a bucket; none if etcd was too old to have the bucket."""
+    """Yields a bucket's entries, or nothing if the file comes from an etcd version without that bucket."""
     bucket = buckets.get(name)
     if bucket is not None:
         for key, value in bucket.items():
@@ -240,7 +241,7 @@ def _entries(buckets: dict[bytes, Bucket], name: bytes) -> Iterator[tuple[bytes,
 
 
 def _compacted(meta: Bucket) -> int:
-    """The compacted revision. Versions below it that etcd has not freed yet are left out here."""
+    """Returns the compacted revision. A compaction that was scheduled but not finished counts as done."""
     found = NEVER_COMPACTED
     for name, value in meta.items():
         if name in {_FINISHED, _SCHEDULED}:
@@ -252,7 +253,9 @@ def _compacted(meta: Bucket) -> int:
 
 
 def revision_of(key: bytes, place: str = "a key") -> tuple[int, bool]:
-    """The main revision in a key of the bucket ``key``, and whether it is a tombstone's. Raises SchemaError."""
+    """Parses a key of the ``key`` bucket. Returns the main revision and whether it is a tombstone. Raises
+    SchemaError.
+    """
     size = _REVISION.size
     if len(key) not in {size, size + 1} or key[size:] not in {b"", _TOMBSTONE}:
         raise SchemaError(f"{place} is {key[:32].hex()}, which is not a revision")
@@ -263,7 +266,7 @@ def revision_of(key: bytes, place: str = "a key") -> tuple[int, bool]:
 
 
 def _key_space(bucket: Bucket, floor: int) -> KVSnapshot:
-    """The key space as of the last revision, with the history since the compacted revision ``floor``."""
+    """Reads the key space at the latest revision, with its history since the compacted revision ``floor``."""
     bases: dict[bytes, KeyValue] = {}
     changes: list[KeyValue] = []
     revision = 1
@@ -281,9 +284,7 @@ def _key_space(bucket: Bucket, floor: int) -> KVSnapshot:
 
 
 def _off_lost_leases(kv: KVSnapshot, leases: Mapping[int, None]) -> KVSnapshot:
-    """Keys whose lease is missing stay without one, as in an etcd that starts with such data ("failed to
-    attach a lease").
-    """
+    """Detaches keys from leases that do not exist, as etcd does at startup ("failed to attach a lease")."""
     last = {each.key: each for each in chain(kv.bases, kv.changes)}
     lost = {each: None for each in last.values() if each.lease and each.lease not in leases}
     if not lost:

@@ -1,7 +1,7 @@
-"""A backup as a stream of bytes and as a file: a bbolt database, followed by its SHA-256.
+"""Reads and writes backup files, which consist of a bbolt database followed by its SHA-256.
 
-That is the format of etcd's ``snapshot save`` (etcd's page "Disaster recovery"). So etcd's tools can restore
-these backups, and this store can restore etcd's.
+This is the format of etcd's ``snapshot save`` (see etcd's page "Disaster recovery"), so etcd and this store
+can restore each other's backups.
 """
 
 import hashlib
@@ -21,24 +21,28 @@ from kube.store.raft.messages import ConfChange, Snapshot
 from kube.store.raft.storage import Storage
 
 BLOCK_BYTES: Final = 512
-"""The size of a bbolt file is a multiple of this. The remainder tells etcd's tools that a digest follows."""
+"""The size of a bbolt file is a multiple of this. etcd's tools detect an appended digest from the
+remainder.
+"""
 PIECE_BYTES: Final = 64 << 10
 DIGEST_BYTES: Final = 32
 _READ_BYTES: Final = 1 << 20
 _STEP: Final = 200
-"""Elements that are written in one step. They fill less than a piece, even if they are small."""
+"""The number of elements encoded between yields, so that a chunk of small elements is built in several
+steps.
+"""
 
 
 class BackupError(Exception):
-    """The file can't be used as a backup; the text says why."""
+    """The file can't be used as a backup."""
 
 
 class BackupStatus(Struct, frozen=True):
-    """The numbers of ``etcdutl snapshot status``.
+    """The values that ``etcdutl snapshot status`` reports.
 
-    ``hash``: CRC-32C over the names, keys and values of all buckets. ``revision``: of the last change, 0 if
-    there is none. ``keys``: the entries of all buckets, where each version of a key counts. ``size``: bytes
-    of the database.
+    ``hash`` is the CRC-32C of all bucket names, keys and values. ``revision`` is the last change's revision,
+    or 0. ``keys`` counts the entries of all buckets, including every version of a key. ``size`` is the
+    database size in bytes.
     """
 
     hash: int
@@ -49,19 +53,19 @@ class BackupStatus(Struct, frozen=True):
 
 
 class Backup(Struct, frozen=True):
-    """``digest``: the SHA-256 of the database."""
+    """A decoded backup. ``digest`` is the SHA-256 of the database."""
 
     contents: EtcdState
     digest: bytes
 
 
-# ---- writing
+# ---- Writing
 
 
 def encode_backup(snapshot: Snapshot) -> Iterator[bytes]:
-    """The backup in pieces of at most PIECE_BYTES. The last one ends with the digest.
+    """Yields the backup in chunks of at most PIECE_BYTES. The last chunk ends with the digest.
 
-    Each step takes a few milliseconds at most. Steps that complete no piece yield an empty one.
+    Each iteration takes at most a few milliseconds, and yields b"" if no chunk is ready yet.
     """
     state = _state(snapshot)
     preparing = buckets_of(snapshot, state)
@@ -96,7 +100,7 @@ def encode_backup(snapshot: Snapshot) -> Iterator[bytes]:
 
 
 def backup_bytes(piece: bytes) -> int:
-    """The size of the whole stream, read from its first piece. Raises DamagedError."""
+    """Returns the total size of a backup stream, given its first chunk. Raises DamagedError."""
     meta = newest_meta(memoryview(piece))
     return meta.pages * meta.page_bytes + DIGEST_BYTES
 
@@ -108,8 +112,8 @@ def _state(snapshot: Snapshot) -> StateSnapshot:
 
 
 def state_of(storage: Storage) -> Snapshot:
-    """The contents of a member that does not run: its snapshot and all of its log. The last entries may be
-    committed without the member's knowledge, so they are included. Blocks.
+    """Rebuilds a stopped member's state from its snapshot and its entire log. The last entries are included
+    because they may have been committed without the member knowing. Does blocking I/O.
     """
     snapshot = storage.snapshot()
     machine = StateMachine.restore(_state(snapshot), lambda: 0.0)
@@ -122,14 +126,14 @@ def state_of(storage: Storage) -> Snapshot:
     return Snapshot(last, storage.term(last), snapshot.conf, machine.snapshot())
 
 
-# ---- reading
+# ---- Reading
 
 
 def read_backup(path: Path, *, skip_hash_check: bool = False) -> Backup:
-    """``skip_hash_check``: accept a file without a digest or with a wrong one, such as a copy of etcd's
-    ``member/snap/db``.
+    """Reads a backup file. With ``skip_hash_check``, a missing or wrong digest is accepted, as for a copy of
+    etcd's ``member/snap/db``.
 
-    Raises BackupError, OSError.
+    Raises BackupError or OSError.
     """
     size, digest, given = _digest(path)
     if not skip_hash_check:
@@ -143,8 +147,8 @@ def read_backup(path: Path, *, skip_hash_check: bool = False) -> Backup:
 
 
 def backup_status(path: Path) -> BackupStatus:
-    """Also for a file without a digest, since bbolt's structure shows whether the file is complete. Raises
-    BackupError, OSError.
+    """Returns a backup's status. A file without a digest is accepted, because bbolt's structure shows whether
+    it is complete. Raises BackupError or OSError.
     """
     size, digest, given = _digest(path)
     if given or size % BLOCK_BYTES or not size:
@@ -180,14 +184,13 @@ _PACKED: Final = (
     (0, b"BZh", "bunzip2"),
     (257, b"ustar", "tar -x"),
 )
-"""The signature of packed files, its position, and the program that unpacks them. A backup begins with zeros."""
+"""Archive formats as (offset, magic bytes, command to unpack). A real backup starts with zeros."""
 
 
 def _digest(path: Path) -> tuple[int, bytes, bytes]:
-    """The size of the data before the digest, its SHA-256, and the digest in the file, which is empty if
-    there is none.
+    """Returns the database's size, its computed SHA-256, and the digest stored in the file (empty if absent).
 
-    Raises BackupError for a packed file.
+    Raises BackupError if the file is compressed or is an archive.
     """
     digest = hashlib.sha256()
     with path.open("rb") as file:
@@ -206,7 +209,7 @@ def _digest(path: Path) -> tuple[int, bytes, bytes]:
 
 
 def _check_digest(path: Path, size: int, digest: bytes, given: bytes) -> None:
-    """Raises BackupError."""
+    """Raises BackupError if the file is empty or its digest is missing or wrong."""
     if not size:
         raise BackupError(f"{path} is not a backup, or an incomplete one: the file is empty")
     if not given:
@@ -219,7 +222,7 @@ def _check_digest(path: Path, size: int, digest: bytes, given: bytes) -> None:
 
 
 def _database(path: Path, size: int) -> Database:
-    """The database in the first ``size`` bytes, which are read on demand. Raises DamagedError."""
+    """Memory-maps the first ``size`` bytes of the file as a database. Raises DamagedError."""
     if not size:
         raise DamagedError(0, "the file is empty")
     with path.open("rb") as file:

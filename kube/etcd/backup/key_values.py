@@ -1,4 +1,6 @@
-"""``mvccpb.KeyValue`` and the small messages of etcd's database as bytes. A backup needs no protobuf library."""
+"""Encodes and decodes ``mvccpb.KeyValue`` and etcd's other small messages, so that backups need no protobuf
+library.
+"""
 
 from kube.base.cache import memoize
 from kube.base.wire import protowire
@@ -6,10 +8,10 @@ from kube.base.wire.protowire import WireError, signed
 from kube.store.kv import KeyValue
 
 Fields = dict[int, protowire.Value]
-"""The last value of each number. Numbers are unsigned."""
+"""Maps each field number to its last value. Integers are unsigned."""
 
 varint = memoize(1 << 10)(protowire.varint)
-"""Lengths, versions and revisions repeat."""
+"""Memoized, because the same lengths, versions and revisions occur repeatedly."""
 
 
 def varint_bytes(number: int) -> int:
@@ -18,12 +20,12 @@ def varint_bytes(number: int) -> int:
 
 
 def int_field(field: int, number: int) -> bytes:
-    """Nothing for 0, as in proto3."""
+    """Encodes an integer field. Zero is omitted, as in proto3."""
     return varint(field << 3) + varint(number) if number else b""
 
 
 def decode_fields(data: bytes) -> Fields:
-    """Raises WireError."""
+    """Raises WireError if the data is malformed."""
     return dict(protowire.fields(data))
 
 
@@ -71,7 +73,7 @@ def key_value_bytes(kv: KeyValue) -> int:
 
 
 def decode_key_value(data: bytes) -> KeyValue:
-    """Raises WireError."""
+    """Raises WireError if the data is malformed."""
     fields = decode_fields(data)
     return KeyValue(
         bytes_of(fields, 1),

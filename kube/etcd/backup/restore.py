@@ -1,5 +1,5 @@
-"""The first snapshot of a store that is restored from a backup. Its members and its id are new, as in etcd
-(etcd's page "Disaster recovery").
+"""Builds the first snapshot of a store that is restored from a backup. As in etcd, the store gets new members
+and a new cluster ID (see etcd's page "Disaster recovery").
 """
 
 import hashlib
@@ -17,19 +17,19 @@ PRUNED_AT_ONCE: Final = 1_000_000
 
 
 def restored_cluster_id(digest: bytes, fresh: int) -> int:
-    """The id of a store whose members are each restored from the backup with ``digest``. ``fresh`` is the id
-    of a new store with the same members.
+    """Returns the cluster ID for a store restored from the backup with ``digest``. ``fresh`` is the ID that a
+    new, empty store with the same members would have.
 
-    The members' logs all begin at the same entry, with the backup's state. A member that begins empty or with
-    another backup must not be able to join them, so it gets another id.
+    All members must start from the same state, so a member that starts empty or from a different backup gets
+    a different ID and can't join them.
     """
     found = hashlib.sha256(fresh.to_bytes(8, "big") + digest).digest()
     return int.from_bytes(found[:8], "big") or 1
 
 
 def bumped(backup: Backup, amount: int) -> Backup:
-    """The backup with its revision raised by ``amount``, and with the history before it compacted. So clients
-    that saw later revisions than the backup's never see them go back, and a watch from such a revision ends
+    """Returns the backup with its revision raised by ``amount`` and all earlier history compacted. Clients
+    that saw revisions newer than the backup then never see the revision go backwards, and their watches fail
     with an error.
 
     Raises BackupError if the new revision would be too large.
@@ -49,10 +49,11 @@ def bumped(backup: Backup, amount: int) -> Backup:
 
 
 def restored(state: StateSnapshot, conf: ConfState, **members: object) -> Snapshot:
-    """The first snapshot of the members of a new store: the state of a backup, in the configuration ``conf``.
+    """Returns the first snapshot for the members of a restored store, with the backup's state and the Raft
+    configuration ``conf``.
 
-    ``members`` replaces the fields of StateSnapshot that describe members. The index is 1 and the term is 1,
-    so that a member that joins later with an empty log needs the snapshot.
+    ``members`` overrides the membership fields of StateSnapshot. The index and term are both 1, so that a
+    member that joins later with an empty log must be sent the snapshot.
     """
     own = replace(state, **{"members": (), "removed_members": (), **members})
     return Snapshot(1, 1, conf, own)

@@ -1,6 +1,6 @@
-"""``kube.store.kv`` over a real etcd, or over another server with its gRPC API. Needs grpcio from the
-``etcd`` extra.
+"""Implements ``kube.store.kv`` as a client of a real etcd, or of any server with etcd's gRPC API. Needs
+grpcio from the ``etcd`` extra.
 
-The messages are in ``kube.etcd.protobuf``, the server's side is in ``kube.etcd.server``. This package stores
-no data.
+The messages are in ``kube.etcd.protobuf``, and the server is in ``kube.etcd.server``. This package stores no
+data.
 """

@@ -1,9 +1,9 @@
-"""Calls of etcd's services: chooses the member, repeats calls, and turns failures into errors of the store.
+"""Makes gRPC calls to etcd: picks an endpoint, retries, and converts failures to store errors.
 
-A read is repeated at other members until the request timeout. A write is repeated only if it was certainly
-not applied: it never left this process, no leader took it, or the member has no vote. The client remembers
-ids, term and newest revision from the headers of the answers. If another etcd answers than before, it is not
-asked again, because the contents of watches and caches are not its own.
+A read is retried on other members until the request timeout. A write is retried only if it was certainly not
+applied: it was never sent, there was no leader, or the member is a learner. The client records the IDs, term
+and newest revision from response headers. If they show that etcd was replaced, the client stops sending
+requests, because its watches and caches hold the old cluster's data.
 """
 
 import asyncio
@@ -46,27 +46,27 @@ _AUTHENTICATE: Final = "/etcdserverpb.Auth/Authenticate"
 log = get_logger(__name__)
 
 MAX_READS: Final = 8
-"""Requests for the present revision that may run at the same time."""
+"""The maximum number of concurrent requests for the current revision."""
 _RETRY: Final = Backoff(initial=0.05, cap=0.5)
 ENDPOINT_FAILED: Final = (UnreachableError, ConnectionLostError, NoLeaderError, LearnerError)
-"""Errors after which another member, or the same one a little later, may succeed."""
+"""Errors after which a retry may succeed, on another member or later on the same one."""
 _NOT_APPLIED: Final = (UnreachableError, NoLeaderError, LearnerError)
 _LEADER_WANTED: Final = ("hasleader", "true")
 _LINEARIZABLE: Final = frozenset(KV + method for method in ("Range", "Put", "DeleteRange", "Txn"))
-"""Their answers are never older than the newest revision known when they were sent."""
+"""Methods whose responses are never older than the newest revision known when the request was sent."""
 
 
 class EtcdClient:
-    """``cluster_id``, ``member_id`` and ``raft_term`` are those of the last answer; ``revision`` is the
-    newest of all answers.
+    """A gRPC client for etcd. ``cluster_id``, ``member_id`` and ``raft_term`` come from the latest response.
+    ``revision`` is the highest revision seen.
     """
 
     def __init__(
         self, config: Etcd3Config, clock: Clock, on_replaced: Callable[[AnotherStoreError], None]
     ) -> None:
-        """On a running loop. Connects with the first request. Raises EtcdURLError.
+        """Must be called on a running event loop. Connects on the first request. Raises EtcdURLError.
 
-        ``on_replaced`` is called once, when ``replaced`` is set.
+        ``on_replaced`` is called once if the client detects that etcd was replaced.
         """
         self.config = config
         self.endpoints = Endpoints(config, clock)
@@ -82,10 +82,10 @@ class EtcdClient:
         self.replaced: AnotherStoreError | None = None
         self._on_replaced = on_replaced
         self._connected: bool | None = None
-        """Whether the last attempt reached an endpoint; None before the first."""
+        """Whether the last attempt reached an endpoint, or None before the first attempt."""
 
     async def call(self, path: str, request: Any, asked: Asked = NOTHING, *, is_write: bool = False) -> Any:
-        """The response of a unary method. Raises StoreError."""
+        """Calls a unary method with retries and returns its response. Raises StoreError."""
         clock = self.clock
         deadline = clock.monotonic() + self.config.request_timeout
         attempt = 0
@@ -109,7 +109,7 @@ class EtcdClient:
     async def ask(
         self, endpoint: Endpoint, path: str, request: Any, asked: Asked = NOTHING, *, seconds: float = 0.0
     ) -> Any:
-        """A single attempt at one member. Raises StoreError."""
+        """Makes a single attempt on one member. Raises StoreError."""
         if self.replaced is not None:
             raise self.replaced
         floor = self.revision if path in _LINEARIZABLE and not getattr(request, "serializable", False) else 0
@@ -130,8 +130,8 @@ class EtcdClient:
         return response
 
     async def metadata(self, endpoint: Endpoint) -> tuple[tuple[str, str], ...]:
-        """With this metadata a member without a leader answers immediately instead of waiting for one. Raises
-        StoreError.
+        """Returns the call metadata, which makes a leaderless member fail immediately instead of waiting.
+        Logs in if needed. Raises StoreError.
         """
         if not self.config.user:
             return (_LEADER_WANTED,)
@@ -162,7 +162,9 @@ class EtcdClient:
         endpoint: Endpoint,
         token: str | None = None,
     ) -> StoreError:
-        """``token``: the login token that the request carried, if known."""
+        """Converts a gRPC status to a StoreError, and updates endpoint health and login state. ``token`` is
+        the auth token that the request carried, if known.
+        """
         known = replace(asked, current_revision=self.revision, compact_revision=self.compact_revision)
         failure = from_rpc(code.name, details or "", known, endpoint.address)
         if isinstance(failure, ENDPOINT_FAILED) or code is grpc.StatusCode.DEADLINE_EXCEEDED:
@@ -172,7 +174,7 @@ class EtcdClient:
         return failure
 
     def logs_in_again(self) -> bool:
-        """Forget the login token. Returns whether the next request can log in again."""
+        """Discards the auth token. Returns whether the client has credentials to log in again."""
         self._login.refused()
         return bool(self.config.user)
 
@@ -188,7 +190,9 @@ class EtcdClient:
         return error.maybe_applied or isinstance(error, (*_NOT_APPLIED, TooManyRequestsError))
 
     def judged(self, error: StoreError) -> StoreError:
-        """If no endpoint can be reached, the error names all of them."""
+        """Returns the error to raise after all retries. An UnreachableError is widened to name all
+        endpoints.
+        """
         if isinstance(error, UnreachableError):
             if self._connected:
                 self._connected = False
@@ -202,15 +206,17 @@ class EtcdClient:
         self._connected = True
 
     def share(self) -> float:
-        """Seconds that one member has for a read before the next is asked; a single member has the whole timeout."""
+        """Returns the seconds to wait for one member before a read tries the next. A single endpoint gets the
+        whole timeout.
+        """
         return self.config.request_timeout / (1 if len(self.endpoints) == 1 else 2)
 
     def _note(self, header: Any, floor: int, endpoint: Endpoint) -> None:
-        """Check and remember an answer's header. Raises AnotherStoreError for a revision below ``floor``, or
-        for another cluster's id.
+        """Validates and records a response header. Raises AnotherStoreError if the revision is below
+        ``floor`` or the cluster ID has changed.
         """
         if not header.cluster_id:
-            return  # some answers, such as MoveLeader's, have an empty header
+            return  # some responses, such as MoveLeader's, have an empty header
         if self.cluster_id and header.cluster_id != self.cluster_id:
             self._is_replaced(
                 endpoint, f"its cluster id is {header.cluster_id:x}, it was {self.cluster_id:x}"
@@ -236,7 +242,9 @@ class EtcdClient:
         self.compact_revision = max(self.compact_revision, revision)
 
     async def current_revision(self) -> int:
-        """Linearizable. If many requests run already, callers wait for the next one and share its answer."""
+        """Returns the current revision with a linearizable read. If MAX_READS requests are in flight, callers
+        share the next request.
+        """
         if self._reads < MAX_READS:
             return await self._read_revision()
         if self._shared is None:

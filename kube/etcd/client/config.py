@@ -1,4 +1,4 @@
-"""The address of an etcd: ``etcd://host:port[,host:port][/prefix]``."""
+"""Parses etcd URLs: ``etcd://host:port[,host:port][/prefix]``."""
 
 from typing import Any, Final
 from urllib.parse import unquote
@@ -12,15 +12,14 @@ REQUEST_TIMEOUT: Final = 5.0
 
 
 class EtcdURLError(ValueError):
-    """A URL or its certificates can't be used; the text says why."""
+    """An etcd URL or its certificates are invalid."""
 
 
 class Etcd3Config(Struct, frozen=True, kw_only=True):
-    """``endpoints`` are host and port of members of one cluster, or ``unix:/path``. ``prefix`` comes before
-    every key.
+    """The connection settings for etcd. ``endpoints`` are the ``host:port`` or ``unix:/path`` addresses of
+    one cluster's members. ``prefix`` is prepended to every key.
 
-    The files are PEM; with any of them the connection is TLS. ``request_timeout``: seconds within which a
-    member must answer.
+    The files are in PEM format, and setting any of them enables TLS. ``request_timeout`` is in seconds.
     """
 
     endpoints: tuple[str, ...]
@@ -39,10 +38,10 @@ class Etcd3Config(Struct, frozen=True, kw_only=True):
 
 
 def parse_url(url: str, *, ca_file: str = "", cert_file: str = "", key_file: str = "") -> Etcd3Config:
-    """``etcd://[user:password@]host[:port][,host[:port]…][/prefix]``. The path is used as it stands, with its
-    slash.
+    """Parses ``etcd://[user:password@]host[:port][,host[:port]…][/prefix]``. The path, including its leading
+    slash, is the key prefix.
 
-    ``unix:///path`` is a socket of this host. Raises EtcdURLError.
+    ``unix:///path`` names a local socket. Raises EtcdURLError.
     """
     if bool(cert_file) != bool(key_file):
         raise EtcdURLError("a client certificate and its key must be given together")

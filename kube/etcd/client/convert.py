@@ -1,7 +1,7 @@
-"""Converts ``kv.py``'s requests to etcd's messages, and etcd's answers to ``kv.py``'s results.
+"""Converts between the request and result types of ``kv.py`` and etcd's protobuf messages.
 
-With a prefix, requests get it before their keys and results lose it, as with ``namespace`` of etcd's
-clientv3. So the store sees only keys with the prefix.
+A key prefix is added to requests and stripped from results, like the ``namespace`` package of etcd's
+clientv3, so the store sees only keys under the prefix.
 """
 
 from collections.abc import Callable, Mapping
@@ -42,8 +42,8 @@ Message: TypeAlias = Any
 
 
 class Converter:
-    """``scope``: key and range_end of all keys with the prefix. ``pulse``: a key in ``scope`` that the
-    store's user can't name.
+    """Converts requests and results. ``scope`` is the (key, range_end) of all keys under the prefix.
+    ``pulse`` is a key in that range that callers can't address, which is written to force watch progress.
     """
 
     def __init__(self, prefix: bytes) -> None:
@@ -56,7 +56,9 @@ class Converter:
     # ---- keys
 
     def key(self, key: bytes) -> bytes:
-        """Raises EmptyKeyError under a prefix, where etcd would see a key that is not empty."""
+        """Adds the prefix to a key. Raises EmptyKeyError for an empty key, which etcd could not detect once
+        it is prefixed.
+        """
         if not self._cut:
             return key
         if not key:
@@ -144,7 +146,9 @@ class Converter:
         )
 
     def range_result(self, response: Message, revision: int = 0) -> RangeResult:
-        """``revision``: the revision of the whole answer, for a response within a txn's."""
+        """Converts a range response. ``revision`` is the enclosing txn's revision, used if the response has
+        no header.
+        """
         kvs = tuple(self.key_value(kv) for kv in response.kvs)
         return RangeResult(kvs, response.count, response.more, response.header.revision or revision)
 

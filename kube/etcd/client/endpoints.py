@@ -1,6 +1,4 @@
-"""The members that a client may ask. It takes them in turn, and leaves out those that failed lately while
-there are others.
-"""
+"""Picks etcd endpoints round-robin, and skips those that failed recently while others are available."""
 
 import asyncio
 import contextlib
@@ -20,16 +18,18 @@ from kube.etcd.client.config import Etcd3Config, EtcdURLError
 from kube.etcd.protobuf.descriptors import Method, methods
 
 _BACKOFF: Final = Backoff(initial=0.1, cap=2.0)
-"""The back-off of an endpoint after a failure. It is used meanwhile only if all endpoints are backing off."""
+"""The back-off after an endpoint fails. During it, the endpoint is used only if all endpoints are backing
+off.
+"""
 
 _OPTIONS: Final = (
-    ("grpc.enable_retries", 0),  # only the client knows which requests may be repeated
+    ("grpc.enable_retries", 0),  # only this client knows which requests are safe to retry
     ("grpc.max_receive_message_length", -1),
     ("grpc.max_send_message_length", -1),
     ("grpc.initial_reconnect_backoff_ms", 100),
-    ("grpc.min_reconnect_backoff_ms", 1_000),  # the limit for an attempt to connect
+    ("grpc.min_reconnect_backoff_ms", 1_000),  # also the connect timeout
     ("grpc.max_reconnect_backoff_ms", 1_000),
-    ("grpc.keepalive_time_ms", 10_000),  # etcd refuses pings that come more often than every 5 s
+    ("grpc.keepalive_time_ms", 10_000),  # etcd rejects pings more frequent than every 5 s
     ("grpc.keepalive_timeout_ms", 5_000),
     ("grpc.http2.max_pings_without_data", 0),
     ("grpc.enable_http_proxy", 0),  # grpc would use a proxy even for localhost
@@ -43,7 +43,7 @@ _SETTLE_SECONDS: Final = 0.2
 
 
 class Endpoint:
-    """One member's address. ``retry_at`` is the end of its back-off, on the monotonic clock."""
+    """The connection to one member. ``retry_at`` is the monotonic time at which its back-off ends."""
 
     def __init__(self, address: str, channel: grpc.aio.Channel) -> None:
         self.address = address
@@ -53,7 +53,7 @@ class Endpoint:
         self._calls: dict[str, Callable[..., Any]] = {}
 
     def method(self, path: str) -> Callable[..., Any]:
-        """The callable for ``/package.Service/Method``."""
+        """Returns the gRPC stub for ``/package.Service/Method``."""
         call = self._calls.get(path)
         if call is None:
             method = methods()[path]
@@ -76,7 +76,9 @@ class Endpoint:
 
 
 async def _ask_once(stream: Callable[..., Any], request: Any, **options: Any) -> Any:
-    """The answer to one request on a stream of its own: etcd has no other call that renews a lease."""
+    """Sends one request on a new stream and returns the first response. etcd has no unary call to renew a
+    lease.
+    """
     async for response in stream(iter((request,)), **options):
         return response
     raise grpc.aio.AioRpcError(
@@ -89,7 +91,7 @@ async def _ask_once(stream: Callable[..., Any], request: Any, **options: Any) ->
 
 class Endpoints:
     def __init__(self, config: Etcd3Config, clock: Clock) -> None:
-        """On a running loop. Raises EtcdURLError for certificates that can't be read."""
+        """Must be called on a running event loop. Raises EtcdURLError if a certificate can't be read."""
         self.addresses = config.endpoints
         self._clock = clock
         credentials = _credentials(config) if config.is_secure else None
@@ -103,7 +105,9 @@ class Endpoints:
         return iter(tuple(self._all))
 
     def next(self) -> Endpoint:
-        """The next endpoint that is not backing off, or else the one whose back-off ends first."""
+        """Returns the next endpoint that is not backing off, or else the endpoint whose back-off ends
+        first.
+        """
         now = self._clock.monotonic()
         count = len(self._all)
         for step in range(count):
@@ -122,18 +126,16 @@ class Endpoints:
         endpoint.retry_at = 0.0
 
     async def aclose(self) -> None:
-        """Ends every call."""
+        """Closes all channels, which cancels their calls."""
         for endpoint in self._all:
             await endpoint.channel.close()
         await _settled()
 
 
 async def _settled() -> None:
-    """Wait for grpc's tasks: each call has one that waits for its status, and that ends a moment after the
-    call.
+    """Waits for grpc's internal status tasks, which finish shortly after their calls.
 
-    Tasks do not show which channel they belong to. So calls of other parts of the program may prolong this
-    wait, up to its limit.
+    The tasks can't be matched to a channel, so unrelated calls may prolong the wait up to its timeout.
     """
     waiting = [
         task

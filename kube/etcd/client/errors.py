@@ -1,7 +1,6 @@
-"""Turns the failure of a gRPC call into an error of ``kube.store.errors``: by etcd's message, or else by the
-status code.
+"""Converts gRPC failures to ``kube.store.errors``, by etcd's error message or else by the status code.
 
-Source: etcd's ``api/v3rpc/rpctypes`` (the messages) and grpc.io, "Status codes and their use".
+Follows etcd's ``api/v3rpc/rpctypes`` for the messages, and "Status codes and their use" on grpc.io.
 """
 
 from collections.abc import Mapping
@@ -34,7 +33,7 @@ class _EndpointError(StoreError):
 
 
 class ConnectionLostError(_EndpointError):
-    """The connection ended while a request waited for its answer."""
+    """The connection closed while a request was waiting for its response."""
 
     maybe_applied = True
 
@@ -44,7 +43,7 @@ class ConnectionLostError(_EndpointError):
 
 @dataclass(eq=False)
 class AccessDeniedError(StoreError):
-    """etcd has users, and this one lacks a permission."""
+    """etcd has authentication enabled, and the user lacks a permission."""
 
     code = Code.FAILED_PRECONDITION
 
@@ -61,11 +60,11 @@ class StaleTokenError(AccessDeniedError):
 
 
 class LoginNotNeededError(AccessDeniedError):
-    """Etcd has no users."""
+    """etcd has authentication disabled."""
 
 
 class AnotherStoreError(_EndpointError):
-    """Another etcd answers than before: another cluster, or one restored to an older state."""
+    """The etcd at this address was replaced by a different cluster or restored to an older state."""
 
     code = Code.DATA_LOSS
     maybe_applied = True
@@ -78,8 +77,8 @@ class AnotherStoreError(_EndpointError):
 
 
 class QuotaReachedError(errors.NoSpaceError):
-    """The quota is used up. etcd gives this answer both to writes that it refuses and, at times, to writes
-    that it has applied (its ``quotaApplierV3``).
+    """The storage quota is exhausted. etcd sometimes returns this error even for a write that it applied (see
+    its ``quotaApplierV3``).
     """
 
     maybe_applied = True
@@ -87,7 +86,7 @@ class QuotaReachedError(errors.NoSpaceError):
 
 @dataclass(eq=False)
 class UnexpectedError(StoreError):
-    """An answer that etcd's API does not document; ``status`` is the name of the gRPC status code."""
+    """An error that etcd's API does not document. ``status`` is the name of the gRPC status code."""
 
     maybe_applied = True
 
@@ -99,8 +98,8 @@ class UnexpectedError(StoreError):
 
 
 class Asked(Struct, frozen=True):
-    """The parts of a request that its errors repeat. ``current_revision`` and ``compact_revision``: the
-    newest known ones.
+    """The request details needed to construct an error. ``current_revision`` and ``compact_revision`` are the
+    newest values known to the client.
     """
 
     key: bytes = b""
@@ -131,8 +130,8 @@ _BY_MESSAGE: Final[Mapping[str, type[StoreError]]] = {
 _DENIED: Final[Mapping[str, type[AccessDeniedError]]] = {
     "etcdserver: invalid auth token": StaleTokenError,
     "etcdserver: revision of auth store is old": StaleTokenError,
-    "auth: revision in header is old": StaleTokenError,  # the same in the words of 3.5
-    "etcdserver: user name is empty": StaleTokenError,  # the client had no token, since etcd had no users before
+    "auth: revision in header is old": StaleTokenError,  # the wording in etcd 3.5
+    "etcdserver: user name is empty": StaleTokenError,  # auth was enabled after the client connected
     "etcdserver: authentication is not enabled": LoginNotNeededError,
     "etcdserver: authentication failed": AccessDeniedError,
     "etcdserver: permission denied": AccessDeniedError,
@@ -142,13 +141,13 @@ _TOO_LARGE: Final = "message larger than max"
 
 
 def from_words(detail: str, asked: Asked = NOTHING) -> StoreError | None:
-    """The error with this message; None if etcd has no such message."""
+    """Returns the error for one of etcd's error messages, or None if the message is unknown."""
     kind = _BY_MESSAGE.get(detail)
     if kind is not None:
         return kind(*(getattr(asked, field.name, 0) for field in fields(kind)))
-    if detail.startswith(errors.RequestTimeoutError.message):  # a possible cause may follow
+    if detail.startswith(errors.RequestTimeoutError.message):  # etcd may append a cause
         return errors.RequestTimeoutError()
-    if detail.startswith(errors.NoSpaceError.message):  # followed by the name of the full resource
+    if detail.startswith(errors.NoSpaceError.message):  # followed by the name of the exhausted resource
         return errors.NoSpaceError()
     if detail.startswith(errors.CorruptError.message):
         return errors.CorruptError(detail.removeprefix(errors.CorruptError.message).lstrip(": "))
@@ -157,7 +156,9 @@ def from_words(detail: str, asked: Asked = NOTHING) -> StoreError | None:
 
 
 def from_rpc(code: str, detail: str, asked: Asked, endpoint: str) -> StoreError:
-    """``code`` is the name of a status code; ``endpoint`` is the address of the member that was asked."""
+    """Converts a gRPC failure to a StoreError. ``code`` is the status code's name, and ``endpoint`` is the
+    member's address.
+    """
     known = from_words(detail, asked)
     if type(known) is errors.NoSpaceError:
         return QuotaReachedError()

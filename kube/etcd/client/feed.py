@@ -1,7 +1,8 @@
-"""The feed: every change in scope, in order, from which all watches of the store are served.
+"""The feed is one ordered stream of all changes under the key prefix. All of the store's watches are served
+from it.
 
-Since all changes come in one order, a watch's progress is exact: when the feed has reached a revision, all
-watches have, whatever their ranges. This module does no I/O; ``watches`` reads the stream.
+Because there is a single order, progress is exact: when the feed reaches a revision, so does every watch,
+whatever its range. This module does no I/O; ``watches`` reads the stream.
 """
 
 import asyncio
@@ -16,15 +17,15 @@ from kube.store.mvcc.watch_index import WatchIndex
 from kube.store.subscriptions import Subscription
 
 RECENT: Final = 4096
-"""The most recent events are kept for watches that begin a little in the past."""
+"""The number of recent events kept for watches that start slightly in the past."""
 RECENT_BYTES: Final = 16 * 1024 * 1024
-"""The limit for the bytes of values among them."""
+"""The maximum total value size of the recent events, in bytes."""
 
 log = get_logger(__name__)
 
 
 class FeedSubscription(Subscription):
-    """A watch. It has ``joined`` when it has every event that is older than the feed's position."""
+    """A watch on the feed. ``joined`` is true once it has caught up with the feed's position."""
 
     def __init__(
         self,
@@ -43,7 +44,7 @@ class FeedSubscription(Subscription):
         self.unwanted = tuple(each.unwanted for each in filters)
         self.joined = False
         self.wanted = 0
-        """The revision at which the watch wants a progress notification; 0 for none."""
+        """The revision at which the watch wants a progress notification, or 0."""
         self.feed: Feed | None = None
         self.catching_up: asyncio.Task[None] | None = None
         self._ask_progress = ask_progress
@@ -53,8 +54,8 @@ class FeedSubscription(Subscription):
             self._ask_progress(self)
 
     def give(self, events: Sequence[Event], revision: int) -> None:
-        """Deliver the events that the watch wants and does not have. If its receiver raises, the watch ends,
-        with a line in the log.
+        """Delivers the events that pass the watch's filters and are new to it. If the receiver raises, the
+        error is logged and the watch ends.
         """
         first, unwanted = self.next_revision, self.unwanted
         new = tuple(each for each in events if each.kv.mod_revision >= first and each.type not in unwanted)
@@ -70,7 +71,9 @@ class FeedSubscription(Subscription):
             log.exception("the receiver of a watch failed, so the watch was ended", key=self.key)
 
     def finish(self, error: StoreError) -> None:
-        """End the watch with ``error``: the last batch of its sink, or the exception of ``next``."""
+        """Ends the watch with ``error``, which is sent to its sink as the last batch or raised from
+        ``next``.
+        """
         try:
             self.end(error)
         except Exception:
@@ -78,7 +81,9 @@ class FeedSubscription(Subscription):
 
 
 class Feed:
-    """``position``: every change up to it has been received. ``began``: the first position."""
+    """Distributes changes to watches. ``position`` is the revision up to which all changes have been
+    received, and ``began`` is its initial value.
+    """
 
     def __init__(self, position: int) -> None:
         self.position = self.began = position
@@ -96,10 +101,12 @@ class Feed:
     def subscriptions(self) -> tuple[FeedSubscription, ...]:
         return tuple(self._all)
 
-    # ---- watches come and go
+    # ---- adding and removing watches
 
     def add(self, subscription: FeedSubscription) -> bool:
-        """True when the watch has joined. Otherwise the caller reads its history and passes it to ``history``."""
+        """Adds a watch. Returns False if it must catch up first, in which case the caller reads the older
+        events and passes them to ``history``.
+        """
         self._all[subscription] = None
         subscription.feed = self
         if subscription.next_revision <= min(self._recent_after, self.position):
@@ -110,7 +117,9 @@ class Feed:
         return True
 
     def history(self, subscription: FeedSubscription, events: Sequence[Event], revision: int) -> bool:
-        """Events from the watch's history up to ``revision``. True when the watch has joined or ended."""
+        """Delivers historical events up to ``revision`` to a watch. Returns True once the watch has caught up
+        or ended.
+        """
         if subscription.over:
             return True
         subscription.give(_of(subscription, events), revision)
@@ -130,17 +139,17 @@ class Feed:
             self.progress(subscription, subscription.wanted)
 
     def remove(self, subscription: FeedSubscription) -> None:
-        """Idempotent."""
+        """Does nothing if the watch was already removed."""
         if subscription in self._all:
             del self._all[subscription]
             self._waiting.pop(subscription, None)
             if subscription.joined:
                 self._index.remove(subscription.key, subscription.range_end, subscription)
 
-    # ---- what happens
+    # ---- events and progress
 
     def receive(self, events: Sequence[Event], revision: int) -> None:
-        """The next changes, in order, up to and including ``revision``."""
+        """Delivers the next changes, in order, up to and including ``revision``."""
         self._remember(events)
         self.position = revision
         touched: dict[FeedSubscription, list[Event]] = {}
@@ -167,10 +176,11 @@ class Feed:
             self._recent_after = oldest.kv.mod_revision
 
     def progress(self, subscription: FeedSubscription, target: int) -> None:
-        """Send progress to the watch when it has reached ``target``, which may be now."""
+        """Sends a progress notification as soon as the watch has reached ``target``."""
         if subscription.joined and self.position >= target:
             self._stop_waiting(subscription)
-            if subscription.next_revision <= self.position + 1:  # as in etcd, none for a future revision
+            # Like etcd, skip watches that start in the future.
+            if subscription.next_revision <= self.position + 1:
                 subscription.tell(WatchBatch((), self.position))
         elif subscription in self._all:
             subscription.wanted = max(target, 1)
@@ -181,16 +191,15 @@ class Feed:
         self._waiting.pop(subscription, None)
 
     def waiting(self) -> list[FeedSubscription]:
-        """The watches that wait for progress."""
+        """Returns the watches that are waiting for a progress notification."""
         return list(self._waiting)
 
     def sweep(self) -> None:
-        """Remove ended watches."""
         for subscription in [each for each in self._all if each.over]:
             self.remove(subscription)
 
     def close(self, error: StoreError) -> None:
-        """End every watch."""
+        """Ends every watch with ``error``."""
         for subscription in self.subscriptions():
             self.remove(subscription)
             if isinstance(error, CompactedError):

@@ -1,4 +1,4 @@
-"""The login token that etcd returns for a user's name and password."""
+"""Caches the auth token that etcd issues for a user name and password."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -9,12 +9,14 @@ from kube.etcd.client.errors import LoginNotNeededError
 class Login:
     def __init__(self) -> None:
         self._token: str | None = None
-        """Empty while etcd has no users."""
+        """The token is an empty string if etcd has authentication disabled."""
         self._lock = asyncio.Lock()
-        """etcd needs long to check a password, so one request serves all callers that wait."""
+        """Password checks in etcd are slow, so concurrent callers share one request."""
 
     async def token(self, authenticate: Callable[[], Awaitable[str]]) -> str:
-        """An empty token if none is needed. ``authenticate`` requests one from an etcd. Raises StoreError."""
+        """Returns the token, calling ``authenticate`` if none is cached. The token is empty if authentication
+        is disabled. Raises StoreError.
+        """
         async with self._lock:
             if self._token is None:
                 try:
@@ -24,6 +26,6 @@ class Login:
             return self._token
 
     def refused(self, token: str | None = None) -> None:
-        """Request another token next time, unless ``token`` has been replaced already."""
+        """Discards the cached token, unless it is already newer than the rejected ``token``."""
         if token is None or token == self._token:
             self._token = None

@@ -1,4 +1,4 @@
-"""A real etcd as ``kv.py``'s store."""
+"""Implements the store interface of ``kv.py`` on a real etcd."""
 
 import sys
 from collections.abc import AsyncIterator, Iterator, Sequence
@@ -42,26 +42,28 @@ _LAST_REVISION = (1 << 63) - 1
 
 
 class Etcd3Store(RangeReader):
-    """Implements ``kv.Store``. Besides the errors of its methods each may raise those of
+    """Implements ``kv.Store``. In addition to the documented errors, every method may raise the errors in
     ``kube.etcd.client.errors``.
 
-    Errors have only the data that etcd returns. For example, a CompactedError of a range has the compacted
-    revision only if a watch or a compaction of this client has learned it.
+    Errors carry only the data that etcd returns. For example, a range's CompactedError includes the compacted
+    revision only if this client learned it from a watch or a compaction.
     """
 
     def __init__(self, config: Etcd3Config, clock: Clock) -> None:
-        """On a running loop; connects with the first request. Raises EtcdURLError for unreadable certificates."""
-        self._client = EtcdClient(config, clock, lambda error: self._watches.replaced(error))  # noqa: PLW0108  # made below
+        """Must be called on a running event loop. Connects on the first request. Raises EtcdURLError if a
+        certificate can't be read.
+        """
+        self._client = EtcdClient(config, clock, lambda error: self._watches.replaced(error))  # noqa: PLW0108  # _watches is set below
         self.config = config
         self._convert = Converter(config.prefix)
         self._watches: Watches = Watches(self._client, self._convert, clock)
 
     async def ready(self) -> None:
-        """Raises StoreError when no endpoint answers within the request timeout."""
+        """Raises StoreError if no endpoint responds within the request timeout."""
         await self._client.current_revision()
 
     async def aclose(self) -> None:
-        """Ends every watch and every request."""
+        """Ends all watches and cancels all requests."""
         await self._watches.aclose()
         await self._client.aclose()
 
@@ -92,7 +94,7 @@ class Etcd3Store(RangeReader):
 
     async def txn(self, txn: Txn) -> TxnResult:
         if self.config.prefix:
-            check_txn(txn, sys.maxsize)  # etcd's order of checks, which would differ under a prefix
+            check_txn(txn, sys.maxsize)  # check here, or the prefix would change the order of errors
         request = self._convert.txn(txn)
         puts = [op for op in _ops(txn) if isinstance(op, Put)]
         asked = Asked(
@@ -111,7 +113,7 @@ class Etcd3Store(RangeReader):
         mod_revision: int,
         lease: int = 0,
         *,
-        note: object | None = None,  # noqa: ARG002  # as above
+        note: object | None = None,  # noqa: ARG002  # etcd stores only bytes
     ) -> OptimisticResult:
         return _optimistic(await self.txn(optimistic_put_txn(key, value, mod_revision, lease)))
 
@@ -127,7 +129,7 @@ class Etcd3Store(RangeReader):
     # ---- reads
 
     async def read(self, request: Range, *, serializable: bool = False) -> RangeResult:
-        if request.revision > _LAST_REVISION:  # clients of the API may send any revision, but etcd's end here
+        if request.revision > _LAST_REVISION:  # API clients may send any revision, but etcd uses int64
             raise FutureRevisionError(request.revision, self._client.revision)
         message = self._convert.range(request, serializable=serializable)
         asked = Asked(key=request.key, revision=request.revision)
@@ -150,10 +152,10 @@ class Etcd3Store(RangeReader):
         sink: WatchSink | None = None,
         patient: bool = False,  # noqa: ARG002  # writers never wait for watches here
     ) -> WatchStream:
-        """All watches share one stream of all changes under the prefix. So a busy program that writes there
-        too costs its traffic.
+        """Starts a watch. All watches share one stream of all changes under the prefix, so other writers to
+        that prefix add traffic.
 
-        A compacted start is served nevertheless if the stream has kept everything since.
+        A watch from a compacted revision still works if the stream has buffered all events since then.
         """
         if not key:
             raise EmptyKeyError
@@ -201,8 +203,8 @@ class Etcd3Store(RangeReader):
     # ---- maintenance
 
     async def snapshot(self) -> AsyncIterator[bytes]:
-        """A backup of the whole etcd, whatever the prefix, as Maintenance.Snapshot sends it. May raise
-        StoreError after the first pieces.
+        """Streams a backup of the whole etcd, ignoring the prefix (Maintenance.Snapshot). May raise
+        StoreError partway through.
         """
         client = self._client
         endpoint = client.endpoints.next()
@@ -219,12 +221,12 @@ class Etcd3Store(RangeReader):
             call.cancel()
 
     async def status(self) -> StoreStatus:
-        """The status of the member that answers. ``db_size`` and ``db_size_in_use`` are both the size of
-        etcd's database in use, since etcd does not know the size of its history. ``compact_revision`` is the
-        newest known one.
+        """Returns the status of the member that responds. ``db_size`` and ``db_size_in_use`` are both etcd's
+        in-use database size, because etcd does not report the size of its history. ``compact_revision`` is
+        the newest one known to this client.
 
-        Some versions of etcd return members and sizes only to the user root. For other users the result shows
-        the member that answered as the only member and as the leader.
+        Some etcd versions report members and sizes only to the root user. For other users, the responding
+        member is shown as the only member and the leader.
         """
         client = self._client
         key, range_end = self._convert.scope
@@ -281,7 +283,7 @@ def _ops(txn: Txn) -> Iterator[Op]:
 
 
 def _first_twice(puts: Sequence[Put]) -> bytes:
-    """The first key that more than one of the puts writes, or else the first key."""
+    """Returns the first key that is put more than once, or else the first key."""
     seen: dict[bytes, None] = {}
     for put in puts:
         if put.key in seen:

@@ -1,13 +1,14 @@
-"""One watch at etcd that survives its connections: every change of a range in order, in whole revisions.
+"""A single etcd watch that survives reconnects, and yields every change of a range in order and in whole
+revisions.
 
-When a stream ends, the watch continues at another member, from the revision after the last complete one. It
-does not rely on etcd's progress notifications, since the requested ones may overtake events before 3.4.31 and
-3.5.13 (etcd issues 15220, 17507).
+When a stream ends, the watch resumes on another member after the last complete revision. It does not rely on
+progress notifications, because requested notifications can overtake events in etcd before 3.4.31 and 3.5.13
+(etcd issues 15220, 17507).
 
-A compaction ends watches that still have history below it to read. A live watch must not be ended that way,
-so it is requested without a start revision: etcd then begins behind its newest revision, and the header of
-its answer names it (``recvLoop`` of its ``v3rpc/watch.go``). An explicit start could be history already when
-etcd reads the request.
+A compaction cancels watches that still have older history to read. To avoid this, a live watch is created
+without a start revision. etcd then starts after its current revision and reports that revision in the
+response header (``recvLoop`` in ``v3rpc/watch.go``). An explicit start revision could already be in the past
+when etcd reads the request.
 """
 
 import asyncio
@@ -32,9 +33,10 @@ log = get_logger(__name__)
 
 
 class Following(Struct):
-    """The position of a watch. ``error``: the reason why the last stream ended, if one did.
+    """The position of a watch. ``error`` is the reason why its last stream ended, if any.
 
-    ``is_live``: the watch begins with new changes, not before ``next_revision``. False once it has begun.
+    ``is_live`` requests only new changes, but none before ``next_revision``. It is reset once the watch is
+    established.
     """
 
     next_revision: int
@@ -45,12 +47,12 @@ class Following(Struct):
 async def follow(
     client: EtcdClient, key: bytes, range_end: bytes, following: Following, *, prev_kv: bool
 ) -> AsyncGenerator[list[Any], None]:
-    """The events from ``following.next_revision`` on, as etcd's messages. The revision of a list's last event
-    is complete.
+    """Yields lists of etcd event messages, starting at ``following.next_revision``. Each list ends with a
+    complete revision.
 
-    A live watch yields an empty list first, when it has begun: all later changes will come, whatever is
-    compacted while the stream lasts. Never returns. Raises CompactedError with the revision that would have
-    come next, and AccessDeniedError.
+    A live watch first yields an empty list once it is established. After that, compaction can't drop any
+    change while the stream lasts. Never returns. Raises AccessDeniedError, or CompactedError with the next
+    expected revision.
     """
     retry = BackoffState(_RETRY)
     denied = False
@@ -65,7 +67,7 @@ async def follow(
             raise
         except StoreError as error:
             if isinstance(error, AccessDeniedError):
-                # Some versions of etcd answer "permission denied" to a watch whose token has expired (etcd
+                # Some etcd versions return "permission denied" for a watch whose token has expired (etcd
                 # issue 12385).
                 if denied or not client.logs_in_again():
                     raise
@@ -84,7 +86,7 @@ async def _stream(
     *,
     prev_kv: bool,
 ) -> AsyncGenerator[list[Any], None]:
-    """The events from one member, until its stream ends. Raises StoreError."""
+    """Yields events from one member until its stream ends. Raises StoreError."""
     create = messages.WatchCreateRequest(
         key=key,
         range_end=range_end,
@@ -116,7 +118,8 @@ async def _stream(
                     yield events
             response = await call.read()
         raise await client.ended(call, endpoint)
-    except (grpc.aio.AioRpcError, asyncio.InvalidStateError):  # a write to an ended stream raises the latter
+    # The latter comes from writing to a closed stream.
+    except (grpc.aio.AioRpcError, asyncio.InvalidStateError):
         raise await client.ended(call, endpoint) from None
     except TimeoutError:
         client.endpoints.failed(endpoint)
@@ -129,7 +132,9 @@ async def _stream(
 
 
 def _from(revision: int, events: list[Any]) -> list[Any]:
-    """A member that is behind, or that reports its revision a little late, also sends earlier events."""
+    """Drops events before ``revision``, which a member sends if it is lagging or reported a stale
+    revision.
+    """
     if events[0].kv.mod_revision >= revision:
         return events
     return [event for event in events if event.kv.mod_revision >= revision]

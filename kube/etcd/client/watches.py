@@ -1,8 +1,7 @@
-"""Watches over etcd: reads the feed, lets watches of the past catch up with it, and ends all watches when the
-store is closed.
+"""Serves watches from a real etcd: reads the feed, replays history for watches that start in the past, and
+ends all watches on close.
 
-The feed runs while there are watches. There are up to two: one with previous values, for the watches that
-want them.
+A feed runs only while it has watches. There are at most two feeds: one with previous values and one without.
 """
 
 import asyncio
@@ -23,15 +22,17 @@ from kube.store.kv import Event, WatchFilter, WatchSink, WatchStream
 from kube.store.subscriptions import Subscription, stream_of
 
 SWEEP = 0.5
-"""Seconds between two checks for quiet watches."""
+"""The interval in seconds between checks for idle watches."""
 PROGRESS_SWEEPS = 19
-"""Quiet sweeps after which a watch with progress_notify gets a bookmark."""
+"""The number of idle sweeps after which a watch with progress_notify gets a bookmark."""
 TIMEOUT = 0.02
-"""A watch that is asked for progress may be behind because nothing changes in scope. After so many seconds
-without a change the client makes one.
+"""How many seconds to wait for a change before forcing one with a write. A watch that was asked for progress
+can be stuck if nothing changes under the prefix.
 """
 LONG_TIMEOUT = 1.0
-"""The same without a prefix. Every revision has a change in scope there, so a missing one is most likely late."""
+"""The delay before forcing progress when there is no prefix. Every revision is then visible, so a missing one
+is probably just late.
+"""
 
 log = get_logger(__name__)
 
@@ -48,14 +49,16 @@ class Watches:
         self._tasks = TaskOwner("etcd3", on_error=self._failed)
         self._feeds: dict[bool, Feed] = {}
         self._opening: dict[bool, asyncio.Future[StoreError | None]] = {}
-        """Feeds that etcd does not serve yet. The result is an error or None; the futures never raise."""
+        """Futures for the feeds that are still opening. Each resolves to an error or None, and never
+        raises.
+        """
         self._readers: dict[bool, asyncio.Task[None]] = {}
         """The tasks that read the feeds."""
         self._closed = False
         self._nudging = False
         self._sweeping = False
 
-    # ---- watches come and go
+    # ---- adding and removing watches
 
     async def watch(
         self,
@@ -68,11 +71,11 @@ class Watches:
         filters: tuple[WatchFilter, ...],
         sink: WatchSink | None,
     ) -> WatchStream:
-        """Returns when etcd serves the feed. Every later write is delivered, even if it is compacted
-        immediately.
+        """Starts a watch and returns once the feed is established. Every later write is delivered, even if it
+        is compacted immediately.
 
-        A watch of the past then reads its history, and a compaction may still overtake it, as in etcd. Raises
-        StoreError when etcd cannot be asked.
+        A watch that starts in the past then reads its history, which a compaction may still interrupt, as in
+        etcd. Raises StoreError if etcd is unavailable.
         """
         subscription = FeedSubscription(
             key,
@@ -98,8 +101,8 @@ class Watches:
             subscription.catching_up = self._tasks.start(reading, name="history")
 
     async def _feed(self, now: int, *, prev_kv: bool) -> Feed:
-        """The open feed, or a new one that begins at ``now`` or later. If the caller is cancelled, the new
-        feed stays until the next sweep.
+        """Returns the open feed, or opens one that starts at ``now`` or later. If the caller is cancelled,
+        the new feed stays open until the next sweep.
         """
         while True:
             if self._closed:
@@ -118,13 +121,13 @@ class Watches:
                 raise error
 
     def _opened(self, error: StoreError | None, *, prev_kv: bool) -> None:
-        """Wake the callers that wait for the feed: it is open, or could not be opened."""
+        """Wakes the callers that are waiting for the feed to open, passing them ``error`` if it failed."""
         if error is not None:
             self._readers.pop(prev_kv, None)
         self._opening.pop(prev_kv).set_result(error)
 
     def _remove(self, subscription: Subscription) -> None:
-        """The owner of the watch has ended it."""
+        """Removes a watch that its caller has cancelled."""
         subscription.end(None)
         if isinstance(subscription, FeedSubscription):
             if subscription.feed is not None:
@@ -135,7 +138,7 @@ class Watches:
     # ---- reading
 
     async def _run(self, now: int, *, prev_kv: bool) -> None:
-        """Open a feed within the request timeout, and read it until it misses events."""
+        """Opens a feed within the request timeout, and reads it until an unrecoverable error."""
         key, range_end = self._convert.scope
         following = Following(now + 1, is_live=True)
         async with aclosing(follow(self._client, key, range_end, following, prev_kv=prev_kv)) as batches:
@@ -159,7 +162,7 @@ class Watches:
                 self._end(feed, error)
 
     async def _catch_up(self, feed: Feed, subscription: FeedSubscription, *, prev_kv: bool) -> None:
-        """Read the history of the scope until the watch has reached the feed."""
+        """Replays history to a watch until it has caught up with the feed."""
         key, range_end = self._convert.scope
         following = Following(subscription.next_revision)
         upstream = follow(self._client, key, range_end, following, prev_kv=prev_kv)
@@ -180,7 +183,7 @@ class Watches:
         return [convert.event(event) for event in batch if not convert.prefix or event.kv.key != pulse]
 
     def _end(self, feed: Feed, error: StoreError) -> None:
-        """End every watch of the feed with ``error``. The next watch begins a new feed."""
+        """Ends every watch of the feed with ``error``. The next watch opens a new feed."""
         for flag, each in tuple(self._feeds.items()):
             if each is feed:
                 del self._feeds[flag], self._readers[flag]
@@ -193,7 +196,9 @@ class Watches:
             self._opened(error, prev_kv=prev_kv)
 
     def replaced(self, error: StoreError) -> None:
-        """Another etcd answers now, so the revisions that the feeds wait for will never come."""
+        """Ends all watches because etcd was replaced, so the revisions that they wait for will never
+        arrive.
+        """
         for reader in self._readers.values():
             reader.cancel()
         for feed in self._feeds.values():
@@ -203,7 +208,7 @@ class Watches:
         self._end_all(error)
 
     def _failed(self, task: "asyncio.Task[Any]", exception: BaseException) -> None:
-        """After an unexpected exception no watch may wait forever."""
+        """Ends all watches after an unexpected exception, so that they don't hang."""
         log.error("watches of etcd failed", task=task.get_name(), exc_info=exception)
         for reader in self._readers.values():
             reader.cancel()
@@ -220,10 +225,10 @@ class Watches:
             self._tasks.start(self._force_progress(), name="progress")
 
     async def _force_progress(self) -> None:
-        """While a watch waits for progress and no event comes, write a key, so that one does.
+        """Writes a dummy key while a watch is waiting for progress and no events arrive.
 
-        Needed if the newest revision is outside the scope, or was compacted before a watch of the past could
-        read it.
+        This is needed if the newest revision is outside of the prefix, or was compacted before a catching-up
+        watch could read it.
         """
         everywhere = not self._convert.prefix
         try:
@@ -250,7 +255,9 @@ class Watches:
             log.info("the progress of quiet watches could not be updated", error=str(error))
 
     async def _sweep(self) -> None:
-        """Send bookmarks to quiet watches that want them, and close feeds without watches."""
+        """Periodically sends bookmarks to idle watches that want them, and closes feeds that have no
+        watches.
+        """
         while True:
             await self._clock.sleep(SWEEP)
             for flag, feed in tuple(self._feeds.items()):

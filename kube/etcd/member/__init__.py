@@ -1,5 +1,4 @@
-"""One member of a store whose other members run in other processes: its start, its requests to them,
-and changes of members.
+"""A store member whose peers run in other processes: bootstrap, requests to peers, and membership changes.
 
-The connections between members are ``kube.etcd.peer``.
+The connections between members are in ``kube.etcd.peer``.
 """

@@ -1,10 +1,10 @@
-"""How a member starts: in a new store from a static list, or in a running store that it was added to.
+"""Bootstraps a member, either in a new store from a static member list or in a running store that it was
+added to.
 
-A member that was started before must never start again with an empty log: it would have lost entries for
-which its acknowledgement still counts. With a data directory, the log is there. Without one, the members of a
-new store start only when each has heard of all others and none of them knows an earlier incarnation of it.
-Members that kept running thus detect one that was restarted. (etcd refuses a member that "has already been
-bootstrapped" where a peer can tell.)
+A member must never restart with an empty log, because it would have lost entries that it acknowledged. A data
+directory prevents this. Without one, the members of a new store start only after each has contacted all the
+others and no peer knows an earlier incarnation of it. Members that kept running can therefore detect a
+restarted member. (Similarly, etcd rejects a member that "has already been bootstrapped".)
 """
 
 import asyncio
@@ -25,7 +25,7 @@ from kube.store.membership import MemberTable, cluster_id, initial_members, memb
 from kube.store.raft.messages import Snapshot
 
 ASK_AGAIN = 0.2
-"""Seconds until a member that did not answer is asked again."""
+"""Seconds to wait before retrying a member that did not respond."""
 
 _WHY: Mapping[Reason, str] = {
     Reason.CLUSTER: "{url} belongs to another cluster: {detail}",
@@ -35,7 +35,9 @@ _decode_members = msgspec.msgpack.Decoder(Members).decode
 
 
 class NewMember(msgspec.Struct, frozen=True):
-    """The ids of a member that starts, and its first snapshot: empty, or with the members of a new store."""
+    """The IDs and first snapshot of a starting member. The snapshot holds the member list for a new store,
+    and is empty for a joining member.
+    """
 
     cluster_id: int
     member: int
@@ -55,7 +57,7 @@ class InitialCluster(msgspec.Struct, frozen=True, kw_only=True):
     advertised: tuple[str, ...]
 
     def check(self) -> None:
-        """Raises AddressError."""
+        """Raises AddressError unless this member is listed with its advertised URLs."""
         own = self.members.get(self.name)
         if own is None:
             names = ", ".join(self.members)
@@ -81,14 +83,14 @@ def begin_new(cluster: InitialCluster) -> NewMember:
 
 
 class Asker:
-    """Asks other members for the member table before the network is running."""
+    """Queries other members for the member table before the peer network is running."""
 
     def __init__(self, tls: ssl.SSLContext | None, clock: Clock) -> None:
         self._tls = tls
         self._clock = clock
 
     async def ask(self, url: str, hello: Hello) -> Members:
-        """Raises OSError, RefusedError."""
+        """Requests the member table from one peer. Raises OSError or RefusedError."""
         dialled = Dialled(hello, FrameKind.MEMBERS)
         connection = await dialled.connect(url, self._tls, self._clock.monotonic)
         try:
@@ -101,9 +103,10 @@ class Asker:
             await connection.ended()
 
     async def first(self, urls: Iterable[str], wanted: Callable[[Members], bool]) -> Members | None:
-        """The first answer that is ``wanted``, or else any answer. None if no member answers.
+        """Returns the first response that satisfies ``wanted``, or else the last response. Returns None if no
+        member responds.
 
-        A member that is behind may not have the wanted answer yet.
+        Several members are tried, because a lagging member may have an outdated table.
         """
         found: Members | None = None
         for url in urls:
@@ -119,7 +122,7 @@ class Asker:
 async def check_new(new: NewMember, cluster: InitialCluster, asker: Asker) -> None:
     """Raises BootstrapError if a peer knows that the member was started before.
 
-    The question names no cluster, so that peers in a restored store answer, too: it has a new id.
+    The request has no cluster ID, so that peers in a restored store, which has a new ID, respond too.
     """
 
     def knows(answer: Members) -> bool:
@@ -132,7 +135,7 @@ async def check_new(new: NewMember, cluster: InitialCluster, asker: Asker) -> No
 
 
 async def begin_existing(cluster: InitialCluster, asker: Asker) -> NewMember:
-    """Prepare a member that was added to a running store. Raises AddressError, BootstrapError."""
+    """Prepares a member that was added to a running store. Raises AddressError or BootstrapError."""
     cluster.check()
     if not cluster.other_urls:
         raise AddressError("--initial-cluster has no other member that this one could join")
@@ -174,10 +177,10 @@ async def agree(
     rng: random.Random,
     waiting: Callable[[str], None],
 ) -> None:
-    """Wait until each other member of a new store in memory has heard of this incarnation of the member.
+    """Waits until every other member of a new in-memory store has recorded this incarnation of the member.
 
-    ``waiting`` is called once with the URL of each member that doesn't answer yet. Raises BootstrapError if
-    another member already knows a different incarnation.
+    ``waiting`` is called once with the URL of each member that is not responding yet. Raises BootstrapError
+    if a peer already knows a different incarnation.
     """
     incarnation = rng.getrandbits(63) or 1
     hello = Hello(new.cluster_id, new.member, 0, Channel.MEMBERS, incarnation=incarnation)
@@ -193,7 +196,7 @@ async def agree(
 async def _answer(
     asker: Asker, url: str, hello: Hello, clock: Clock, waiting: Callable[[str], None]
 ) -> Members:
-    """Ask until the member answers. Raises BootstrapError if it refuses this one."""
+    """Retries until the peer responds. Raises BootstrapError if the peer rejects this member."""
     said = False
     while True:
         try:

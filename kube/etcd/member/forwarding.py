@@ -1,8 +1,8 @@
-"""Forwards proposals from a member that does not lead to the leader.
+"""Forwards proposals from a follower to the leader.
 
-Proposals of one turn of the loop travel as one batch. The leader's answer names their entries and arrives
-before them, so the member knows which proposal to answer when it applies an entry. If the answer is lost, the
-outcome is unknown: the client gets an error that says so, and the proposal is not sent again.
+Proposals from one loop iteration are sent as one batch. The leader's response gives their log indexes and
+arrives before the entries, so the follower can match each applied entry to its proposal. If the response is
+lost, the outcome is unknown: the client gets an error that says so, and the proposal is not resent.
 """
 
 from collections.abc import Callable, Sequence
@@ -18,7 +18,7 @@ from kube.store.raft.raft import ProposalDroppedError
 from kube.store.raft.rawnode import RawNode
 
 MAX_FORWARD_BYTES = 1 << 20
-"""The approximate limit of a batch in bytes; a single proposal may be larger."""
+"""The approximate maximum size of a batch in bytes. A single proposal may be larger."""
 
 
 class _Batch(msgspec.Struct, frozen=True):
@@ -28,7 +28,9 @@ class _Batch(msgspec.Struct, frozen=True):
 
 
 class Forwarding:
-    """The side that forwards. ``retry`` is called with proposals that were certainly not proposed."""
+    """The follower's side of forwarding. ``retry`` is called with proposals that the leader certainly did not
+    append.
+    """
 
     def __init__(
         self,
@@ -38,22 +40,22 @@ class Forwarding:
         retry: Callable[[Sequence[Proposal]], None],
         first_number: int,
     ) -> None:
-        """``say`` returns False if the message will never be sent. ``first_number`` is random, so that late
-        answers to an earlier process of the same member match no batch.
+        """``say`` sends a message, and returns False if it will never be sent. ``first_number`` is random, so
+        that late responses meant for this member's previous process match no batch.
         """
         self._member = member
         self._say = say
         self._proposals = proposals
         self._retry = retry
         self._batches: dict[int, _Batch] = {}
-        """The batches that wait for the leader's answer, by number."""
+        """The batches that are waiting for the leader's response, keyed by batch number."""
         self._number = first_number
 
     def __len__(self) -> int:
         return len(self._batches)
 
     def send(self, proposals: Sequence[Proposal], leader: int, term: int) -> None:
-        """Send to the member that leads in ``term``."""
+        """Sends proposals in batches to the leader of ``term``."""
         batch: list[Proposal] = []
         size = 0
         for proposal in proposals:
@@ -76,11 +78,13 @@ class Forwarding:
             self._retry(proposals)
             return
         for proposal in proposals:
-            proposal.term = term  # from here on it may be applied
+            proposal.term = term  # from now on, the proposal may be applied
         self._batches[self._number] = _Batch(leader, term, proposals)
 
     def answered(self, answer: Forwarded, applied_index: int, applied_term: int) -> None:
-        """``applied_index`` and ``applied_term`` are those of the last entry that this member has applied."""
+        """Handles the leader's response to a batch. ``applied_index`` and ``applied_term`` describe this
+        member's last applied entry.
+        """
         batch = self._batches.get(answer.number)
         if batch is None or batch.leader != answer.from_:
             return
@@ -97,8 +101,8 @@ class Forwarding:
 
     def _taken(self, batch: _Batch, first: int, applied_index: int, applied_term: int) -> None:
         self._proposals.taken(batch.proposals, batch.term, first)
-        # The connection keeps the order, so entries come after their answer. A snapshot has a connection of
-        # its own.
+        # Entries always arrive after the response, but a snapshot uses a separate connection and may already
+        # have covered them.
         self._proposals.skipped(applied_index)
         if applied_term > batch.term:
             lost = [proposal for proposal in batch.proposals if proposal.index > applied_index]
@@ -112,7 +116,7 @@ class Forwarding:
         self._retry(proposals)
 
     def disconnected(self, peer: int) -> None:
-        """Batches to ``peer``, or the answers to them, may be lost."""
+        """Fails the pending batches sent to ``peer``, since they or their responses may have been lost."""
         for number in [number for number, batch in self._batches.items() if batch.leader == peer]:
             for proposal in self._batches.pop(number).proposals:
                 proposal.answer(RequestTimeoutError())
@@ -129,7 +133,9 @@ class Forwarding:
 
 
 def take_forward(node: RawNode, forward: Forward) -> Forwarded:
-    """The leader's side: propose a batch if this member leads in the batch's term."""
+    """Handles a forwarded batch on the leader. Proposes it only if this member is the leader in the batch's
+    term.
+    """
     raft = node.raft
     first, error = 0, None
     if raft.term == forward.term and forward.items:
@@ -143,7 +149,9 @@ def take_forward(node: RawNode, forward: Forward) -> Forwarded:
 
 
 def _propose(node: RawNode, items: tuple[tuple[object, int], ...]) -> int:
-    """The index of the first entry. Raises ProposalDroppedError, ConfChangeError."""
+    """Proposes the items and returns the index of the first entry. Raises ProposalDroppedError or
+    ConfChangeError.
+    """
     data, size = items[0]
     if isinstance(data, ConfChange):
         return node.propose_conf_change(data, size)

@@ -1,7 +1,7 @@
-"""Linearizable reads at any member, by a read index from the leader (Raft dissertation §6.4).
+"""Linearizable reads on any member, using a read index from the leader (Raft dissertation §6.4).
 
-One question is open at a time, and all reads that arrive meanwhile share the next one (etcd's
-``linearizableReadLoop``).
+Only one read index request is in flight at a time. All reads that arrive meanwhile share the next request, as
+in etcd's ``linearizableReadLoop``.
 """
 
 import asyncio
@@ -14,23 +14,25 @@ from kube.store.member import Member
 
 
 class _Reader(msgspec.Struct, eq=False):
-    """``last_sweep``: the sweep of the store at which the read times out."""
+    """A pending read. ``last_sweep`` is the sweep count at which it times out."""
 
     future: "asyncio.Future[Member]"
     last_sweep: int
 
 
 class LinearizableReads:
-    """``ask(context)`` puts a question for a read index into the member's mailbox."""
+    """Batches reads into read index requests. ``ask(context)`` puts such a request into the member's
+    mailbox.
+    """
 
     def __init__(self, ask: Callable[[int], bool], first_context: int) -> None:
-        """``first_context`` is random, so that late answers to an earlier process of the same member match no
-        question.
+        """``first_context`` is random, so that late responses meant for this member's previous process match
+        no request.
         """
         self._ask = ask
         self._context = first_context
         self._asked: list[_Reader] = []
-        """The readers of the open question."""
+        """The reads that are waiting for the request in flight."""
         self._waiting: list[_Reader] = []
         self._asked_sweep = 0
         self._sweep = 0
@@ -40,17 +42,17 @@ class LinearizableReads:
         return len(self._asked) + len(self._waiting)
 
     async def confirmed(self, sweeps: int) -> Member:
-        """The member whose state machine has every write that was acknowledged before this call. (Later
-        another one may run, rebuilt from the log.)
+        """Returns the member once it has applied every write acknowledged before this call. (The member
+        object may later be replaced by one rebuilt from the log.)
 
-        It waits for at most so many ``sweeps``. Raises the errors that ``fail`` and ``sweep`` are called with.
+        Waits for at most ``sweeps`` sweeps. Raises the errors passed to ``fail`` and ``sweep``.
         """
         loop = asyncio.get_running_loop()
         reader = _Reader(loop.create_future(), self._sweep + sweeps)
         self._waiting.append(reader)
         if not self._asked and not self._scheduled:
             self._scheduled = True
-            loop.call_soon(self._next)  # other reads of this turn of the loop share the question
+            loop.call_soon(self._next)  # let reads in this loop iteration share the request
         return await reader.future
 
     def _next(self) -> None:
@@ -67,7 +69,7 @@ class LinearizableReads:
 
     def answered(self, context: int, member: Member) -> None:
         if context != self._context:
-            return  # an answer to an earlier question
+            return  # a response to an earlier request
         asked, self._asked = self._asked, []
         for reader in asked:
             if not reader.future.done():
@@ -75,12 +77,12 @@ class LinearizableReads:
         self._next()
 
     def again(self) -> None:
-        """There is another leader, and the earlier one may never answer."""
+        """Resends the pending request after a leader change, since the old leader may never respond."""
         if self._asked:
             self._question()
 
     def sweep(self, error: Callable[[], StoreError]) -> None:
-        """Ask again if the question was lost, and end reads that have waited too long."""
+        """Resends a request that seems lost, and fails reads that have timed out."""
         self._sweep += 1
         for reader in (*self._asked, *self._waiting):
             if reader.last_sweep <= self._sweep and not reader.future.done():

@@ -1,4 +1,4 @@
-"""Prevents the start of a member in the place of another: with its own data, but at the other's address."""
+"""Prevents a member from starting with its own data at another member's address."""
 
 from contextlib import suppress
 
@@ -11,13 +11,13 @@ from kube.store.requests import MemberAttributes
 
 
 def stored_table(storage: StableStorage) -> MemberTable:
-    """The members as of a member's last committed entry. They may have changed since."""
+    """Returns the member table as of the last committed entry in storage. It may be outdated."""
     snapshot = storage.snapshot()
     table = MemberTable(getattr(snapshot.data, "members", ()), getattr(snapshot.data, "removed_members", ()))
     last = min(storage.hard_state.commit, storage.last_index())
     for entry in storage.entries(max(snapshot.index + 1, storage.first_index()), last + 1):
         if isinstance(entry.data, ConfChange):
-            with suppress(StoreError):  # the change was refused when it was applied, too
+            with suppress(StoreError):  # the change was also rejected when it was first applied
                 table = table.changed(entry.data)
         elif isinstance(entry.data, MemberAttributes):
             table = table.published(entry.data.id, entry.data.name, entry.data.client_urls)
@@ -27,8 +27,8 @@ def stored_table(storage: StableStorage) -> MemberTable:
 def check_place(table: MemberTable, member: int, name: str, urls: tuple[str, ...]) -> None:
     """Raises BootstrapError if ``member`` is started at the address and under the name of another member.
 
-    ``urls`` are the addresses that the others get for it. If the other member has never published its name,
-    any name counts. (etcd starts such a member, and its peers refuse it for ever.)
+    ``urls`` are its advertised peer URLs. If the other member has never published a name, any name matches.
+    (etcd starts such a member, and its peers then reject it forever.)
     """
     own = next((each for each in table.members if each.id == member), None)
     if own is None or set(own.peer_urls) & set(urls) or own.name == name:

@@ -1,4 +1,4 @@
-"""Questions to other members: operations that only the leader can do, and hashes."""
+"""Requests to other members, for leader-only operations and key space hashes."""
 
 import asyncio
 from collections.abc import Callable
@@ -8,11 +8,11 @@ from kube.store.errors import RequestTimeoutError, StoreError
 
 
 class Questions:
-    """The side that asks."""
+    """Sends requests to other members and matches their responses."""
 
     def __init__(self, member: int, say: Callable[[Question], bool], first_number: int) -> None:
-        """``say`` returns False if the message will never be sent. ``first_number`` is random, so that late
-        answers to an earlier process of the same member match no question.
+        """``say`` sends a message, and returns False if it will never be sent. ``first_number`` is random, so
+        that late responses meant for this member's previous process match no request.
         """
         self._member = member
         self._say = say
@@ -20,7 +20,9 @@ class Questions:
         self._waiting: dict[int, tuple[int, asyncio.Future[float | int | None]]] = {}
 
     async def ask(self, leader: int, ask: Ask, seconds: float) -> float | int | None:
-        """Raises RequestTimeoutError without an answer, and the error in the answer if there is one."""
+        """Sends a request and returns the result. Raises the peer's error, or RequestTimeoutError if there is
+        no response.
+        """
         self._number += 1
         number = self._number
         future: asyncio.Future[float | int | None] = asyncio.get_running_loop().create_future()

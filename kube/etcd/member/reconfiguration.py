@@ -1,7 +1,7 @@
-"""The store of a process with one member, whose members can change while it runs.
+"""Runtime membership changes for a store whose members run in separate processes.
 
-A change is refused before it is proposed if the store could lose its majority by it (etcd's
---strict-reconfig-check). The table of members checks the change again when it is applied, and that decides.
+A change that could cost the store its quorum is rejected before it is proposed (etcd's
+--strict-reconfig-check). The member table makes the final check when the change is applied.
 """
 
 import random
@@ -19,11 +19,13 @@ from kube.store.membership import MemberTable, member_id
 from kube.store.raft.messages import ConfChange, ConfChangeSingle, ConfChangeType
 
 HEALTH_INTERVAL = 5.0
-"""Seconds that all members must have been connected before a member may be added or removed (etcd's HealthInterval)."""
+"""How many seconds members must have been connected before a member may be added or removed (etcd's
+HealthInterval).
+"""
 
 
 class StandaloneStore(LocalStore):
-    """``LocalStore`` for one member of several processes."""
+    """A ``LocalStore`` for one member of a multi-process store."""
 
     front: Standalone
 
@@ -38,7 +40,7 @@ class StandaloneStore(LocalStore):
         strict: bool = True,
         health_interval: float = HEALTH_INTERVAL,
     ) -> None:
-        """``strict``: etcd's --strict-reconfig-check."""
+        """``strict`` corresponds to etcd's --strict-reconfig-check."""
         super().__init__(config, clock, rng, front=front)
         self._clock = clock
         self._network = network
@@ -46,7 +48,7 @@ class StandaloneStore(LocalStore):
         self._health_interval = health_interval
         self._log = get_logger(__name__)
 
-    # ---- changes of members
+    # ---- membership changes
 
     async def add_member(self, peer_urls: tuple[str, ...], *, learner: bool = False) -> MemberInfo:
         """Raises BadMemberURLsError, MemberExistsError, PeerURLExistsError, NotEnoughStartedError,
@@ -91,7 +93,9 @@ class StandaloneStore(LocalStore):
         await self.front.promote(member)
 
     async def _checked(self, change: ConfChange) -> MemberTable:
-        """The newest table, after a check that it accepts the change. Raises the errors of ``MemberTable.check``."""
+        """Validates a change against the current member table and returns that table. Raises the errors of
+        ``MemberTable.check``.
+        """
         table = (await self.front.reader()).machine.members
         table.check(change)
         return table
@@ -100,7 +104,9 @@ class StandaloneStore(LocalStore):
         await self.front.propose(change, CHANGE_BYTES)
 
     def _connected(self) -> int:
-        """The number of voters that have been connected for the health interval, this one included."""
+        """Returns the number of voters, including this member, that have been connected for the health
+        interval.
+        """
         since = self._clock.monotonic() - self._health_interval
         active = [self._network.active_since(each.id) for each in self.front.table.voters]
         own = any(each.id == self.front.id for each in self.front.table.voters)

@@ -1,8 +1,8 @@
-"""The front of a process that runs one member, whose peers run elsewhere.
+"""The store front end for a process that runs one member, whose peers run elsewhere.
 
-Proposals go to the leader, and are answered when the member here applies them. For a linearizable read the
-leader gives a read index, which the member here must apply first. Watches read from the member here, also if
-it is a follower.
+Proposals are forwarded to the leader and complete when the local member applies them. A linearizable read
+waits until the local member has applied the leader's read index. Watches are served by the local member, even
+if it is a follower.
 """
 
 import asyncio
@@ -69,14 +69,14 @@ from kube.store.wal.directory import StoreDirectory
 from kube.store.wal.storage import WalStorage
 
 CHANGE_BYTES = 256
-"""The approximate size of a change of members in the log."""
+"""The approximate size in bytes of a membership change in the log."""
 
 
 GIVE_WAY_SECONDS = 10.0
-"""A leader whose disk is full hands over at most this often."""
+"""The minimum interval between leadership transfers caused by a full disk."""
 PUBLISH_AGAIN = 1.0
 HASH_TIMEOUT = 60.0
-"""Seconds that another member has to make the hash of its key space."""
+"""How many seconds a peer may take to hash its key space."""
 
 
 class ReadIndexWanted(msgspec.Struct, frozen=True):
@@ -88,10 +88,10 @@ class ConfChangeProposed(msgspec.Struct, frozen=True, eq=False):
 
 
 def initial_snapshot(table: MemberTable) -> Snapshot:
-    """The snapshot that every member of a new store begins with.
+    """Returns the snapshot that every member of a new store starts with.
 
-    It is at index 1, so that a member that joins later with an empty log needs a snapshot, and learns from it
-    which members there are.
+    Its index is 1, so that a member that joins later with an empty log must be sent a snapshot, from which it
+    learns the member list.
     """
     machine = StateMachine(lambda: 0.0)
     machine.members = table
@@ -101,7 +101,9 @@ def initial_snapshot(table: MemberTable) -> Snapshot:
 
 
 def memory_storage(table: MemberTable) -> MemoryStorage:
-    """The storage of a member that is in memory only. ``table`` is empty for a member that joins a store."""
+    """Returns in-memory storage for a member. ``table`` is empty if the member is joining an existing
+    store.
+    """
     storage = MemoryStorage(())
     if table.members:
         storage.apply_snapshot(initial_snapshot(table))
@@ -110,8 +112,8 @@ def memory_storage(table: MemberTable) -> MemoryStorage:
 
 
 class Standalone(Front):
-    """``id``: the member here. ``on_removed`` is called once the store has removed it; its owner should stop
-    it then.
+    """The front end for one local member, whose ID is ``id``. ``on_removed`` is called when the member is
+    removed from the cluster, and should stop it.
     """
 
     def __init__(
@@ -127,7 +129,9 @@ class Standalone(Front):
         directory: StoreDirectory | None = None,
         on_removed: Callable[[], None] = lambda: None,
     ) -> None:
-        """On a running loop. Either ``storage`` or ``directory`` holds the member's log. Raises ValueError."""
+        """Must be called on a running event loop. Either ``storage`` or ``directory`` holds the member's log.
+        Raises ValueError.
+        """
         if config.replicas != 1:
             raise ValueError(
                 f"a member in its own process is one replica, not {config.replicas}: the others run in "
@@ -180,18 +184,18 @@ class Standalone(Front):
 
     def _hand_in(self, wanted: Proposal | ReadIndexWanted | ConfChangeProposed) -> bool:
         """Put an input into the member's mailbox."""
-        return self._here.submit(wanted)  # type: ignore[arg-type]  # one of the member's handlers takes it
+        return self._here.submit(wanted)  # type: ignore[arg-type]  # a custom handler accepts it
 
     @property
     def _member(self) -> Member:
-        """Raises StoppedError."""
+        """The local member. Raises StoppedError if it is not running."""
         if self._here.member is None:
             raise StoppedError
         return self._here.member
 
     @property
     def applied_index(self) -> int:
-        """The index that the member here has applied; 0 while it does not run."""
+        """The local member's applied index, or 0 if it is not running."""
         return 0 if self._here.member is None else self._here.member.applied_index
 
     @property
@@ -199,8 +203,8 @@ class Standalone(Front):
         return self.table.members
 
     async def publish(self, name: str, client_urls: tuple[str, ...]) -> None:
-        """Through the log, so that the other members know that this one has started. Tries again until it is
-        done (etcd's ``publishV3``).
+        """Publishes this member's name and client URLs through the log, so that peers know it has started.
+        Retries until it succeeds (etcd's ``publishV3``).
         """
         request = MemberAttributes(self.id, name, client_urls)
         while True:
@@ -218,7 +222,7 @@ class Standalone(Front):
     def leader(self) -> int:
         return self._raft_leader
 
-    # ---- what the member reports
+    # ---- callbacks from the member
 
     def _find_leader(self) -> None:
         member = self.measured = self._here.member
@@ -248,7 +252,7 @@ class Standalone(Front):
 
     def _use_table(self, table: MemberTable) -> None:
         if not table.members:
-            return  # a member that joins does not know the others yet
+            return  # a joining member does not know its peers yet
         self.table = table
         self.voters = tuple(each.id for each in table.voters)
         self._network.use(table)
@@ -292,7 +296,7 @@ class Standalone(Front):
             self._forwarding.send(waiting, leader, member.raft.term)
 
     def _not_taken(self, proposals: Sequence[Proposal]) -> None:
-        """Propose again at the next leader or the next sweep."""
+        """Queues proposals to be retried on the next leader change or sweep."""
         self._unsent.extend(proposals)
 
     def _take_forwarded(self, answer: Forwarded) -> None:
@@ -300,7 +304,9 @@ class Standalone(Front):
         self._forwarding.answered(answer, member.applied_index, member.applied_term)
 
     def _take_forward(self, forward: Forward) -> None:
-        """The answer is sent now, before the entries, which are sent at the end of the member's turn."""
+        """Handles a forwarded batch. The response is sent now, so that it precedes the entries, which are
+        sent after the member has processed its mailbox.
+        """
         if self._has_room(forward.items):
             answer = take_forward(self._member.node, forward)
         else:
@@ -309,7 +315,9 @@ class Standalone(Front):
         self._network.say(answer)
 
     def _has_room(self, items: Sequence[tuple[object, int]]) -> bool:
-        """Whether requests of these sizes fit. The last space of a full disk is kept for deletions."""
+        """Returns whether the disk has room for the requests. When it is nearly full, the remaining space is
+        reserved for deletions.
+        """
         storage = self._here.storage
         if not isinstance(storage, WalStorage):
             return True
@@ -343,14 +351,16 @@ class Standalone(Front):
     # ---- reads
 
     def confirmed(self) -> Member | None:
-        """Only a single member needs no answers of others."""
+        """Returns the member if it can serve linearizable reads without a read index, which is only true of a
+        sole voter.
+        """
         member = self.serving
         if member is None or member.node.conf_state.voters != (self.id,):
             return None
         return member
 
     async def reader(self) -> Member:
-        """Always the member here."""
+        """Returns the local member once it is safe for a linearizable read."""
         member = self.confirmed()
         if member is not None:
             return member
@@ -362,9 +372,9 @@ class Standalone(Front):
         return self._hand_in(ReadIndexWanted(context))
 
     def _want_read_index(self, wanted: ReadIndexWanted) -> None:
-        self._member.node.read_index(wanted.context)  # without a leader it is asked again when there is one
+        self._member.node.read_index(wanted.context)  # if there is no leader, this is retried later
 
-    # ---- what only a leader can do
+    # ---- leader-only operations
 
     async def renew(self, lease: int) -> int:
         return int(await self._at_leader(LeaseRenew(lease)))
@@ -380,10 +390,10 @@ class Standalone(Front):
             await self._at_leader(PromoteMember(member))
         except MemberNotLearnerError:
             if not was_learner:
-                raise  # otherwise it was promoted, and the answer to that was lost
+                raise  # otherwise the promotion succeeded and its response was lost
 
     async def _at_leader(self, ask: Ask) -> float | int:
-        """Ask the leader until there is an answer or the time is up. All questions can be asked repeatedly."""
+        """Sends a request to the leader, retrying until the timeout. All such requests are safe to retry."""
         last_sweep = self._sweeps + self._timeout_sweeps
         while True:
             leader = self._raft_leader
@@ -415,8 +425,8 @@ class Standalone(Front):
         self._network.say(Answer(question.from_, self.id, question.number, value, error))
 
     async def _answer_here(self, ask: Ask) -> float | int:
-        """The answer of the member here, which must lead, except for a hash. Raises NotLeaderError, and the
-        errors of the operation.
+        """Executes a request on the local member, which must be the leader except for a hash request. Raises
+        NotLeaderError or the operation's own errors.
         """
         if isinstance(ask, HashAt):
             made = await self._hash_at(ask.revision, HASH_PAUSE)
@@ -437,11 +447,11 @@ class Standalone(Front):
                 await self._promote_here(learner)
                 return 0
 
-    # ---- equal hashes
+    # ---- corruption check
 
     async def check_corruption(self, pause: float = HASH_PAUSE) -> tuple[int, ...]:
-        """The leader asks the others for their hashes, as in etcd. Members that do not answer or are behind
-        are left out.
+        """On the leader, compares all members' hashes as etcd does, and returns the corrupt members.
+        Unresponsive and lagging members are skipped.
         """
         member = self._here.member
         if member is None or not member.serving_term:
@@ -462,7 +472,9 @@ class Standalone(Front):
         return corrupt
 
     async def _hash_at(self, revision: int, pause: float) -> HashKV:
-        """The hash of the member here. Raises CompactedError, and FutureRevisionError if the member is behind."""
+        """Hashes the local key space at ``revision``. Raises CompactedError, or FutureRevisionError if this
+        member is behind.
+        """
         making = KeySpaceHash(self._member.machine.kv, revision)
         while (made := making.step()) is None:
             await self._clock.sleep(pause)
@@ -480,7 +492,7 @@ class Standalone(Front):
             raise NotEnoughStartedError
         await self.propose(change, CHANGE_BYTES)
 
-    # ---- time, and the end
+    # ---- periodic work and shutdown
 
     def _swept(self) -> None:
         self._reads.sweep(NoLeaderError if not self._raft_leader else RequestTimeoutError)
@@ -488,8 +500,8 @@ class Standalone(Front):
         self._give_way()
 
     def _give_way(self) -> None:
-        """A leader whose disk is full would refuse every client's writes, so it hands over. It does so only
-        now and then, since all disks may be full.
+        """Transfers leadership if the disk is full, because this leader would reject all writes. Transfers
+        are rate-limited, since every disk may be full.
         """
         now = self._clock.monotonic()
         if not self._is_full() or now < self._stays_until:
@@ -505,7 +517,9 @@ class Standalone(Front):
         return isinstance(storage, WalStorage) and storage.full
 
     def _successor(self) -> int:
-        """The connected voter with the longest log; 0 if this member does not lead or there is none."""
+        """Returns the connected voter with the longest log, or 0 if there is no such voter or this member is
+        not the leader.
+        """
         member = self._here.member
         if member is None or not member.leads:
             return 0
@@ -517,8 +531,8 @@ class Standalone(Front):
         return max(active, key=lambda each: each.match).id if active else 0
 
     async def hand_over(self, seconds: float) -> None:
-        """To be awaited before a stop: if this member leads, hand over to the voter with the longest log,
-        within ``seconds``.
+        """Call this before stopping. If this member is the leader, transfers leadership to the voter with the
+        longest log and waits up to ``seconds``.
         """
         target = self._successor()
         if not target:

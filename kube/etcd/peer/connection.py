@@ -16,7 +16,7 @@ from kube.etcd.peer.frames import (
 from kube.store.codec import CodecError
 
 HIGH_WATER = 4 << 20
-"""``drained`` waits while more bytes than this are waiting to be sent."""
+"""``drained`` blocks while the write buffer exceeds this many bytes."""
 
 
 class ProtocolError(Exception):
@@ -31,18 +31,19 @@ class ConnectionOwner(Protocol):
         ...
 
     def closed(self, connection: "Connection", why: str) -> None:
-        """Called once. ``why`` is the reason, for one line in the log."""
+        """Called once when the connection closes. ``why`` is a one-line reason for the log."""
         ...
 
 
 class Connection(asyncio.Protocol):
-    """``heard`` is the time of the last received data. ``violated`` means that the peer broke the protocol.
+    """A framed peer connection. ``heard`` is when data was last received, and ``violated`` is true if the
+    peer broke the protocol.
 
     The owner gets no calls after ``closed``.
     """
 
     def __init__(self, owner: ConnectionOwner, now: Callable[[], float], *, accepted: bool) -> None:
-        """``accepted`` means that the peer opened the connection and speaks first."""
+        """``accepted`` is true for an inbound connection, on which the peer sends first."""
         self.heard = now()
         self.address = ""
         self.violated = False
@@ -101,7 +102,7 @@ class Connection(asyncio.Protocol):
             self._ended.set_result(None)
         self._owner.closed(self, why)
 
-    # ---- for the owner
+    # ---- methods for the owner
 
     @property
     def open(self) -> bool:
@@ -109,7 +110,7 @@ class Connection(asyncio.Protocol):
 
     @property
     def buffered(self) -> int:
-        """The number of bytes that wait to be sent."""
+        """The number of bytes in the write buffer."""
         return 0 if self._transport is None else self._transport.get_write_buffer_size()
 
     def admit(self) -> None:
@@ -121,7 +122,7 @@ class Connection(asyncio.Protocol):
             self._transport.write(encode_frame(kind, payload))
 
     async def drained(self) -> None:
-        """Wait until little is left to send or the connection is closed."""
+        """Waits until the write buffer has drained or the connection is closed."""
         if self._writable is not None:
             await self._writable
 

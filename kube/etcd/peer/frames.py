@@ -12,11 +12,13 @@ from collections.abc import Iterator
 from enum import IntEnum
 
 PREAMBLE = b"kube-peer/1\n"
-"""The name and version of the protocol."""
+"""The protocol name and version, sent first on every connection."""
 MAX_FRAME_BYTES = 64 << 20
-"""Batches of messages are split long before this size. A larger frame is refused before it is read."""
+"""The maximum payload size. Message batches are split well below it, and a larger frame is rejected before it
+is read.
+"""
 MAX_STRANGERS_FRAME_BYTES = 64 << 10
-"""The limit for a peer that has not identified itself yet."""
+"""The maximum payload size before the handshake."""
 
 _HEADER = struct.Struct("!IIB")
 HEADER_BYTES = _HEADER.size
@@ -34,7 +36,7 @@ class FrameKind(IntEnum):
     CHUNK = 8
     END = 9
     RECEIVED = 10
-    """The answer to ``END``: the snapshot is complete and was handed over."""
+    """Acknowledges ``END``: the snapshot is complete and was delivered to the member."""
     MEMBERS = 11
 
 
@@ -54,13 +56,13 @@ class FrameDecoder:
     """Turns received bytes into complete frames. ``limit`` is the maximum size of the next payload."""
 
     def __init__(self, *, preamble: bool, limit: int = MAX_FRAME_BYTES) -> None:
-        """``preamble`` means that the peer opened the connection, so it sends the preamble first."""
+        """``preamble`` is true for an inbound connection, which must start with PREAMBLE."""
         self._buffer = bytearray()
         self.limit = limit
         self._preamble_due = preamble
 
     def feed(self, data: bytes) -> Iterator[tuple[FrameKind, bytes]]:
-        """The frames that ``data`` completes. Consume them before the next call. Raises FrameError."""
+        """Yields the frames that ``data`` completes. Consume them before the next call. Raises FrameError."""
         buffer = self._buffer
         buffer += data
         if self._preamble_due and not self._take_preamble():
@@ -81,7 +83,7 @@ class FrameDecoder:
             del buffer[:start]
 
     def _take_preamble(self) -> bool:
-        """False if the preamble is still incomplete. Raises FrameError."""
+        """Consumes the preamble. Returns False if it is still incomplete. Raises FrameError."""
         buffer = self._buffer
         got = bytes(buffer[: len(PREAMBLE)])
         if not PREAMBLE.startswith(got):

@@ -1,4 +1,4 @@
-"""The handshake of a peer connection: the side that dials introduces itself and is admitted or refused."""
+"""The peer handshake, in which the dialing member identifies itself and is accepted or rejected."""
 
 from enum import Enum
 
@@ -13,18 +13,20 @@ class Channel(Enum):
     MESSAGES = "messages"
     SNAPSHOT = "snapshot"
     MEMBERS = "members"
-    """Ask for the member table. Any peer with a valid certificate may, because a new member has no id yet."""
+    """Requests the member table. Any peer with a valid certificate may do so, because a new member has no ID
+    yet.
+    """
 
 
 class Hello(msgspec.Struct, frozen=True, array_like=True):
-    """The first message of the side that dials.
+    """The first message from the dialing member.
 
-    - ``cluster``, ``to``: the ids of the cluster and the receiver, or 0 if they are not known yet (MEMBERS).
-    - ``urls``: the addresses at which ``from_`` can be reached.
-    - ``applied``: the index that the sender has applied. A receiver that is behind it may not know yet that
-      the sender belongs to the store.
-    - ``incarnation``: a random number if the member's data only lives in this process, otherwise 0.
-    - ``process``: a random number of the process, or 0 if it has none.
+    - ``cluster``, ``to``: the IDs of the cluster and the receiver, or 0 if they are not known yet (MEMBERS).
+    - ``urls``: the sender's peer URLs.
+    - ``applied``: the sender's applied index. A receiver that is behind it may not know yet that the sender
+      is a member.
+    - ``incarnation``: a random number if the member keeps its data only in memory, otherwise 0.
+    - ``process``: a random ID of the sending process, or 0.
     """
 
     cluster: int
@@ -47,17 +49,17 @@ class Reason(Enum):
 
 
 class Refusal(msgspec.Struct, frozen=True, array_like=True):
-    """``detail`` is one line for the other side's log."""
+    """A rejected handshake. ``detail`` is a one-line explanation for the dialing member's log."""
 
     reason: Reason
     detail: str
 
 
 class Members(msgspec.Struct, frozen=True, array_like=True):
-    """The answer to MEMBERS.
+    """The response to a MEMBERS request.
 
-    ``known`` is the first incarnation of the asking member that the answering process has heard of. It is 0
-    if the answering member ran before this process and may have heard of others then.
+    ``known`` is the first incarnation of the requesting member that the responder has seen. It is 0 if the
+    responder has itself been restarted and may have forgotten earlier incarnations.
     """
 
     cluster: int
@@ -67,7 +69,7 @@ class Members(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Admission(msgspec.Struct, frozen=True):
-    """The listening member's view of the store, which decides about connections."""
+    """The listening member's view of the cluster, used to accept or reject connections."""
 
     cluster: int
     member: int
@@ -76,10 +78,10 @@ class Admission(msgspec.Struct, frozen=True):
     applied: int
 
     def refusal(self, hello: Hello) -> Refusal | None:
-        """The reason to refuse the connection, or None.
+        """Returns the reason to reject the connection, or None.
 
-        An unknown member that has applied more than this one is admitted: the entry that adds it may not have
-        arrived here yet, and it may even be the leader.
+        An unknown member with a higher applied index is accepted, because the entry that adds it may not have
+        arrived here yet. It may even be the leader.
         """
         if hello.channel is Channel.MEMBERS and not hello.cluster:
             return None

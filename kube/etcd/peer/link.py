@@ -1,4 +1,4 @@
-"""The connection over which a member sends to another one. It is made again whenever it ends."""
+"""The outbound connection to a peer, which reconnects whenever it is lost."""
 
 import asyncio
 import random
@@ -17,9 +17,9 @@ from kube.etcd.urls import address_of
 from kube.store.codec import CodecError
 
 MAX_BUFFERED = 32 << 20
-"""The number of bytes that may wait for a slow peer. Further messages are dropped, and raft is notified."""
+"""The maximum bytes buffered for a slow peer. Beyond this, messages are dropped and Raft is notified."""
 CONNECT_TIMEOUT = 2.0
-"""The seconds for making a connection, including TLS and the handshake."""
+"""The timeout in seconds for connecting, including TLS and the handshake."""
 RECONNECT = Backoff(initial=0.02, cap=0.5, jitter=0.5)
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -27,7 +27,7 @@ _decode_refusal = msgspec.msgpack.Decoder(Refusal).decode
 
 
 def decode_refusal(payload: bytes) -> Refusal:
-    """Raises CodecError."""
+    """Raises CodecError if the payload is malformed."""
     try:
         return _decode_refusal(payload)
     except msgspec.DecodeError as error:
@@ -35,7 +35,7 @@ def decode_refusal(payload: bytes) -> Refusal:
 
 
 class RefusedError(Exception):
-    """The other side refused the connection."""
+    """The peer rejected the handshake."""
 
     def __init__(self, refusal: Refusal) -> None:
         super().__init__(f"refused: {refusal.detail}")
@@ -43,10 +43,10 @@ class RefusedError(Exception):
 
 
 class Dialled:
-    """A connection that this side opened. It is the owner of its Connection."""
+    """The dialing side of a peer connection. Implements ConnectionOwner."""
 
     def __init__(self, hello: Hello, wanted: FrameKind) -> None:
-        """After the handshake the other side may send only frames of the kind ``wanted``."""
+        """After the handshake, the peer may send only frames of the kind ``wanted``."""
         self._hello = hello
         self._wanted = wanted
         loop = asyncio.get_running_loop()
@@ -54,7 +54,7 @@ class Dialled:
         self.answer: asyncio.Future[bytes] = loop.create_future()
         """The payload of the first frame after the handshake."""
         self.why = ""
-        """The reason why the connection has ended."""
+        """The reason why the connection closed."""
 
     def opened(self, connection: Connection) -> None:
         connection.send(FrameKind.HELLO, _encode(self._hello))
@@ -88,7 +88,7 @@ class Dialled:
             self._welcome.set_exception(error)
 
     async def connect(self, url: str, tls: ssl.SSLContext | None, now: Callable[[], float]) -> Connection:
-        """Raises OSError (and its TimeoutError), RefusedError."""
+        """Connects and performs the handshake. Raises OSError (including TimeoutError) or RefusedError."""
         secure, host, port = address_of(url)
         if secure and tls is None:
             raise ConnectionError(f"{url} needs TLS, but this member has no peer certificate")
@@ -117,7 +117,9 @@ class Dialled:
 
 
 class Link:
-    """``urls`` are dialled in turn. ``since`` is the time of the current connection, or None."""
+    """A reconnecting link to one peer, which tries ``urls`` in rotation. ``since`` is when the current
+    connection was made, or None.
+    """
 
     def __init__(
         self,
@@ -151,7 +153,7 @@ class Link:
     # ---- sending
 
     def send(self, payload: bytes) -> bool:
-        """Send a MESSAGES frame. False if that fails for lack of a connection or because too much waits."""
+        """Sends a MESSAGES frame. Returns False if there is no connection or its buffer is full."""
         connection = self._connection
         if connection is None or not connection.open or connection.buffered > MAX_BUFFERED:
             return False
@@ -164,15 +166,15 @@ class Link:
 
     @property
     def heard(self) -> float | None:
-        """The time when the peer was last heard from, or None without a connection."""
+        """The time when data was last received from the peer, or None if it is not connected."""
         return None if self._connection is None else self._connection.heard
 
     def fail(self, why: str) -> None:
-        """Close the current connection, so that a new one is made."""
+        """Aborts the current connection, which triggers a reconnect."""
         if self._connection is not None:
             self._connection.fail(why)
 
-    # ---- keeping the connection
+    # ---- reconnecting
 
     async def keep(self) -> None:
         attempt = 0
@@ -188,7 +190,7 @@ class Link:
             await self._clock.sleep(self._backoff.next())
 
     async def _hold(self, url: str) -> None:
-        """Connect, and return when the connection has ended. Raises OSError, RefusedError."""
+        """Connects and waits until the connection closes. Raises OSError or RefusedError."""
         dialled = Dialled(self._hello(), FrameKind.PONG)
         connection = await dialled.connect(url, self._tls, self._clock.monotonic)
         if not connection.open:
@@ -213,7 +215,7 @@ class Link:
             self._removed()
 
     def _say(self, what: str) -> None:
-        """Log a message, but not again when the next attempts fail in the same way."""
+        """Logs a warning, unless it repeats the previous warning."""
         if what != self._said:
             self._said = what
             self._log.warning(what)

@@ -1,6 +1,6 @@
-"""The connections that other members open to this one: their handshakes, messages and snapshots.
+"""Accepts connections from other members and handles their handshakes, messages and snapshots.
 
-An error on one connection closes only that one, with one line in the log.
+An error closes only the affected connection and logs one line.
 """
 
 import errno
@@ -22,17 +22,19 @@ from kube.store.codec import CodecError, SnapshotDecoder
 from kube.store.raft.messages import InstallSnapshot
 
 HANDSHAKE_TIMEOUT = 2.0
-"""The seconds in which the other side has to identify itself."""
+"""How many seconds a peer has to complete the handshake."""
 REPEAT = 30.0
 MAX_SAID = 100
-"""The limit of different lines within ``REPEAT`` seconds, so that a stranger can't fill the log."""
+"""The maximum number of distinct warnings per ``REPEAT`` seconds, so that unauthenticated clients can't flood
+the log.
+"""
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode_hello = msgspec.msgpack.Decoder(Hello).decode
 
 
 class SnapshotHeader(msgspec.Struct, frozen=True, array_like=True):
-    """The fields of an InstallSnapshot except the snapshot, which follows in pieces."""
+    """The fields of an InstallSnapshot, except for the snapshot itself, which follows in chunks."""
 
     to: int
     from_: int
@@ -43,28 +45,28 @@ _decode_header = msgspec.msgpack.Decoder(SnapshotHeader).decode
 
 
 class ListenError(Exception):
-    """The address can't be listened on. The message is one line."""
+    """Listening on a peer URL failed."""
 
 
 class Receiver(Protocol):
-    """The owner of the accepted connections."""
+    """The callbacks through which the listener reports inbound connections."""
 
     def admission(self) -> Admission: ...
 
     def rival(self, hello: Hello) -> Refusal | None:
-        """The reason to refuse an admissible member because another process already runs as that member."""
+        """Returns a rejection if another process is already connected as the same member, otherwise None."""
         ...
 
     def members(self, hello: Hello) -> Members: ...
 
     def admitted(self, incoming: "Incoming") -> None:
-        """The handshake is complete. Raises ProtocolError to refuse the connection after all."""
+        """Called when the handshake is complete. May raise ProtocolError to reject the connection."""
         ...
 
     def deliver(self, incoming: "Incoming", messages: list[PeerMessage]) -> None: ...
 
     def install(self, message: InstallSnapshot) -> bool:
-        """False if there was no room for the snapshot."""
+        """Delivers a snapshot. Returns False if the member can't accept it now."""
         ...
 
     def ended(self, incoming: "Incoming", why: str) -> None:
@@ -73,7 +75,9 @@ class Receiver(Protocol):
 
 
 class Incoming:
-    """An accepted connection and the owner of its Connection. ``hello`` is None before the handshake."""
+    """The accepting side of a peer connection. Implements ConnectionOwner. ``hello`` is None before the
+    handshake.
+    """
 
     def __init__(
         self,
@@ -153,7 +157,7 @@ class Incoming:
 
     @staticmethod
     def _checked(hello: Hello, messages: list[PeerMessage]) -> list[PeerMessage]:
-        """Raises ProtocolError for a message from or to another member."""
+        """Raises ProtocolError if a message's sender or recipient does not match the handshake."""
         for message in messages:
             if message.from_ != hello.from_ or message.to != hello.to:
                 raise ProtocolError(
@@ -189,7 +193,9 @@ _SNAPSHOT_FRAMES = (FrameKind.SNAPSHOT, FrameKind.CHUNK, FrameKind.END)
 
 
 class _Strangers:
-    """Logs connections that end before their handshake. Repeated ones get a line every ``REPEAT`` seconds."""
+    """Logs connections that close before their handshake. Identical warnings are logged once per ``REPEAT``
+    seconds.
+    """
 
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now
@@ -218,7 +224,9 @@ class Listener:
         self._strangers = _Strangers(clock.monotonic)
 
     async def listen(self, urls: tuple[str, ...]) -> tuple[str, ...]:
-        """Returns the URLs with the actual ports in place of 0. Raises ListenError."""
+        """Starts listening and returns the URLs with port 0 replaced by the actual port. Raises
+        ListenError.
+        """
         return tuple([await self._listen(url) for url in urls])
 
     async def _listen(self, url: str) -> str:
@@ -250,7 +258,9 @@ class Listener:
     # ---- timeouts
 
     def sweep(self, timeout: float) -> None:
-        """Close connections that are not identified in time or silent for ``timeout`` seconds."""
+        """Closes connections that missed the handshake timeout or have been silent for ``timeout``
+        seconds.
+        """
         now = self._clock.monotonic()
         for incoming in tuple(self._incoming):
             connection = incoming.connection

@@ -1,9 +1,9 @@
-"""The requests between members in different processes beside raft's messages, and the encoding of both.
+"""Defines the non-Raft messages between members, and the wire encoding of all peer messages.
 
-A member that does not lead sends its clients' proposals to the leader as a ``Forward``. The leader answers
-with the index of their first entry before it sends any of the entries, on the same ordered connection. When
-the entries are applied, the member can therefore match them to the waiting clients by term and index.
-Requests that only the leader can answer (about the time of leases, or promotions) are a ``Question``.
+A follower sends its clients' proposals to the leader as a ``Forward``. The leader responds with the index of
+their first entry before it sends the entries, on the same ordered connection. The follower can therefore
+match applied entries to waiting clients by term and index. Leader-only requests (lease times and promotions)
+are sent as a ``Question``.
 """
 
 import operator
@@ -38,7 +38,7 @@ class _Addressed(msgspec.Struct, frozen=True, tag=True):
 
 
 class Forward(_Addressed, frozen=True, tag=True):
-    """Proposals, each with its size in bytes, for the leader of ``term`` only."""
+    """A batch of (proposal, size in bytes) pairs, valid only for the leader of ``term``."""
 
     number: int
     term: int
@@ -46,10 +46,11 @@ class Forward(_Addressed, frozen=True, tag=True):
 
 
 class Forwarded(_Addressed, frozen=True, tag=True):
-    """The answer to a Forward: its proposals are the entries from ``first`` on, in the requested term.
+    """The response to a Forward. Its proposals were appended starting at index ``first``, in the requested
+    term.
 
-    If ``first`` is 0, nothing was appended, and nothing will be. ``error`` then gives the reason if another
-    attempt would fail in the same way.
+    If ``first`` is 0, nothing was or will be appended. ``error`` is then set if a retry would fail in the
+    same way.
     """
 
     number: int
@@ -58,13 +59,13 @@ class Forwarded(_Addressed, frozen=True, tag=True):
 
 
 class LeaseRenew(msgspec.Struct, frozen=True, tag=True):
-    """The answer is the granted TTL in seconds."""
+    """Renews a lease. The result is the granted TTL in seconds."""
 
     lease: int
 
 
 class LeaseRemaining(msgspec.Struct, frozen=True, tag=True):
-    """The answer is the remaining time in seconds."""
+    """Requests a lease's remaining time in seconds."""
 
     lease: int
 
@@ -74,7 +75,9 @@ class PromoteMember(msgspec.Struct, frozen=True, tag=True):
 
 
 class HashAt(msgspec.Struct, frozen=True, tag=True):
-    """Any member with the same compacted revision answers with the hash of its key space at ``revision``."""
+    """Requests the hash of a member's key space at ``revision``. The member must have the same compacted
+    revision.
+    """
 
     revision: int
     compact_revision: int
@@ -115,20 +118,20 @@ _CARRIED: Mapping[str, type[StoreError]] = {
         errors.RequestTimeoutError,
     )
 }
-"""The errors that an answer may carry."""
+"""The error types that can be sent in a response."""
 
 
 def error_data(error: StoreError) -> ErrorData:
-    """``Answer.error`` for ``error``.
+    """Serializes an error for ``Answer.error``.
 
-    An error that no answer can carry becomes a timeout, because the request may have taken effect.
+    An unsupported error type is sent as a timeout, because the request may have taken effect.
     """
     name = type(error).__name__
     return (name, astuple(error)) if name in _CARRIED else ("RequestTimeoutError", ())
 
 
 def error_of(data: ErrorData) -> StoreError:
-    """The error that ``error_data`` was made from. Raises CodecError."""
+    """Deserializes the result of ``error_data``. Raises CodecError."""
     name, arguments = data
     if name not in _CARRIED or len(fields(_CARRIED[name])) != len(arguments):
         raise CodecError(f"an answer has the unknown error {name}{arguments}")
@@ -159,7 +162,7 @@ class _Forward(msgspec.Struct, frozen=True, tag="ForwardBatch"):
 
 
 _APART = (AppendEntries, InstallSnapshot)
-"""Raft's messages that need a different form on the wire. A snapshot even has its own connection."""
+"""The Raft messages that have a special wire format. Snapshots also use a separate connection."""
 _ANSWERS = (Forwarded, Answer)
 _AS_THEY_STAND = tuple(kind for kind in get_args(Message) if kind not in _APART)
 _WIRE: Any = reduce(operator.or_, (*_AS_THEY_STAND, _Append, _Forward, Forwarded, Question, Answer))
@@ -169,13 +172,15 @@ _decode_wire: Callable[[bytes], list[Any]] = msgspec.msgpack.Decoder(list[_WIRE]
 
 
 class Encoder:
-    """Encodes the messages of one turn. Entries that go to several members are encoded once."""
+    """Encodes one batch of outgoing messages. Entries that go to several members are encoded only once."""
 
     def __init__(self) -> None:
         self._entries: dict[int, tuple[tuple[Entry, ...], bytes]] = {}
 
     def encode(self, messages: Sequence[PeerMessage]) -> list[bytes]:
-        """The payloads of MESSAGES frames, in order. Raises CodecError for data that can't be encoded."""
+        """Returns the payloads of the MESSAGES frames, in order. Raises CodecError if a message can't be
+        encoded.
+        """
         payloads: list[bytes] = []
         batch: list[object] = []
         size = 0
@@ -217,7 +222,7 @@ class Encoder:
 
 
 def decode_messages(payload: bytes) -> list[PeerMessage]:
-    """The messages of one MESSAGES frame. Raises CodecError."""
+    """Decodes the messages in one MESSAGES frame. Raises CodecError."""
     try:
         return [_message(wire) for wire in _decode_wire(payload)]
     except (msgspec.DecodeError, RecursionError) as error:
@@ -242,7 +247,7 @@ def _message(wire: Any) -> PeerMessage:
 
 
 def _check_entries(wire: _Append, entries: tuple[Entry, ...]) -> None:
-    """Raft relies on entries being consecutive. Raises CodecError."""
+    """Raises CodecError unless the entries have consecutive indexes and valid terms, which Raft relies on."""
     term = wire.prev_term
     for index, entry in enumerate(entries, wire.prev_index + 1):
         if entry.index != index or not term <= entry.term <= wire.term:

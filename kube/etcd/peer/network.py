@@ -1,6 +1,6 @@
-"""The network for a member that runs in its own process: a transport that knows the others' addresses.
+"""The network interface for a member that runs in its own process.
 
-``peer.tcp`` implements it over TCP, and a simulation has its own implementation.
+``peer.tcp`` implements it over TCP, and the simulation has its own implementation.
 """
 
 from typing import Protocol, TypeAlias
@@ -13,7 +13,7 @@ from kube.store.transport import Transport
 
 
 class PeerDisconnected(msgspec.Struct, frozen=True):
-    """A connection with ``peer`` has ended. The last messages in both directions may be lost."""
+    """A connection with ``peer`` has closed. Recent messages in either direction may have been lost."""
 
     peer: int
 
@@ -22,19 +22,19 @@ Talk: TypeAlias = Forward | Forwarded | Question | Answer
 
 
 class PeerNetwork(Transport, Protocol):
-    """A Transport that delivers in order between two members until a connection ends.
+    """A Transport that delivers messages between two members in order for as long as their connection lasts.
 
-    An inbox also receives ``Talk`` and PeerDisconnected.
+    In addition to Raft messages, an inbox receives ``Talk`` and PeerDisconnected.
     """
 
     def say(self, message: Talk) -> bool:
-        """False if the message was not sent and never will be."""
+        """Sends a non-Raft message. Returns False if it was not sent and never will be."""
         ...
 
     def use(self, table: MemberTable) -> None:
-        """Set the other members and their addresses. Connections with all others end."""
+        """Sets the peers and their addresses, and closes the connections to members that are not listed."""
         ...
 
     def active_since(self, peer: int) -> float | None:
-        """The time at which the current connection to ``peer`` was made, or None if there is none."""
+        """Returns when the current connection to ``peer`` was made, or None if it is not connected."""
         ...

@@ -1,8 +1,8 @@
 """The network between members over TCP or TLS, for raft's messages, forwarded proposals and snapshots.
 
-A member keeps one connection to each other member for sending, and accepts one from each for receiving. Pings
-twice a second reveal a broken connection that the system does not report. Each snapshot has its own
-connection.
+A member keeps one outbound connection to each peer for sending, and accepts one inbound connection from each
+for receiving. Pings twice a second detect broken connections that the OS does not report. Each snapshot uses
+a separate connection.
 """
 
 import asyncio
@@ -31,13 +31,13 @@ from kube.store.raft.messages import InstallSnapshot, Message
 from kube.store.transport import Delivery, Inbox, PeerUnreachable, SnapshotReported
 
 KEEP_ALIVE = 0.5
-"""The seconds between two pings of a connection."""
+"""The ping interval in seconds."""
 SILENCE = 2.0
 """The seconds of silence after which a connection counts as broken."""
 RIVAL_SILENCE = 2 * KEEP_ALIVE
-"""A running process is heard from within this many seconds."""
+"""A peer process counts as alive if it has sent data within this many seconds."""
 SNAPSHOT_TIMEOUT = 60.0
-"""The seconds in which the peer must accept a piece of a snapshot, or confirm the whole."""
+"""How many seconds a peer may take to accept a snapshot chunk or to acknowledge the snapshot."""
 
 _encode = msgspec.msgpack.Encoder().encode
 
@@ -59,9 +59,9 @@ class TCPNetwork:
     ) -> None:
         """Must be called on a running event loop. Raises AddressError for bad files in ``tls``.
 
-        ``applied`` returns the index that the state machine has applied. ``removed`` is called when others
-        say that this member was removed from the cluster. ``fresh`` means that the member did not exist
-        before this process, which has therefore heard of every incarnation that ever contacted the member.
+        ``applied`` returns the state machine's applied index. ``removed`` is called when a peer reports that
+        this member was removed from the cluster. ``fresh`` is true if the member has never run before, so
+        this process has seen every incarnation that ever contacted it.
         """
         self.cluster = cluster
         self.member = member
@@ -80,22 +80,24 @@ class TCPNetwork:
         self._links: dict[int, Link] = {}
         self._keeping: dict[int, asyncio.Task[None]] = {}
         self._snapshots: dict[int, asyncio.Task[None]] = {}
-        """The snapshots that are being sent, by receiver."""
+        """The tasks that are sending snapshots, keyed by recipient."""
         self._from: dict[int, Incoming] = {}
-        """The connection over which each other member sends."""
+        """The inbound connection from each peer."""
         self._log = get_logger(__name__)
         self._tasks.start(self._keep_alive(), name="keep-alive")
 
     # ---- PeerNetwork
 
     async def listen(self, urls: tuple[str, ...]) -> tuple[str, ...]:
-        """Returns the URLs with the actual ports in place of 0. Raises ListenError."""
+        """Starts listening and returns the URLs with port 0 replaced by the actual port. Raises
+        ListenError.
+        """
         return await self._listener.listen(urls)
 
     def attach(self, member: int, inbox: Inbox) -> None:
         if member != self.member:
             raise ValueError(f"member {member:x} does not run in this process, {self.member:x} does")
-        self._inbox = inbox  # type: ignore[assignment]  # an inbox on this network takes talk, too
+        self._inbox = inbox  # type: ignore[assignment]  # this inbox also accepts Talk
 
     def detach(self, member: int) -> None:
         if member == self.member:
@@ -119,7 +121,9 @@ class TCPNetwork:
                 incoming.connection.close("it was removed from the cluster")
 
     def send(self, messages: Sequence[Message]) -> None:
-        """Send each member its messages in as few frames as possible. Failures are reported, not repeated."""
+        """Sends each peer its messages in as few frames as possible. Failures are reported to Raft and not
+        retried.
+        """
         by_peer: dict[int, list[PeerMessage]] = {}
         for message in messages:
             if type(message) is InstallSnapshot:
@@ -200,10 +204,10 @@ class TCPNetwork:
         return Admission(self.cluster, self.member, ids, self._table.removed, self.applied())
 
     def rival(self, hello: Hello) -> Refusal | None:
-        """Refuse a second process that runs with the data of a connected member.
+        """Rejects a second process that claims to be an already connected member.
 
-        Otherwise the two would replace each other's connections for ever. The first one stays as long as it
-        is heard from, because the connection of a process that has ended is silent.
+        Otherwise the two would keep replacing each other's connection. The first process wins as long as it
+        keeps sending data, which shows that it is alive.
         """
         incoming = self._from.get(hello.from_)
         if incoming is None or incoming.hello is None or incoming.connection is None:
@@ -236,12 +240,12 @@ class TCPNetwork:
         older = self._from.get(hello.from_)
         self._from[hello.from_] = incoming
         if older is not None and older.connection is not None:
-            # Messages from the older connection would arrive after those from the newer one.
+            # Close the older connection, or its messages could arrive out of order.
             older.connection.fail("the member opened a newer one")
             self._disconnected(hello.from_)
         if hello.from_ not in self._links and hello.urls:
-            # The entry that adds this member has yet to arrive, which may require that the member gets
-            # answers.
+            # The entry that adds this member has not arrived yet, and may not arrive until the member gets
+            # responses.
             self._add_link(MemberInfo(hello.from_, peer_urls=hello.urls))
 
     def deliver(self, incoming: Incoming, messages: list[PeerMessage]) -> None:
@@ -254,7 +258,7 @@ class TCPNetwork:
     def install(self, message: InstallSnapshot) -> bool:
         return self._deliver(message)
 
-    def ended(self, incoming: Incoming, why: str) -> None:  # noqa: ARG002  # it was logged
+    def ended(self, incoming: Incoming, why: str) -> None:  # noqa: ARG002  # already logged
         hello = incoming.hello
         if hello is not None and self._from.get(hello.from_) is incoming:
             del self._from[hello.from_]
@@ -288,7 +292,7 @@ class TCPNetwork:
             self._deliver(SnapshotReported(message.to, delivered))
 
     async def _transfer(self, message: InstallSnapshot) -> None:
-        """Raises OSError, RefusedError."""
+        """Sends a snapshot on a new connection. Raises OSError or RefusedError."""
         url = self._links[message.to].url
         dialled = Dialled(self._hello(message.to, Channel.SNAPSHOT), FrameKind.RECEIVED)
         connection = await dialled.connect(url, self._client_tls, self._clock.monotonic)
@@ -301,7 +305,7 @@ class TCPNetwork:
             await connection.ended()
 
     async def _send_pieces(self, connection: Connection, message: InstallSnapshot) -> None:
-        """Send one piece in each turn of the event loop, and only as fast as the peer accepts them."""
+        """Sends one chunk per event loop iteration, and only as fast as the peer accepts them."""
         header = SnapshotHeader(message.to, message.from_, message.term)
         connection.send(FrameKind.SNAPSHOT, _encode(header))
         for piece in encode_snapshot(message.snapshot):

@@ -1,4 +1,5 @@
-"""The messages and services of etcd's gRPC API, made at import from tables of names and numbers.
+"""The messages and services of etcd's gRPC API, built at import time from tables of field names and numbers.
 
-Server and client share them. Neither code of protoc's nor a schema of etcd's lives here, and no transport.
+The server and the client share them. This package contains no protoc output, no copy of etcd's schema and no
+transport.
 """

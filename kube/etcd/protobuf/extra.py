@@ -4,7 +4,7 @@ from importlib import import_module
 from typing import Final
 
 MESSAGES: Final = ("google.protobuf",)
-"""The packages for the server."""
+"""The packages that the server needs."""
 MESSAGES_AND_CLIENT: Final = ("google.protobuf", "grpc.aio")
 
 
@@ -12,7 +12,7 @@ class MissingExtraError(ImportError):
     """A package for etcd's gRPC API is not installed. The message has the command that installs it."""
 
     def __init__(self, module: str) -> None:
-        from kube.base.extras import install_command  # noqa: PLC0415  # every start imports this module
+        from kube.base.extras import install_command  # noqa: PLC0415  # keeps startup fast
 
         super().__init__(
             f"etcd's gRPC API needs {module}: {install_command('grpcio', 'protobuf')}", name=module

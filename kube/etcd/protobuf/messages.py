@@ -1,4 +1,6 @@
-"""The messages by name: ``messages.RangeRequest(key=b"k")``. Their fields are in ``messages.pyi``."""
+"""Exposes each message class by name, as in ``messages.RangeRequest(key=b"k")``. The fields are declared in
+``messages.pyi``.
+"""
 
 from kube.etcd.protobuf.descriptors import message_classes
 

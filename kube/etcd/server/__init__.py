@@ -1,4 +1,4 @@
-"""etcd's gRPC API (v3) over a ``LocalStore``: services, calls, and HTTP/2 below them.
+"""Serves etcd's gRPC API (v3) from a ``LocalStore``: the services, the gRPC layer and HTTP/2.
 
-No state of the store lives here.
+This package holds no store state.
 """

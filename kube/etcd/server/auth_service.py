@@ -1,7 +1,7 @@
 """etcd's Auth service for a store without users: authentication is off, and can't be turned on.
 
-TLS client certificates decide who may connect. Each method answers as an etcd without users and roles;
-methods that would create one are not implemented.
+Access is controlled by TLS client certificates. Each method responds like an etcd that has no users or roles.
+Methods that would create a user or role are not implemented.
 """
 
 from collections.abc import Awaitable, Callable
@@ -43,17 +43,17 @@ class AuthService(Service):
         answer = _REFUSED.get(method)
         return super().handler(method) if answer is None else partial(self.refuse, answer)
 
-    async def refuse(self, answer: tuple[Code, str], request: Any) -> NoReturn:  # noqa: ARG002  # every method's signature
+    async def refuse(self, answer: tuple[Code, str], request: Any) -> NoReturn:  # noqa: ARG002  # handler signature
         raise RpcError(*answer)
 
-    async def auth_status(self, request: messages.AuthStatusRequest) -> messages.AuthStatusResponse:  # noqa: ARG002  # as above
+    async def auth_status(self, request: messages.AuthStatusRequest) -> messages.AuthStatusResponse:  # noqa: ARG002  # handler signature
         return messages.AuthStatusResponse(header=await self.current_header(), enabled=False, authRevision=1)
 
-    async def auth_disable(self, request: messages.AuthDisableRequest) -> messages.AuthDisableResponse:  # noqa: ARG002  # as above
+    async def auth_disable(self, request: messages.AuthDisableRequest) -> messages.AuthDisableResponse:  # noqa: ARG002  # handler signature
         return messages.AuthDisableResponse(header=await self.current_header())
 
-    async def user_list(self, request: messages.AuthUserListRequest) -> messages.AuthUserListResponse:  # noqa: ARG002  # as above
+    async def user_list(self, request: messages.AuthUserListRequest) -> messages.AuthUserListResponse:  # noqa: ARG002  # handler signature
         return messages.AuthUserListResponse(header=await self.current_header())
 
-    async def role_list(self, request: messages.AuthRoleListRequest) -> messages.AuthRoleListResponse:  # noqa: ARG002  # as above
+    async def role_list(self, request: messages.AuthRoleListRequest) -> messages.AuthRoleListResponse:  # noqa: ARG002  # handler signature
         return messages.AuthRoleListResponse(header=await self.current_header())

@@ -1,4 +1,4 @@
-"""Automatic compaction, as etcd's --auto-compaction-mode: keeps the history of the last hours, or a number of
+"""Automatic compaction, like etcd's --auto-compaction-mode. It retains either a period of time or a number of
 revisions.
 """
 
@@ -13,13 +13,13 @@ from kube.store.local import LocalStore
 REVISION_PERIOD: Final = 300.0
 """Seconds between two checks in mode "revision"."""
 _SAMPLES: Final = 10
-"""Checks within a period of mode "periodic"."""
+"""The number of revision samples per period in mode "periodic"."""
 _MAX_INTERVAL: Final = 3600.0
 
 
 async def compact_periodically(store: LocalStore, clock: Clock, period: float) -> None:
-    """Never returns. Keeps every revision that was current within the last ``period`` seconds. It may run at
-    several members: the first compacts.
+    """Compacts forever, keeping every revision that was current within the last ``period`` seconds. It is
+    safe to run on several members.
     """
     interval = min(period, _MAX_INTERVAL)
     samples: deque[tuple[float, int]] = deque()
@@ -38,14 +38,14 @@ async def compact_periodically(store: LocalStore, clock: Clock, period: float) -
 
 
 async def compact_revisions(store: LocalStore, clock: Clock, retention: int) -> None:
-    """Never returns. Keeps the last ``retention`` revisions."""
+    """Compacts forever, keeping the last ``retention`` revisions."""
     while True:
         await clock.sleep(REVISION_PERIOD)
         await _compact(store, await _revision(store) - retention)
 
 
 async def _revision(store: LocalStore) -> int:
-    """The member's revision; 0 if no member runs."""
+    """Returns the member's revision, or 0 if no member is running."""
     try:
         return (await store.status()).revision
     except StoreError:
@@ -59,6 +59,6 @@ async def _compact(store: LocalStore, revision: int) -> None:
         if revision > (await store.status()).compact_revision:
             await store.compact(revision)
     except CompactedError:
-        return  # another member was faster
+        return  # another member has already compacted
     except StoreError as error:
         get_logger(__name__).warning("auto-compaction failed", revision=revision, error=error.message)

@@ -1,8 +1,8 @@
-"""gRPC's calls (grpc.io, "gRPC over HTTP2"): passes a stream's headers and data to a handler, and its answers
-back.
+"""gRPC calls ("gRPC over HTTP2" on grpc.io): passes a stream's headers and data to a handler and sends its
+responses.
 
-A call that is malformed, too large, too late or that fails ends with its status. The connection and its other
-calls go on.
+A call that is malformed, too large, timed out or failed ends with an error status. The connection and its
+other calls continue.
 """
 
 import asyncio
@@ -26,11 +26,11 @@ from kube.etcd.server.status import DEADLINE_EXCEEDED, RpcError, percent_encoded
 from kube.store.errors import Code, StoreError
 
 PREFIX: Final = 5
-"""Bytes before each message: a flag for compression, and the length."""
+"""The size of the prefix before each message: a compression flag and the length."""
 HIGH_WATER: Final = 262_144
-"""Bytes queued on a stream above which ``drain`` waits."""
+"""``drain`` blocks while more than this many bytes are queued on a stream."""
 _UNREAD: Final = 65_536
-"""Bytes of messages that wait for a handler. With more, the client gets no new window."""
+"""The maximum bytes of unread requests. Beyond this, the client gets no flow control credit."""
 
 _HEAD: Final = encode([(b":status", b"200"), (b"content-type", b"application/grpc")])
 _OK: Final = encode([(b"grpc-status", b"0"), (b"grpc-message", b"")])
@@ -47,16 +47,18 @@ class Endpoint(Struct, frozen=True):
 
 
 Unary = Callable[[Any], Awaitable[Message | bytes]]
-"""Takes the request and returns the response, as a message or encoded. Raises StoreError or RpcError."""
+"""A unary handler. It takes the request and returns the response, as a message or as encoded bytes. Raises
+StoreError or RpcError.
+"""
 Streaming = Callable[["StreamingCall"], Awaitable[None]]
-"""Reads from and writes to the call. When it returns, the call ends with status OK. Raises the same errors as
-``Unary``.
+"""A streaming handler, which reads from and writes to the call. When it returns, the call ends with status
+OK. Raises StoreError or RpcError.
 """
 
 
 class Head(Struct, frozen=True):
-    """The contents of a request's headers. ``timeout`` in seconds; ``refusal``: if set, a block of headers
-    that is the whole answer.
+    """The parsed headers of a request. ``timeout`` is in seconds. If the request is invalid, ``refusal`` is
+    the encoded header block to send as the entire response.
     """
 
     path: str
@@ -66,7 +68,7 @@ class Head(Struct, frozen=True):
 
 
 class Admission:
-    """Checks calls before they are served. This class admits all of them."""
+    """A hook that checks calls before they are served. This base class admits all calls."""
 
     async def check(self, head: Head, endpoint: Endpoint, request: Message | None) -> None:
         """Raises StoreError or RpcError for a call that must not be served now."""
@@ -75,14 +77,14 @@ class Admission:
         return False
 
     def streaming(self, call: "StreamingCall") -> None:
-        """An admitted call begins; ``over`` is called at its end."""
+        """Called when an admitted streaming call starts."""
 
     def over(self, call: "StreamingCall") -> None:
-        """The call has ended."""
+        """Called when a streaming call ends."""
 
 
 class Dispatcher:
-    """The part of a server that all its connections share."""
+    """Routes calls to their handlers. All connections of a server share one dispatcher."""
 
     def __init__(
         self,
@@ -93,19 +95,19 @@ class Dispatcher:
         *,
         pages: Pages | None = None,
     ) -> None:
-        """``max_message``: bytes of a request."""
+        """``max_message`` is the maximum request size in bytes."""
         self.endpoints = endpoints
         self.pages = pages or Pages({}, tasks)
         self.tasks = tasks
         self.admission = admission
         self.max_message = max_message
         self.streaming: dict[StreamingCall, None] = {}
-        """The calls that run."""
+        """The streaming calls in progress."""
         self.log = get_logger(__name__)
         self.loop = asyncio.get_running_loop()
 
     def opened(self, connection: Connection) -> Callable[[Stream, Headers], None]:
-        """A function for one ``Connection`` that creates a call for each new stream."""
+        """Returns a connection's callback that creates a call for each new stream."""
         memo: list[tuple[Headers, Head]] = []
 
         def open_(stream: Stream, headers: Headers) -> None:
@@ -151,18 +153,18 @@ def status_headers(code: Code, message: str) -> list[tuple[bytes, bytes]]:
 
 
 def trailers_only(code: Code, message: str) -> bytes:
-    """The headers of a response without messages, in one block."""
+    """Encodes a gRPC Trailers-Only response, which has a status and no messages."""
     return _HEAD + encode(status_headers(code, message))
 
 
 def _plain(status: bytes, text: str) -> bytes:
-    """The answer to a request that is not gRPC."""
+    """Encodes the error response to a non-gRPC request."""
     code = Code.UNIMPLEMENTED if status == b"415" else Code.INTERNAL
     return encode([(b":status", status), (b"content-type", b"application/grpc"), *status_headers(code, text)])
 
 
 def parse_head(headers: Headers) -> Head:
-    """Never raises: malformed headers result in a refusal."""
+    """Parses request headers. Malformed headers set ``refusal`` instead of raising."""
     fields: dict[str, str] = {}
     for name, value in headers:
         fields.setdefault(name.decode("latin-1"), value.decode("latin-1"))
@@ -186,7 +188,7 @@ def parse_head(headers: Headers) -> Head:
 
 
 def parse_timeout(text: str) -> float:
-    """Seconds, from at most eight digits and a unit. Raises ValueError.
+    """Parses a grpc-timeout header (up to eight digits and a unit) as seconds. Raises ValueError.
 
     >>> parse_timeout("1500m")
     1.5
@@ -198,7 +200,9 @@ def parse_timeout(text: str) -> float:
 
 
 class _Call:
-    """The common part of unary and streaming calls: the deadline, the task, and the end."""
+    """The base class of unary and streaming calls, which manages the deadline, the task and the final
+    status.
+    """
 
     __slots__ = ("connection", "dispatcher", "endpoint", "head", "stream", "task", "timer")
 
@@ -216,7 +220,7 @@ class _Call:
             self.timer = dispatcher.loop.call_later(head.timeout, self._expire)
 
     def drained(self) -> None:
-        """No task waits for room."""
+        """Does nothing by default, because only streaming calls wait for the send queue."""
 
     def run(self, coroutine: Coroutine[Any, Any, None]) -> None:
         self.task = self.dispatcher.tasks.start(coroutine, name=self.endpoint.path)
@@ -233,14 +237,14 @@ class _Call:
             self.task.cancel()
 
     def fail(self, code: Code, message: str) -> None:
-        """Answer with a status and without messages."""
+        """Ends the call with an error status and no messages."""
         if self.timer is not None:
             self.timer.cancel()
         self.connection.send_trailers(self.stream, trailers_only(code, message))
 
 
 class UnaryCall(_Call):
-    """One request, one response."""
+    """A call with one request and one response."""
 
     __slots__ = ("_body",)
 
@@ -253,7 +257,7 @@ class UnaryCall(_Call):
 
     def data(self, payload: bytes, *, ended: bool) -> None:
         if self.stream.ended or self.task is not None:
-            return  # the call has been refused already
+            return  # the call was already rejected or started
         body: bytes | bytearray = payload
         if self._body or not ended:
             body = self._body
@@ -292,7 +296,7 @@ class UnaryCall(_Call):
                 await dispatcher.admission.check(self.head, endpoint, request)
             answer = await endpoint.function(request)
             response = answer if type(answer) is bytes else answer.SerializeToString()
-        except Exception as error:  # noqa: BLE001  # every failure is an answer, and unexpected ones are logged
+        except Exception as error:  # noqa: BLE001  # every error becomes a status; unexpected ones are logged
             self.fail(*dispatcher.failure(error, endpoint.path))
             return
         if self.timer is not None:
@@ -301,7 +305,7 @@ class UnaryCall(_Call):
 
 
 def prefix_problem(body: bytes | bytearray, most: int, *, ended: bool) -> tuple[Code, str] | None:
-    """The error in the bytes of a single message that have arrived so far."""
+    """Validates the bytes of a unary request received so far. Returns an error status, or None."""
     if len(body) < PREFIX:
         return (Code.INTERNAL, "unexpected EOF") if ended else None
     if body[0]:
@@ -323,7 +327,7 @@ def _compressed(flag: int) -> tuple[Code, str]:
 
 
 class StreamingCall(_Call):
-    """Any number of messages in both directions. One task reads, and one at a time writes."""
+    """A bidirectional streaming call. It supports one reading task and one writing task at a time."""
 
     __slots__ = (
         "_buffer",
@@ -344,7 +348,7 @@ class StreamingCall(_Call):
         self._requests: deque[bytes] = deque()
         self._unread = 0
         self._held = 0
-        """Bytes for which the client has not been given a new window."""
+        """Received bytes that have not yet been returned to the client's flow control window."""
         self._ended = False
         self._problem: tuple[Code, str] | None = None
         self._greeted = False
@@ -355,7 +359,7 @@ class StreamingCall(_Call):
         dispatcher.streaming[self] = None
         self.run(self._serve())
 
-    # ---- from the connection
+    # ---- callbacks from the connection
 
     def data(self, payload: bytes, *, ended: bool) -> None:
         if self._problem is not None:
@@ -393,13 +397,13 @@ class StreamingCall(_Call):
         if self.stream.queued <= HIGH_WATER // 2:
             _wake(self._writer)
 
-    # ---- for the handler
+    # ---- methods for the handler
 
     def __aiter__(self) -> "StreamingCall":
         return self
 
     async def __anext__(self) -> Any:
-        """The next request. Raises RpcError for malformed data."""
+        """Returns the next request. Raises RpcError for malformed data."""
         while not self._requests:
             if self._problem is not None:
                 raise RpcError(*self._problem)
@@ -423,7 +427,7 @@ class StreamingCall(_Call):
         self.connection.send_data(self.stream, b"\0" + len(body).to_bytes(4, "big") + body)
 
     async def drain(self) -> None:
-        """Returns when the client has taken most of the data."""
+        """Waits until the send queue is below HIGH_WATER."""
         while self.stream.queued > HIGH_WATER:
             self._writer = self.dispatcher.loop.create_future()
             await self._writer
@@ -432,7 +436,7 @@ class StreamingCall(_Call):
         self.write(message.SerializeToString())
         await self.drain()
 
-    # ---- its life
+    # ---- lifecycle
 
     async def _serve(self) -> None:
         dispatcher = self.dispatcher
@@ -441,7 +445,7 @@ class StreamingCall(_Call):
                 await dispatcher.admission.check(self.head, self.endpoint, None)
             dispatcher.admission.streaming(self)
             await self.endpoint.function(self)
-        except Exception as error:  # noqa: BLE001  # as in UnaryCall
+        except Exception as error:  # noqa: BLE001  # every error becomes a status
             self.fail(*dispatcher.failure(error, self.endpoint.path))
             return
         finally:
@@ -470,7 +474,7 @@ class StreamingCall(_Call):
 
 
 def _wake(waiter: "asyncio.Future[None] | None") -> bool:
-    """Whether a task was waiting."""
+    """Resolves a pending future. Returns whether a task was waiting on it."""
     if waiter is None or waiter.done():
         return False
     waiter.set_result(None)

@@ -21,8 +21,8 @@ class ClusterService(Service):
     name = "etcdserverpb.Cluster"
 
     async def _state(self) -> dict[str, Any]:
-        """The header, and the members as known here, without asking the leader. The change is applied here when its
-        caller gets the answer, and a removed member has no leader to ask.
+        """Returns the response header and the local member list, without contacting the leader. The change
+        has already been applied locally, and a removed member has no leader to contact.
         """
         members = [member(info) for info in await self.store.members(linearizable=False)]
         return {"header": await self.current_header(), "members": members}

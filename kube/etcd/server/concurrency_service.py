@@ -1,8 +1,8 @@
 """etcd's lock and election services (``v3lockpb``, ``v3electionpb``), built on keys, leases and watches.
 
-Each waiter has a key under the name's prefix, attached to a lease. The waiter with the oldest key owns the
-lock or leads. A waiter watches only the key created just before its own, so that the end of an owner wakes
-one waiter. etcd's client libraries write the same keys, and queue with the users of these services.
+Each waiter creates a key under the name's prefix, attached to a lease. The waiter with the oldest key holds
+the lock or is the leader. A waiter watches only the key created just before its own, so a release wakes a
+single waiter. etcd's client libraries use the same keys, so they interoperate with these services.
 """
 
 from typing import Final
@@ -34,7 +34,7 @@ from kube.store.kv import (
 from kube.store.local import LocalStore
 
 SESSION_TTL: Final = 60
-"""Seconds of the lease of callers that bring none: etcd's default session."""
+"""The lease TTL in seconds for callers that provide no lease, as in etcd's default session."""
 
 _EXPIRED: Final = (Code.UNKNOWN, "mutex: session is expired")
 _NOT_LEADER: Final = (Code.UNKNOWN, "election: not leader")
@@ -49,7 +49,7 @@ class Queue:
         self.prefix = name + b"/"
 
     async def enter(self, lease: int, value: bytes = b"") -> KeyValue:
-        """The key of the waiter with ``lease``. If it exists already, it keeps its value."""
+        """Creates and returns the waiter key for ``lease``. An existing key keeps its value."""
         key = self.prefix + b"%x" % lease
         is_new = Compare(key, CompareTarget.CREATE, CompareResult.EQUAL, 0)
         result = await self._store.txn(Txn((is_new,), (Put(key, value, lease),), (Range(key),)))
@@ -62,8 +62,8 @@ class Queue:
     async def first(
         self, order: SortOrder = SortOrder.ASCEND, newest: int = 0
     ) -> tuple[KeyValue | None, int]:
-        """The first key by age, by default the owner's, and the revision at which it was read. Keys that were created
-        after the revision ``newest`` are left out.
+        """Returns the first key in creation order (by default the owner's) and the revision of the read. Keys
+        created after the revision ``newest`` are ignored.
         """
         found = await self._store.range(
             self.prefix,
@@ -76,7 +76,7 @@ class Queue:
         return (found.kvs[0] if found.kvs else None), found.revision
 
     async def wait(self, create_revision: int) -> None:
-        """Returns when all keys that were created earlier are deleted."""
+        """Waits until all keys created before ``create_revision`` are deleted."""
         while True:
             previous, revision = await self.first(SortOrder.DESCEND, create_revision - 1)
             if previous is None:
@@ -105,7 +105,7 @@ class LockService(Service):
     name = "v3lockpb.Lock"
 
     async def lock(self, request: messages.LockRequest) -> messages.LockResponse:
-        """Waits for the lock. A caller that goes away leaves the queue."""
+        """Waits for the lock. A cancelled caller is removed from the queue."""
         lease = await lease_or_new(self.store, request.lease)
         queue = Queue(self.store, request.name)
         mine = await queue.enter(lease)
@@ -127,7 +127,7 @@ class ElectionService(Service):
     name = "v3electionpb.Election"
 
     async def campaign(self, request: messages.CampaignRequest) -> messages.CampaignResponse:
-        """Waits until elected. A caller that goes away leaves the queue."""
+        """Waits until the caller is elected. A cancelled caller is removed from the queue."""
         lease = await lease_or_new(self.store, request.lease)
         queue = Queue(self.store, request.name)
         mine = await queue.enter(lease, request.value)
@@ -146,7 +146,7 @@ class ElectionService(Service):
         return messages.ProclaimResponse(header=self.header(revision))
 
     async def _proclaim(self, leader: messages.LeaderKey, value: bytes) -> int:
-        """Raises RpcError if the caller does not lead any more."""
+        """Updates the leader's value. Raises RpcError if the caller has lost leadership."""
         result = await self.store.txn(_if_still(leader, Put(leader.key, value, leader.lease)))
         if not result.succeeded:
             raise RpcError(*_NOT_LEADER)
@@ -163,7 +163,7 @@ class ElectionService(Service):
         return messages.ResignResponse(header=self.header(result.revision))
 
     async def observe(self, call: StreamingCall) -> None:
-        """Sends every leader from now on, and each value that it proclaims."""
+        """Streams each leader and each value that it proclaims."""
         async for request in call:
             queue = Queue(self.store, request.name)
             while True:
@@ -176,7 +176,7 @@ class ElectionService(Service):
                 await self._follow(call, found.key, revision + 1)
 
     async def _follow(self, call: StreamingCall, key: bytes, start_revision: int) -> None:
-        """Send the values that a leader proclaims, until it leads no more."""
+        """Streams the values that a leader proclaims until its key is deleted."""
         watch = await self.store.watch(key, b"", start_revision)
         try:
             while True:

@@ -1,4 +1,4 @@
-"""Converts etcd's messages to the types of ``kv.py`` and back: the requests and results of the KV service."""
+"""Converts the KV service's requests and responses between etcd's messages and the types of ``kv.py``."""
 
 from collections.abc import Callable, Iterable
 from enum import IntEnum
@@ -58,7 +58,7 @@ _E = TypeVar("_E", bound=IntEnum)
 
 
 def _known(kind: type[_E], number: int, option: str) -> _E:
-    """Raises RpcError for a number that the enum does not have."""
+    """Converts a number to an enum member. Raises RpcError if it is not a valid value."""
     try:
         return kind(number)
     except ValueError:
@@ -66,7 +66,7 @@ def _known(kind: type[_E], number: int, option: str) -> _E:
 
 
 def range_op(request: messages.RangeRequest) -> Range:
-    """A limit or a revision below 0 counts as 0. Raises RpcError."""
+    """Converts a range request, treating a negative limit or revision as 0. Raises RpcError."""
     return Range(
         request.key,
         request.range_end,
@@ -90,14 +90,16 @@ def put_op(request: messages.PutRequest) -> Put:
 
 
 def compare(request: messages.Compare) -> Compare:
-    """Raises RpcError."""
+    """Raises RpcError for an unknown target or result."""
     target = _known(CompareTarget, request.target, "comparison")
     result = _known(CompareResult, request.result, "comparison")
     return Compare(request.key, target, result, _OPERAND[target](request), request.range_end)
 
 
 def txn_op(request: messages.TxnRequest, max_ops: int = MAX_TXN_OPS) -> Txn:
-    """``max_ops``: etcd's --max-txn-ops. Raises TooManyOpsError, KeyNotFoundError, RpcError."""
+    """Converts a txn request. ``max_ops`` is etcd's --max-txn-ops. Raises TooManyOpsError, KeyNotFoundError
+    or RpcError.
+    """
     most = max(len(request.compare), len(request.success), len(request.failure))
     if most > max_ops:
         raise TooManyOpsError(most, max_ops)
@@ -148,7 +150,9 @@ def txn_response(result: TxnResult, header: Header) -> messages.TxnResponse:
 
 
 def _op_response(result: OpResult) -> messages.ResponseOp:
-    """Headers within a txn have only the revision, and those of nested txns are empty, as in etcd."""
+    """Converts one result of a txn. As in etcd, its header has only the revision, and a nested txn's header
+    is empty.
+    """
     header = messages.ResponseHeader(revision=result.revision)
     match result:
         case RangeResult():

@@ -1,9 +1,9 @@
 """``/livez``, ``/readyz`` and ``/health`` for probes.
 
-``/livez`` fails when the process should be restarted, ``/readyz`` when it should get no requests. Both take
-``?verbose`` and ``?exclude=CHECK``, and each check has a page of its own.
+``/livez`` fails when the process should be restarted, and ``/readyz`` when it should not receive requests.
+Both accept ``?verbose`` and ``?exclude=CHECK``, and each check also has its own subpath.
 
-Source: etcd's ``etcdhttp/health.go``.
+Follows etcd's ``etcdhttp/health.go``.
 """
 
 import json
@@ -19,7 +19,7 @@ from kube.store.errors import StoreError
 from kube.store.local import LocalStore
 
 Check = Callable[[LocalStore], Awaitable[str]]
-"""Returns the problem in words, or an empty string. Raises StoreError."""
+"""A health check. Returns a description of the problem, or an empty string. Raises StoreError."""
 
 _FIRST_KEY: Final = b"\0"
 
@@ -81,8 +81,8 @@ async def _run(store: LocalStore, checks: Mapping[str, Check], query: Query) -> 
 
 
 async def _health(store: LocalStore, query: Query) -> Page:
-    """Healthy if there is a leader and no alarm, except excluded ones. With ``?serializable=true`` no leader
-    is needed.
+    """Serves ``/health``, which requires a leader and no alarms except excluded ones. With
+    ``?serializable=true``, no leader is required.
     """
     alone = query.get("serializable") == ["true"]
     try:

@@ -12,7 +12,9 @@ from kube.store.local import LocalStore
 
 
 class HealthService(Service):
-    """``healthy`` returns the present state; ``changed`` returns a future that is done when it may have changed."""
+    """The gRPC health service. ``healthy`` returns the current state, and ``changed`` returns a future that
+    resolves when the state may have changed.
+    """
 
     name = "grpc.health.v1.Health"
 

@@ -18,14 +18,14 @@ from kube.store.kv import MAX_TXN_OPS, RangeResult
 from kube.store.local import LocalStore
 
 LARGE_RANGE: Final = 1_000
-"""A range with more keys is encoded in batches."""
+"""A range with more keys than this is encoded in batches."""
 
 
 class KVService(Service):
     name = "etcdserverpb.KV"
 
     def __init__(self, store: LocalStore, max_txn_ops: int = MAX_TXN_OPS) -> None:
-        """``max_txn_ops`` as the store's."""
+        """``max_txn_ops`` must match the store's limit."""
         super().__init__(store)
         self._max_txn_ops = max_txn_ops
 
@@ -56,15 +56,17 @@ class KVService(Service):
         return txn_response(result, self.header(result.revision))
 
     async def compact(self, request: messages.CompactionRequest) -> messages.CompactionResponse:
-        """``physical`` changes nothing: compacted revisions can't be read as soon as this call returns."""
+        """``physical`` is ignored, because compacted revisions are unreadable as soon as this call
+        returns.
+        """
         await self.store.compact(request.revision)
         return messages.CompactionResponse(header=await self.current_header())
 
 
 async def encode_range(result: RangeResult, header: messages.ResponseHeader) -> bytes:
-    """A response with many keys. It is encoded in portions, so that other tasks run in between.
+    """Encodes a large range response in batches, so that other tasks can run in between.
 
-    A message is the sequence of its fields, and those of a repeated field may come in parts.
+    This works because concatenating protobuf messages appends their repeated fields.
     """
     pieces = [messages.RangeResponse(header=header, more=result.more, count=result.count).SerializeToString()]
     pieces += [

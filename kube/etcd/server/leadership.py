@@ -15,14 +15,16 @@ from kube.store.local import LocalStore
 PERIOD: Final = 0.5
 """Seconds between two checks."""
 MISSES: Final = 3
-"""Checks without a leader after which streams that need one are ended (etcd's maxNoLeaderCnt)."""
+"""The number of consecutive checks without a leader after which streams that require a leader are cancelled
+(etcd's maxNoLeaderCnt).
+"""
 
 _REQUIRE_LEADER: Final = "hasleader"
 
 
 class Leadership(Admission):
-    """etcd's interceptors: a call with ``hasleader: true`` in its metadata needs a leader, at its start and
-    while it streams.
+    """Mirrors etcd's interceptors: a call with ``hasleader: true`` metadata requires a leader when it starts
+    and for as long as it streams.
 
     A learner serves only its status, snapshots and serializable ranges.
     """
@@ -37,11 +39,11 @@ class Leadership(Admission):
         self._changed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     def changed(self) -> "asyncio.Future[None]":
-        """Done at the next change of ``healthy``."""
+        """Returns a future that resolves when ``healthy`` next changes."""
         return self._changed
 
     async def watch(self) -> None:
-        """Never returns."""
+        """Polls the store's leader status forever."""
         while True:
             await self._look()
             await self._clock.sleep(PERIOD)
@@ -61,7 +63,7 @@ class Leadership(Admission):
                 call.cancel(NoLeaderError())
 
     async def _status(self) -> StoreStatus | None:
-        """None if no member runs."""
+        """Returns the store's status, or None if no member is running."""
         try:
             return await self._store.status()
         except StoreError:
@@ -75,7 +77,7 @@ class Leadership(Admission):
     async def check(self, head: Head, endpoint: Endpoint, request: Message | None) -> None:
         if self._learner and not _is_for_learners(endpoint, request):
             status = await self._status()
-            self._learner = status is None or status.is_learner  # it may have been promoted since
+            self._learner = status is None or status.is_learner  # the learner may have been promoted
             if self._learner:
                 raise LearnerError
         if head.metadata.get(_REQUIRE_LEADER) == "true":

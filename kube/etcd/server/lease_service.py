@@ -18,7 +18,7 @@ class LeaseService(Service):
         return messages.LeaseRevokeResponse(header=await self.current_header())
 
     async def lease_keep_alive(self, call: StreamingCall) -> None:
-        """A missing lease is answered with a TTL of 0, and the stream goes on."""
+        """Renews leases. A missing lease gets a TTL of 0, and the stream continues."""
         async for request in call:
             header = await self.current_header()
             try:
@@ -30,7 +30,7 @@ class LeaseService(Service):
     async def lease_time_to_live(
         self, request: messages.LeaseTimeToLiveRequest
     ) -> messages.LeaseTimeToLiveResponse:
-        """A missing lease has a TTL of -1."""
+        """Returns a lease's remaining TTL, or -1 if the lease does not exist."""
         header = await self.current_header()
         try:
             status = await self.store.time_to_live(request.ID, keys=request.keys)
@@ -44,7 +44,7 @@ class LeaseService(Service):
             keys=status.keys,
         )
 
-    async def lease_leases(self, request: messages.LeaseLeasesRequest) -> messages.LeaseLeasesResponse:  # noqa: ARG002  # every method's signature
+    async def lease_leases(self, request: messages.LeaseLeasesRequest) -> messages.LeaseLeasesResponse:  # noqa: ARG002  # handler signature
         found = await self.store.leases()
         return messages.LeaseLeasesResponse(
             header=await self.current_header(), leases=[messages.LeaseStatus(ID=lease) for lease in found]

@@ -13,7 +13,7 @@ from kube.store.administration import Alarm, AlarmType
 from kube.store.errors import Code, NoLeaderError
 
 SERVER_VERSION: Final = "3.5.21"
-"""The etcd version that this API behaves like. Clients choose their requests by it."""
+"""The etcd version that this server reports. Clients use it to decide which features to use."""
 
 _VERSION: Final = re.compile(r"v?\d+\.\d+(\.\d+)?([-+].*)?")
 
@@ -22,10 +22,10 @@ class MaintenanceService(Service):
     name = "etcdserverpb.Maintenance"
 
     async def alarm(self, request: messages.AlarmRequest) -> messages.AlarmResponse:
-        """Raises RpcError for an alarm or an action that etcd does not have.
+        """Lists, raises or disarms alarms. Raises RpcError for an unknown alarm type or action.
 
-        As in etcd, a request without a type raises no alarm, and one request disarms one alarm of one member.
-        Clients list the alarms and disarm each.
+        As in etcd, a request without a type raises no alarm, and each request disarms one alarm of one
+        member.
         """
         try:
             wanted = Alarm(request.memberID, AlarmType(request.alarm))
@@ -48,7 +48,7 @@ class MaintenanceService(Service):
             alarms=[messages.AlarmMember(memberID=each.member, alarm=each.type) for each in alarms],
         )
 
-    async def status(self, request: messages.StatusRequest) -> messages.StatusResponse:  # noqa: ARG002  # every method's signature
+    async def status(self, request: messages.StatusRequest) -> messages.StatusResponse:  # noqa: ARG002  # handler signature
         status = await self.store.status()
         errors = list(status.errors)
         if not status.leader and NoLeaderError.message not in errors:
@@ -66,11 +66,11 @@ class MaintenanceService(Service):
             isLearner=status.is_learner,
         )
 
-    async def defragment(self, request: messages.DefragmentRequest) -> messages.DefragmentResponse:  # noqa: ARG002  # as above
+    async def defragment(self, request: messages.DefragmentRequest) -> messages.DefragmentResponse:  # noqa: ARG002  # handler signature
         await self.store.defragment()
         return messages.DefragmentResponse(header=await self.current_header())
 
-    async def hash(self, request: messages.HashRequest) -> messages.HashResponse:  # noqa: ARG002  # as above
+    async def hash(self, request: messages.HashRequest) -> messages.HashResponse:  # noqa: ARG002  # handler signature
         found = await self.store.hash_kv()
         return messages.HashResponse(header=self.header(found.revision), hash=found.hash)
 
@@ -81,7 +81,9 @@ class MaintenanceService(Service):
         )
 
     async def snapshot(self, call: StreamingCall) -> None:
-        """A backup in pieces, each with the number of bytes that follow it. Other tasks run between the pieces."""
+        """Streams a backup in chunks, each with the number of remaining bytes. Other tasks run between
+        chunks.
+        """
         async for _ in call:
             break
         header = await self.current_header()
@@ -97,7 +99,9 @@ class MaintenanceService(Service):
         return messages.MoveLeaderResponse(header=await self.current_header())
 
     async def downgrade(self, request: messages.DowngradeRequest) -> messages.DowngradeResponse:
-        """There is no older version of this store, so it answers as etcd does for an impossible version."""
+        """Always fails with etcd's error for an invalid downgrade, because this store has no older
+        version.
+        """
         if request.action == messages.DowngradeRequest.CANCEL:
             raise RpcError(Code.FAILED_PRECONDITION, "etcdserver: no inflight downgrade job")
         if not _VERSION.fullmatch(request.version):

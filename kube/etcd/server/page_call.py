@@ -1,4 +1,4 @@
-"""A page over HTTP/2, which probes and curl use where there is TLS."""
+"""Serves the plain HTTP pages over HTTP/2, which probes and curl negotiate when TLS is on."""
 
 import asyncio
 
@@ -10,10 +10,10 @@ from kube.etcd.server.page_router import Pages
 
 
 class PageCall:
-    """The receiver of a stream. It answers as soon as the page is made."""
+    """A stream receiver that responds with a page."""
 
     def __init__(self, pages: Pages, connection: Connection, stream: Stream, target: str) -> None:
-        """``target`` must be one of ``pages``."""
+        """``target`` must be a path that ``pages`` serves."""
         self._connection = connection
         self._stream = stream
         stream.receiver = self
@@ -29,10 +29,10 @@ class PageCall:
         self._connection.respond(self._stream, encode(head), page.body, b"")
 
     def data(self, payload: bytes, *, ended: bool) -> None:
-        """A GET has no body."""
+        """Ignores the request body."""
 
     def reset(self, code: ErrorCode) -> None:  # noqa: ARG002  # the reason does not matter
         self._task.cancel()
 
     def drained(self) -> None:
-        """A page is sent as a whole, so no task waits for room."""
+        """Does nothing, because a page is sent in one piece."""

@@ -1,4 +1,4 @@
-"""Finds the page for a request of HTTP/1 or HTTP/2."""
+"""Routes HTTP/1 and HTTP/2 requests to pages."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus
@@ -17,7 +17,7 @@ class Pages(NamedTuple):
     tasks: TaskOwner
 
     def has(self, target: str) -> bool:
-        """``target`` is a path with its query."""
+        """Returns whether a page exists for ``target``, a path with an optional query string."""
         return target.partition("?")[0] in self.by_path
 
     async def make(self, target: str) -> Page:
@@ -25,7 +25,7 @@ class Pages(NamedTuple):
         return await self.by_path[path](parse_qs(query, keep_blank_values=True))
 
     def answer(self, method: str, target: str, reply: Reply) -> None:
-        """The handler of a ``PageProtocol``."""
+        """Handles an HTTP/1 request from a ``PageProtocol``."""
 
         async def send() -> None:
             reply(await self.make(target))

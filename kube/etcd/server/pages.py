@@ -1,4 +1,4 @@
-"""The pages that etcd serves beside gRPC: health, version, and metrics in Prometheus' text format."""
+"""The HTTP pages that etcd serves in addition to gRPC: health, version and Prometheus metrics."""
 
 import json
 import mmap
@@ -48,7 +48,7 @@ _METRICS: Final[tuple[tuple[str, str, str, Callable[[StoreStatus], int]], ...]] 
         lambda status: status.compact_revision,
     ),
 )
-"""etcd's own names, with the type, help and source of each."""
+"""The exported metrics as (etcd's name, type, help text, getter)."""
 
 
 def pages(store: LocalStore) -> dict[str, MakePage]:
@@ -76,7 +76,9 @@ async def _metrics(store: LocalStore, _: Query) -> Page:
 
 
 def _process() -> list[str]:
-    """The memory of the process, which ``etcdctl check datascale`` reads; empty on systems without Linux' files."""
+    """Returns the resident memory metric, which ``etcdctl check datascale`` reads. The result is empty
+    without /proc.
+    """
     try:
         pages = int(_STATM.read_text().split()[1])
     except OSError:

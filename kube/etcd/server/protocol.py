@@ -1,6 +1,7 @@
-"""The socket of a connection: passes its bytes to ``http2.Connection`` or to a ``PageProtocol``.
+"""The asyncio protocol for a client connection, which passes bytes to ``http2.Connection`` or a
+``PageProtocol``.
 
-etcd serves both on its client port: gRPC, and plain requests for health, version and metrics.
+Like etcd, the client port serves both gRPC and plain HTTP requests for health, version and metrics.
 """
 
 import asyncio
@@ -18,7 +19,9 @@ _HTTP1_METHODS: Final = (b"GET ", b"HEAD", b"POST", b"PUT ", b"DELE", b"OPTI")
 
 
 class ServerProtocol(asyncio.Protocol):
-    """``came`` is called when the connection is made (after the handshake, with TLS), and ``gone`` when it is over."""
+    """One client connection. ``came`` is called when it is established (after any TLS handshake), and
+    ``gone`` when it closes.
+    """
 
     def __init__(
         self,
@@ -41,15 +44,15 @@ class ServerProtocol(asyncio.Protocol):
         self._first = b""
         self._flushing: asyncio.Handle | None = None
         self.since = self.last_received = self._loop.time()
-        """Times of the loop: when the connection was made, when data arrived last, and when a ping was sent
-        that has no answer yet.
+        """Event loop times. ``since`` is when the connection was made, ``last_received`` when data last
+        arrived, and ``pinged`` when an unanswered ping was sent.
         """
         self.pinged: float | None = None
 
-    # ---- asyncio's side
+    # ---- asyncio.Protocol
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._transport = cast("asyncio.Transport", transport)  # uvloop's transports are no subclass
+        self._transport = cast("asyncio.Transport", transport)  # uvloop's transports don't subclass it
         self._came(self)
         socket: ssl.SSLObject | None = transport.get_extra_info("ssl_object")
         if socket is not None and socket.selected_alpn_protocol() == "h2":
@@ -70,7 +73,7 @@ class ServerProtocol(asyncio.Protocol):
         return False
 
     def pause_writing(self) -> None:
-        """The client reads too slowly, so nothing more is sent to it or read from it."""
+        """Stops sending and reading, because the client is reading too slowly."""
         if self._http2 is not None:
             self._http2.pause()
         if self._transport is not None and not self._transport.is_closing():
@@ -93,15 +96,17 @@ class ServerProtocol(asyncio.Protocol):
         self._transport = None
         self._gone(self)
 
-    # ---- the server's side
+    # ---- methods for the server
 
     @property
     def greeted(self) -> bool:
-        """The client has begun to speak HTTP/2. HTTP/1 connections end with their first answer."""
+        """Whether the client has completed the HTTP/2 preface. HTTP/1 connections close after their first
+        response.
+        """
         return self._http2 is not None and self._http2.greeted
 
     def ping(self) -> None:
-        """Check whether the client is still there. A connection that has not begun to speak is closed."""
+        """Sends a keepalive ping. Closes the connection if it is not using HTTP/2."""
         if self._http2 is None:
             self.abort()
             return
@@ -120,7 +125,7 @@ class ServerProtocol(asyncio.Protocol):
         if self._transport is not None:
             self._transport.abort()
 
-    # ---- within
+    # ---- internals
 
     def _choose(self, data: bytes) -> None:
         assert self._transport is not None
@@ -147,7 +152,7 @@ class ServerProtocol(asyncio.Protocol):
         return connection
 
     def _wake(self) -> None:
-        """Everything that is sent in this turn of the loop goes out together."""
+        """Schedules a flush, so that all output from this loop iteration is written together."""
         if self._flushing is None:
             self._flushing = self._loop.call_soon(self._flush)
 

@@ -1,6 +1,6 @@
-"""etcd's API on sockets: gRPC and the plain pages, over a ``LocalStore``.
+"""Serves etcd's gRPC API and HTTP pages on sockets, backed by a ``LocalStore``.
 
-It runs on the loop on which it was made, starts no thread, and leaves no task when it is closed.
+The server runs on the event loop that created it, starts no threads, and leaves no tasks behind when closed.
 """
 
 import asyncio
@@ -36,19 +36,19 @@ from kube.store.kv import MAX_REQUEST_BYTES, MAX_TXN_OPS
 from kube.store.local import LocalStore
 
 GRPC_OVERHEAD: Final = 512 * 1024
-"""Bytes by which a message may be larger than a request: etcd's grpcOverheadBytes."""
+"""How many bytes a gRPC message may exceed the request size limit by (etcd's grpcOverheadBytes)."""
 GREETING_SECONDS: Final = 120.0
-"""The time in which a client must begin to speak (grpc-go's connection timeout). Silent clients would keep
-their sockets for hours.
+"""How long a client has to send the HTTP/2 preface (grpc-go's connection timeout). Without it, silent clients
+would hold sockets for hours.
 """
 CLOSE_SECONDS: Final = 1.0
-"""Seconds that running calls have to end when the server closes."""
+"""The grace period in seconds for running calls when the server closes."""
 
 
 class EtcdServerConfig(Struct, frozen=True, kw_only=True):
-    """``max_request_bytes`` and ``max_txn_ops`` are the store's. A client that is silent for
-    ``keepalive_interval`` seconds gets a ping, and has ``keepalive_timeout`` seconds to answer: etcd's
-    --grpc-keepalive-interval and --grpc-keepalive-timeout.
+    """Server settings. ``max_request_bytes`` and ``max_txn_ops`` must match the store's. A client that is
+    silent for ``keepalive_interval`` seconds is pinged and must respond within ``keepalive_timeout`` seconds
+    (etcd's --grpc-keepalive-interval and --grpc-keepalive-timeout).
     """
 
     limits: Limits = Limits()
@@ -59,10 +59,12 @@ class EtcdServerConfig(Struct, frozen=True, kw_only=True):
 
 
 class EtcdServer:
-    """``async with EtcdServer(store, clock) as server: await server.listen("127.0.0.1", 2379)``."""
+    """An etcd API server. Usage: ``async with EtcdServer(store, clock) as server: await
+    server.listen("127.0.0.1", 2379)``.
+    """
 
     def __init__(self, store: LocalStore, clock: Clock, config: EtcdServerConfig | None = None) -> None:
-        """On a running loop. The caller closes the store after the server."""
+        """Must be called on a running event loop. The caller must close the store after the server."""
         config = config or EtcdServerConfig()
         self._clock = clock
         self._config = config
@@ -97,8 +99,8 @@ class EtcdServer:
     async def listen(
         self, host: str, port: int, tls: ssl.SSLContext | None = None, *, pages_alone: bool = False
     ) -> tuple[str, int]:
-        """Serve gRPC and the pages, or only the pages (etcd's --listen-metrics-urls). Port 0 means a free one.
-        Returns host and port. Raises OSError.
+        """Serves gRPC and the HTTP pages, or with ``pages_alone`` only the pages (etcd's
+        --listen-metrics-urls). Port 0 picks a free port. Returns the bound host and port. Raises OSError.
         """
         acceptor = Acceptor(self._protocols(tls, pages_alone=pages_alone), tls)
         await acceptor.listen(host, port)
@@ -108,18 +110,20 @@ class EtcdServer:
     async def listen_unix(
         self, path: Path, tls: ssl.SSLContext | None = None, *, pages_alone: bool = False
     ) -> None:
-        """Serve at a Unix socket, whose file is created. Raises OSError."""
+        """Creates a Unix socket at ``path`` and serves on it. Raises OSError."""
         acceptor = UnixAcceptor(self._protocols(tls, pages_alone=pages_alone), tls)
         await acceptor.listen_at(path)
         self._acceptors.append(acceptor)
 
     def serve(self, listening: socket.socket) -> None:
-        """Serve without TLS at a socket that listens already. The server closes it."""
+        """Serves without TLS on a socket that is already listening. The server takes ownership of the
+        socket.
+        """
         self._acceptors.append(Acceptor(self._protocols(None, pages_alone=False)))
         self._acceptors[-1].serve(listening)
 
     def _protocols(self, tls: ssl.SSLContext | None, *, pages_alone: bool) -> Callable[[], ServerProtocol]:
-        """A function that creates the protocol of a connection."""
+        """Returns the protocol factory for a listener."""
         dispatcher = None if pages_alone else self._dispatcher
         if tls is not None and not pages_alone:
             tls.set_alpn_protocols(["h2", "http/1.1"])
@@ -149,7 +153,9 @@ class EtcdServer:
                     protocol.ping()
 
     async def aclose(self) -> None:
-        """Ends streams with StoppedError, gives other calls a second to end, and closes every connection."""
+        """Cancels streams with StoppedError, gives other calls a second to finish, and closes all
+        connections.
+        """
         for acceptor in self._acceptors:
             await acceptor.aclose()
         for call in tuple(self._dispatcher.streaming):

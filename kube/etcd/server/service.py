@@ -1,4 +1,4 @@
-"""The common part of all services of etcd's API: the table of their methods, and the header of every response."""
+"""The base class of etcd's gRPC services, which provides method dispatch and response headers."""
 
 import re
 from collections.abc import Awaitable, Callable, Iterable
@@ -10,11 +10,11 @@ from kube.etcd.server.calls import Endpoint
 from kube.store.local import LocalStore
 
 _WORD: Final = re.compile("(?<=[a-z])(?=[A-Z])")
-"""The beginning of a word in a name such as HashKV."""
+"""Matches word boundaries in a CamelCase name such as HashKV."""
 
 
 class Service:
-    """One service. ``name`` is its name in the table of methods."""
+    """A gRPC service. ``name`` is its fully qualified protobuf name."""
 
     name: ClassVar[str]
 
@@ -22,7 +22,7 @@ class Service:
         self.store = store
 
     def handler(self, method: str) -> Callable[[Any], Awaitable[Any]]:
-        """The attribute that serves a method has its name in snake case."""
+        """Returns the handler for an RPC, which is the method with the RPC's name in snake case."""
         handler: Callable[[Any], Awaitable[Any]] = getattr(self, _WORD.sub("_", method).lower())
         return handler
 
@@ -48,7 +48,7 @@ class Service:
         )
 
     async def current_header(self) -> messages.ResponseHeader:
-        """The header of a result without a revision: it carries the revision of this member."""
+        """Returns a response header with this member's current revision."""
         return self.header((await self.store.status()).revision)
 
 

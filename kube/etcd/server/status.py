@@ -8,7 +8,7 @@ DEADLINE_EXCEEDED: Final = "context deadline exceeded"
 
 
 class RpcError(Exception):
-    """An error answer that has no StoreError."""
+    """A gRPC error status that has no corresponding StoreError."""
 
     def __init__(self, code: Code, message: str) -> None:
         super().__init__(message)
@@ -17,13 +17,13 @@ class RpcError(Exception):
 
 
 def status_of(error: StoreError | RpcError) -> tuple[Code, str]:
-    """The code and the message by which etcd's clients recognize the error."""
+    """Returns the status code and message by which etcd clients recognize the error."""
     return error.code, error.message
 
 
 def percent_encoded(message: str) -> bytes:
-    """Encode a message for gRPC's trailers: bytes that are not printable ASCII, and percent signs, are
-    written in hexadecimal.
+    """Percent-encodes a message for the grpc-message trailer: percent signs and bytes outside of printable
+    ASCII are escaped.
     """
     return b"".join(
         bytes((byte,)) if 0x20 <= byte <= 0x7E and byte != 0x25 else b"%%%02X" % byte

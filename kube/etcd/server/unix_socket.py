@@ -1,4 +1,6 @@
-"""Listens at a path: etcd's ``unix://`` URLs. The file is removed when the listener closes."""
+"""Listens on a Unix socket for etcd's ``unix://`` URLs. The socket file is removed when the listener
+closes.
+"""
 
 import contextlib
 import errno
@@ -15,13 +17,15 @@ class UnixAcceptor(Acceptor):
     _path: Path | None = None
 
     async def listen_at(self, path: Path) -> None:
-        """Replaces the socket file of a process that has ended. Raises OSError, also if the file is not a socket."""
+        """Listens at ``path``, replacing a stale socket file. Raises OSError if the socket is in use or the
+        file is not a socket.
+        """
         _make_way(path)
         self.serve(_listening(path))
         self._path = path
 
     async def aclose(self) -> None:
-        """See ``Acceptor.aclose``."""
+        """Removes the socket file and stops listening."""
         if self._path is not None:
             self._path.unlink(missing_ok=True)
             self._path = None
@@ -48,7 +52,7 @@ def _make_way(path: Path) -> None:
         return
     if not is_socket:
         raise OSError("the path exists and is not a socket")
-    if sys.platform != "win32":  # asyncio has no Unix servers there
+    if sys.platform != "win32":  # asyncio has no Unix servers on Windows
         with contextlib.closing(socket.socket(socket.AF_UNIX)) as probe:
             if not probe.connect_ex(os.fspath(path)):
                 raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))

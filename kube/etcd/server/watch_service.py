@@ -1,10 +1,10 @@
 """etcd's Watch service: many watches on one stream.
 
-Each watch has a sink at the store that fills its queue. One task of the stream writes the queues, as fast as
-the client reads. The queues have a common limit. A watch without room leaves the store, and returns when its
-queue is written; it then reads the events since from the history. So a slow client loses no event, delays no
-other, and uses a limited amount of memory. If its position is compacted meanwhile, its watch is cancelled
-with the compacted revision.
+Each watch has a sink in the store that fills its queue. One task per stream writes the queues as fast as the
+client reads. The queues share a size limit. A watch that hits the limit unsubscribes, and once its queue has
+drained it resubscribes and reads the missed events from history. A slow client therefore loses no events,
+delays no other client, and uses bounded memory. If its position is compacted in the meantime, its watch is
+cancelled with the compacted revision.
 """
 
 import asyncio
@@ -23,29 +23,35 @@ from kube.store.kv import ALL_KEYS_END, Event, EventType, WatchBatch, WatchFilte
 from kube.store.local import LocalStore
 
 MAX_PENDING: Final = 10_000
-"""Events that may wait on one stream."""
+"""The maximum number of events queued on one stream."""
 MAX_PENDING_BYTES: Final = 16_777_216
-"""Bytes of keys and values that may wait on one stream."""
+"""The maximum bytes of keys and values queued on one stream."""
 FRAGMENT_BYTES: Final = 2_097_152
-"""Larger responses to a watch with fragments are split: etcd's limit of a request with its overhead."""
+"""Larger responses are split if the watch allows fragments. This is etcd's request size limit plus its gRPC
+overhead.
+"""
 _RESPONSE_EVENTS: Final = 1_000
-"""Events of one response, unless a single revision has more."""
+"""The maximum number of events per response, unless a single revision has more."""
 _RESPONSE_BYTES: Final = 1_048_576
-"""Bytes of keys and values of one response, unless a single revision has more: clients take 4 MiB by default."""
+"""The maximum bytes of keys and values per response, unless a single revision has more. Clients accept 4 MiB
+by default.
+"""
 _MAX_CONTROL: Final = 128
-"""Answers to requests that may wait; with more, the next request waits (etcd's ctrlStreamBufLen)."""
+"""The maximum number of queued control responses before the stream stops reading requests (etcd's
+ctrlStreamBufLen).
+"""
 _ENCODED: Final = 64
-"""The number of encoded batches that are kept for other watches with the same events."""
+"""The number of encoded batches to cache for other watches that get the same events."""
 _FRAGMENT: Final = messages.WatchResponse(fragment=True).SerializeToString()
 NO_WATCH: Final = -1
-"""The id in a response that concerns no watch, or all of them."""
+"""The watch ID of a response that is not about a specific watch."""
 
 DUPLICATE_ID: Final = "mvcc: duplicate watch ID provided on the WatchStream"
 EMPTY_RANGE: Final = "mvcc: watcher range is empty"
 
 
 def event_message(event: Event, *, prev_kv: bool) -> messages.Event:
-    """For a deletion ``kv`` has only the key and the revision."""
+    """Converts an event to its protobuf message. For a deletion, ``kv`` has only the key and the revision."""
     prev = event.prev_kv if prev_kv else None
     return messages.Event(
         type=event.type,
@@ -57,15 +63,17 @@ def event_message(event: Event, *, prev_kv: bool) -> messages.Event:
 
 
 class Encoder:
-    """Encodes events as the field of a WatchResponse. Watches of one range get the same batch, which is
-    encoded once.
+    """Encodes the ``events`` field of a WatchResponse. Watches on the same range share a batch, which is
+    encoded only once.
     """
 
     def __init__(self) -> None:
         self._known: LruCache[tuple[int, bool], tuple[tuple[Event, ...], bytes]] = LruCache(
             _ENCODED, 4 * _RESPONSE_BYTES, lambda _, known: len(known[1])
         )
-        """By identity. The events are kept, so that no other object can have the same id."""
+        """A cache keyed by the id() of the events. Each entry keeps its events alive, so that the ID can't be
+        reused.
+        """
 
     def encode(self, events: tuple[Event, ...], *, prev_kv: bool) -> bytes:
         known = self._known.get((id(events), prev_kv))
@@ -83,7 +91,7 @@ def encode_events(events: Sequence[Event], *, prev_kv: bool) -> bytes:
 
 
 def weight(event: Event, *, prev_kv: bool) -> int:
-    """The approximate size of an event in a response."""
+    """Returns the approximate size in bytes of an event in a response."""
     prev = event.prev_kv if prev_kv else None
     return 64 + len(event.kv.key) + len(event.kv.value) + (0 if prev is None else len(prev.value))
 
@@ -95,7 +103,9 @@ def portions(
     *,
     prev_kv: bool = False,
 ) -> list[tuple[Event, ...]]:
-    """Portions of about ``most`` events and ``most_bytes``. Events of one revision stay together."""
+    """Splits events into batches of about ``most`` events and ``most_bytes`` bytes. Events of one revision
+    stay together.
+    """
     if len(events) == 1:
         return [events]
     found: list[tuple[Event, ...]] = []
@@ -111,7 +121,7 @@ def portions(
 
 
 def fragments(events: tuple[Event, ...], most: int, *, prev_kv: bool) -> list[bytes]:
-    """Encoded events in pieces of at most ``most`` bytes. A single event may be larger."""
+    """Encodes events into fragments of at most ``most`` bytes. A single event may be larger."""
     pieces: list[bytes] = []
     piece = b""
     for event in events:
@@ -124,12 +134,12 @@ def fragments(events: tuple[Event, ...], most: int, *, prev_kv: bool) -> list[by
 
 
 def watched_range(request: messages.WatchCreateRequest) -> tuple[bytes, bytes]:
-    """An empty key means the smallest key, as in etcd."""
+    """Returns the watch's (key, range_end). As in etcd, an empty key means the smallest key."""
     return request.key or b"\0", request.range_end
 
 
 def refusal_of(request: messages.WatchCreateRequest, taken: dict[int, "StreamedWatch"]) -> str:
-    """The reason why this watch is refused, in etcd's words; empty if it is not."""
+    """Returns etcd's message for why the watch is rejected, or an empty string."""
     key, end = watched_range(request)
     if end and end != ALL_KEYS_END and key >= end:
         return EMPTY_RANGE
@@ -137,7 +147,7 @@ def refusal_of(request: messages.WatchCreateRequest, taken: dict[int, "StreamedW
 
 
 class StreamedWatch:
-    """One watch of a stream. ``revision``: all events up to it are in ``pending`` or written."""
+    """One watch on a stream. All events up to ``revision`` have been queued in ``pending`` or written."""
 
     def __init__(self, id_: int, request: messages.WatchCreateRequest) -> None:
         self.id = id_
@@ -149,17 +159,19 @@ class StreamedWatch:
         self.revision = 0
         self.announced = False
         self.head = messages.WatchResponse(watch_id=id_).SerializeToString()
-        """The part that all of its responses share."""
+        """The encoded watch ID field, which all of this watch's responses share."""
         self.pending: deque[tuple[WatchBatch, int]] = deque()
-        """Batches with their sizes in bytes."""
+        """The queued batches, each with its size in bytes."""
         self.handle: WatchStream | None = None
         self.subscribing: asyncio.Task[None] | None = None
         self.resume_revision = 0
-        """The revision from which to continue when ``pending`` is written; 0 while the watch is at the store."""
+        """The revision to resubscribe from once ``pending`` has drained, or 0 while the watch is
+        subscribed.
+        """
         self.registered: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     def leave(self) -> None:
-        """Leave the store: no more events arrive."""
+        """Unsubscribes from the store, so that no more events arrive."""
         if self.subscribing is not None:
             self.subscribing.cancel()
         if self.handle is not None:
@@ -182,23 +194,23 @@ class WatchSession:
         self._watches: dict[int, StreamedWatch] = {}
         self._next_id = 0
         self._pending = 0
-        """The numbers of events and bytes in all queues."""
+        """The total number of events in all queues."""
         self._pending_bytes = 0
         self._weighed: tuple[WatchBatch | None, bool, int] = (None, False, 0)
         self._header = (0, 0, b"")
-        """Revision and term of the last header, and the header encoded as the field of a WatchResponse."""
+        """The revision, term and encoded form of the last response header."""
         self._control: deque[messages.WatchResponse] = deque()
         self._ready: dict[StreamedWatch, None] = {}
         """Watches with batches in their queues."""
         self._progress_of: dict[StreamedWatch, None] = {}
-        """The client has asked for progress, and these watches have not reported theirs yet."""
+        """The watches that have not yet answered the client's progress request."""
         self._progress_wanted = False
         self._work: asyncio.Future[None] | None = None
         self._control_room: asyncio.Future[None] | None = None
         self._tasks = TaskOwner("watches", self._task_failed)
 
     async def run(self) -> None:
-        """Returns when the client ends the stream. Raises errors that end all watches."""
+        """Serves the stream until the client closes it. An exception ends all of its watches."""
         self._tasks.start(self._write(), name="write")
         try:
             async for request in self._call:
@@ -270,7 +282,7 @@ class WatchSession:
         if self._progress_of.pop(watch, self) is None:
             self._progress_answered()
 
-    # ---- at the store
+    # ---- store subscriptions
 
     def _subscribe(self, watch: StreamedWatch, start_revision: int) -> None:
         watch.resume_revision = 0
@@ -279,8 +291,8 @@ class WatchSession:
         )
 
     async def _watch(self, watch: StreamedWatch, start_revision: int) -> None:
-        """While history is read, the sink may run out of room and cancel this task, but at the end of the
-        history that is too late.
+        """Subscribes a watch to the store. If its queue fills at the very end of the history replay, the sink
+        is too late to cancel this task, so the subscription is cancelled here.
         """
         handle = await self._store.watch(
             watch.key,
@@ -302,9 +314,9 @@ class WatchSession:
             watch.handle.request_progress()
 
     def _receive(self, watch: StreamedWatch, batch: WatchBatch) -> None:
-        """The sink of the watch. It only adds to the queue."""
+        """Queues a batch from the store. This is the watch's sink and must not block."""
         if watch.resume_revision or self._watches.get(watch.id) is not watch:
-            return  # the watch is leaving, and will read this again
+            return  # the watch is unsubscribing and will replay this batch
         error = batch.error
         if isinstance(error, SlowWatcherError):
             watch.resume_revision = error.resume_revision
@@ -332,7 +344,7 @@ class WatchSession:
         )
 
     def _weight(self, watch: StreamedWatch, batch: WatchBatch) -> int:
-        """The size of a batch in bytes, calculated once for all watches that get it."""
+        """Returns a batch's size in bytes, computed once for all watches that receive it."""
         known, prev_kv, size = self._weighed
         if known is not batch or prev_kv is not watch.prev_kv:
             prev_kv = watch.prev_kv
@@ -344,10 +356,12 @@ class WatchSession:
         self._pending -= len(batch.events)
         self._pending_bytes -= size
 
-    # ---- progress of all
+    # ---- stream-wide progress
 
     def _request_progress(self) -> None:
-        """One response for all watches, with the revision up to which all are complete."""
+        """Requests progress from every watch. The client gets a single response with the revision that all of
+        them have reached.
+        """
         self._progress_of = dict.fromkeys(self._watches.values())
         for watch in tuple(self._progress_of):
             if watch.handle is not None:
@@ -359,15 +373,15 @@ class WatchSession:
             self._wake()
 
     def _progress_made(self) -> int:
-        """The revision up to which every watch is complete when the present queues are written; 0 if no
-        progress is wanted or known.
+        """Returns the revision that every watch will have reached once the current queues are written, or 0
+        if progress is not wanted or not known.
         """
         if not self._progress_wanted:
             return 0
         self._progress_wanted = False
         made = min((watch.revision for watch in self._watches.values()), default=0)
         if not made:
-            self._request_progress()  # also for a watch that was created since
+            self._request_progress()  # retry, to include newly created watches
         return made
 
     # ---- the writer
@@ -387,8 +401,8 @@ class WatchSession:
 
     async def _write(self) -> None:
         while True:
-            # Batches that arrive while this round is written belong to the next one, and not to the progress
-            # that is sent after this one.
+            # Batches that arrive during this round go into the next round, and are not covered by this
+            # round's progress notification.
             round_, self._ready = self._ready, {}
             progress = self._progress_made()
             while self._control:
@@ -439,7 +453,7 @@ class WatchSession:
     def _response(
         self, watch: StreamedWatch, revision: int, events: bytes, *, fragment: bool = False
     ) -> bytes:
-        """The fields of a message may come in any order, so encoded parts are simply joined."""
+        """Builds a response by concatenating encoded fields, which protobuf allows in any order."""
         term = self._store.raft_term
         known, known_term, header = self._header
         if revision != known or term != known_term:
@@ -448,7 +462,7 @@ class WatchSession:
         return b"".join((header, watch.head, _FRAGMENT if fragment else b"", events))
 
     async def _end(self, watch: StreamedWatch, error: StoreError) -> None:
-        """The store has ended the watch. Raises errors that concern the whole stream."""
+        """Reports that the store has ended a watch. Re-raises errors that affect the whole stream."""
         if isinstance(error, StoppedError):
             raise error
         self._drop(watch)

@@ -1,1 +1,1 @@
-"""One container: its environment, limits, privileges, probes, hooks, log and status."""
+"""Per-container logic: environment, limits, privileges, probes, hooks, logs and status."""

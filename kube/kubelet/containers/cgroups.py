@@ -1,7 +1,7 @@
-"""Makes the control groups of pods, in which a runtime makes those of the containers.
+"""Creates pod cgroups, under which the runtime creates the container cgroups.
 
-Semantics: pkg/kubelet/cm/cgroup_v1_manager_linux.go and cgroup_v2_manager_linux.go. In v1 each controller has
-a hierarchy of its own, in v2 all have the same.
+Follows pkg/kubelet/cm/cgroup_v1_manager_linux.go and cgroup_v2_manager_linux.go. In v1 each controller has
+its own hierarchy, and in v2 all controllers share one.
 """
 
 import os
@@ -23,8 +23,8 @@ class Cgroups:
         self.is_unified = (mount / "cgroup.controllers").exists()
 
     def create(self, path: str, resources: LinuxContainerResources) -> None:
-        """Make a group and its parents, or change its limits. ``path`` starts at the root of the hierarchies. Raises
-        OSError.
+        """Creates a cgroup and its parents, or updates its limits. ``path`` is relative to the root of each
+        hierarchy. Raises OSError.
         """
         if self.is_unified:
             self._enable(path)
@@ -35,17 +35,17 @@ class Cgroups:
             (folder / name).write_text(value)
 
     def _enable(self, path: str) -> None:
-        """A group of v2 has only the controllers that all groups above it pass on."""
+        """Enables the controllers in every ancestor of ``path``, as cgroup v2 requires."""
         folder = self._mount
         for part in Path(path.lstrip("/")).parts:
             for controller in _CONTROLLERS:
-                with suppress(OSError):  # then the limit can't be set, and `create` raises the error
+                with suppress(OSError):  # ``create`` then fails when it sets the limit
                     (folder / "cgroup.subtree_control").write_text(f"+{controller}")
             folder /= part
             folder.mkdir(exist_ok=True)
 
     def remove(self, path: str) -> None:
-        """Remove a group and those inside. Groups with processes stay."""
+        """Removes a cgroup and its descendants, except those that still have processes."""
         for hierarchy in self._hierarchies():
             for folder, _, _ in os.walk(hierarchy / path.lstrip("/"), topdown=False):
                 with suppress(OSError):

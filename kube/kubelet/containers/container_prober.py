@@ -1,4 +1,4 @@
-"""Probes real containers: by commands inside of them, and by requests to their ports."""
+"""Probes real containers, using exec or network requests."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -15,10 +15,10 @@ class ContainerProber:
         self._runtime = runtime
         self._streams = streams
 
-    def implies_readiness(self, annotations: Mapping[str, str], container: str) -> bool:  # noqa: ARG002  # only simulated pods have such annotations
+    def implies_readiness(self, annotations: Mapping[str, str], container: str) -> bool:  # noqa: ARG002  # used only for simulated pods
         return False
 
-    async def probe(self, kind: str, container_id: str, pod_ip: str, probe: Any) -> tuple[bool, str]:  # noqa: ARG002  # only simulated probes need the kind
+    async def probe(self, kind: str, container_id: str, pod_ip: str, probe: Any) -> tuple[bool, str]:  # noqa: ARG002  # used only for simulated pods
         if probe.exec is None:
             return await probe_port(probe, pod_ip, self._streams.dial)
         seconds = probe.timeout_seconds or 1

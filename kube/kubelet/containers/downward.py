@@ -1,7 +1,7 @@
-"""The downward API: values from a pod's own fields and resources. Pure.
+"""The downward API, which exposes a pod's own fields and resources. Does no I/O.
 
-Semantics: ``podFieldSelectorRuntimeValue`` of pkg/kubelet, pkg/fieldpath, and pkg/api/v1/resource. The limits of a
-container without limits are the node's allocatable amounts.
+Follows ``podFieldSelectorRuntimeValue`` in pkg/kubelet, pkg/fieldpath, and pkg/api/v1/resource. A container
+without limits reports the node's allocatable amounts.
 """
 
 import re
@@ -20,18 +20,20 @@ _DEFAULTED: Final = ("cpu", "memory", "ephemeral-storage")
 
 
 class PodFacts(msgspec.Struct, frozen=True):
-    """A pod with the facts that only its node knows. ``allocatable`` has the node's amounts by resource."""
+    """A pod together with the values that only its node knows. ``allocatable`` holds the node's allocatable
+    resources.
+    """
 
     pod: Pod
     pod_ips: tuple[str, ...]
     host_ip: str
     allocatable: Mapping[str, Quantity]
     recursive_read_only: bool = True
-    """Whether the runtime can make everything below a mount read-only."""
+    """Whether the runtime supports recursive read-only mounts."""
 
 
 def field_value(facts: PodFacts, selector: ObjectFieldSelector) -> str:
-    """Raises ValueError for an unknown field."""
+    """Returns the value that a fieldRef selects. Raises ValueError for an unknown field."""
     pod, path = facts.pod, selector.field_path
     values = {
         "metadata.name": pod.metadata.name,
@@ -56,7 +58,9 @@ def field_value(facts: PodFacts, selector: ObjectFieldSelector) -> str:
 
 
 def resource_value(facts: PodFacts, selector: ResourceFieldSelector, container: str) -> str:
-    """The amount in units of the divisor, rounded up. Raises ValueError for an unknown container."""
+    """Returns the value of a resourceFieldRef in units of its divisor, rounded up. Raises ValueError for an
+    unknown container.
+    """
     name = selector.container_name or container
     found = next((each for each in all_containers(facts.pod.spec) if each.name == name), None)
     if found is None:
@@ -76,7 +80,9 @@ def _amount(facts: PodFacts, container: Container, resource: str) -> int:
 
 
 def with_pod_limits(facts: PodFacts) -> PodFacts:
-    """In variables, but not in files, the limits of the whole pod come before those of the node."""
+    """Overrides the node's allocatable amounts with the pod-level limits. This applies to environment
+    variables, but not to downward API volumes.
+    """
     resources = facts.pod.spec.resources
     if resources is None:
         return facts

@@ -1,7 +1,7 @@
-"""The variables of a container, and its command with their values.
+"""Builds a container's environment variables and expands them in its command.
 
-Semantics: ``makeEnvironmentVariables`` of pkg/kubelet/kubelet_pods.go, and the expansion of ``$(NAME)``. The missing
-objects and keys have been found before (``prerequisites``).
+Follows ``makeEnvironmentVariables`` in pkg/kubelet/kubelet_pods.go, including ``$(NAME)`` expansion. Missing
+objects and keys are detected earlier, in ``prerequisites``.
 """
 
 import re
@@ -16,7 +16,7 @@ from kube.kubelet.objects.manager import ObjectReader
 _REFERENCE: Final = re.compile(r"\$(?:\$|\(([^)]*)\))")
 
 FromFile = Callable[[FileKeySelector], Awaitable[str | None]]
-"""Returns the value of a key in a file of a volume, or None if an optional one is missing."""
+"""Returns the value of a key in an env file in a volume, or None if it is optional and missing."""
 
 
 def expand(text: str, variables: Mapping[str, str]) -> str:
@@ -25,7 +25,7 @@ def expand(text: str, variables: Mapping[str, str]) -> str:
 
 
 def referenced(text: str) -> list[str]:
-    """The names that `expand` looks up."""
+    """Returns the variable names that ``expand`` would look up in ``text``."""
     return [found[1] for found in _REFERENCE.finditer(text) if found[1] is not None]
 
 
@@ -40,8 +40,9 @@ async def variables_of(
     from_file: FromFile,
     services: Mapping[str, str],
 ) -> dict[str, str]:
-    """The values may refer to the variables of ``services``. Bytes that are not UTF-8 become surrogates, as in
-    ``os.environ``. Raises ApiError, VolumeError, and ValueError for a field or file that does not exist.
+    """Returns a container's environment variables. Values may refer to the Service variables in ``services``.
+    Non-UTF-8 bytes become surrogate escapes, as in ``os.environ``. Raises ApiError, VolumeError, or
+    ValueError for a missing field or file.
     """
     found: dict[str, str] = {}
     for source in container.env_from:

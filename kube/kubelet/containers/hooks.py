@@ -1,6 +1,6 @@
 """Runs the hooks of real containers: postStart and preStop.
 
-Semantics: pkg/kubelet/lifecycle/handlers.go.
+Follows pkg/kubelet/lifecycle/handlers.go.
 """
 
 from collections.abc import Awaitable, Callable
@@ -24,7 +24,9 @@ class HandlerRunner:
     async def run(
         self, handler: LifecycleHandler, pod: Pod, container: Container, container_id: str, pod_ip: str
     ) -> str:
-        """Why the hook has failed, or "". The text can have secrets, so it belongs in the pod's status, not in an event."""
+        """Runs a hook and returns its error message, or an empty string on success. The message may contain
+        secrets, so put it in the pod's status and not in an event.
+        """
         who = f'for Container "{container.name}" in Pod "{events.full_name(pod)}" failed'
         if handler.sleep is not None:
             await self._sleep(handler.sleep.seconds)

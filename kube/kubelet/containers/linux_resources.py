@@ -1,6 +1,6 @@
-"""The limits of containers and pods in the kernel's units. Pure.
+"""Converts container and pod resources to cgroup settings. Does no I/O.
 
-Semantics: pkg/kubelet/cm/helpers_linux.go, pkg/kubelet/qos/policy.go, and ``generateLinuxContainerResources`` of
+Follows pkg/kubelet/cm/helpers_linux.go, pkg/kubelet/qos/policy.go, and ``generateLinuxContainerResources`` in
 pkg/kubelet/kuberuntime.
 """
 
@@ -26,7 +26,7 @@ from kube.kubelet.container import is_sidecar
 MIN_SHARES: Final = 2
 MAX_SHARES: Final = 262_144
 QUOTA_PERIOD: Final = 100_000
-"""Microseconds."""
+"""The CFS quota period in microseconds."""
 MIN_QUOTA: Final = 1000
 GUARANTEED_OOM_SCORE: Final = -997
 BEST_EFFORT_OOM_SCORE: Final = 1000
@@ -42,13 +42,13 @@ def cpu_shares(milli: int) -> int:
 
 
 def cpu_quota(milli: int) -> int:
-    """0 if there is no limit."""
+    """Converts millicores to a CFS quota. Returns 0 if there is no limit."""
     return max(milli * QUOTA_PERIOD // 1000, MIN_QUOTA) if milli else 0
 
 
 def container_resources(pod: Pod, container: Container, memory_capacity: int) -> LinuxContainerResources:
-    """``memory_capacity`` is that of the node in bytes. Limits of the whole pod count for containers without
-    their own.
+    """Returns a container's cgroup settings. Pod-level limits apply if the container has no limit.
+    ``memory_capacity`` is the node's memory in bytes.
     """
     requests, limits = container.resources.requests, container.resources.limits
     of_pod: Mapping[str, Quantity] = {} if pod.spec.resources is None else pod.spec.resources.limits
@@ -63,11 +63,13 @@ def container_resources(pod: Pod, container: Container, memory_capacity: int) ->
 
 
 def pod_resources(pod: Pod) -> LinuxContainerResources:
-    """The limits of a pod's own cgroup. They hold only if every container has one."""
+    """Returns the settings for a pod's cgroup. A limit applies only if it is set at the pod level or on every
+    container.
+    """
     qos = pod_qos(pod)
     if qos == "BestEffort":
         return LinuxContainerResources(cpu_shares=MIN_SHARES)
-    limits = pod_limits(replace(pod, status=_NO_STATUS))  # the status may still have former limits
+    limits = pod_limits(replace(pod, status=_NO_STATUS))  # the status may still show the old limits
     cpu, memory = limits.get("cpu", 0) // _MILLI, limits.get("memory", 0) // _UNIT
     spec = pod.spec
     own = () if spec.resources is None else spec.resources.limits
@@ -82,14 +84,14 @@ def pod_resources(pod: Pod) -> LinuxContainerResources:
 
 
 def cgroup_parent(root: str, pod: Pod) -> str:
-    """The path of a pod's cgroup below that of its QoS class; "" without a root."""
+    """Returns the path of a pod's cgroup under its QoS class, or an empty string if ``root`` is empty."""
     qos = pod_qos(pod)
     folder = "" if qos == "Guaranteed" else f"/{qos.lower()}"
     return f"{root}/kubepods{folder}/pod{pod.metadata.uid}" if root else ""
 
 
 def oom_score(pod: Pod, container: Container, memory_capacity: int) -> int:
-    """The kernel kills processes with a higher score first when memory runs out."""
+    """Returns the container's oom_score_adj. The OOM killer kills processes with higher scores first."""
     if is_node_critical(pod):
         return GUARANTEED_OOM_SCORE
     qos = pod_qos(pod)
@@ -109,12 +111,16 @@ def is_node_critical(pod: Pod) -> bool:
 
 
 def is_critical(pod: Pod) -> bool:
-    """Whether a pod is evicted only when nothing else helps."""
+    """Returns whether a pod is critical: a static pod, a mirror pod, or a pod with system-critical
+    priority.
+    """
     return is_mirror_pod(pod) or is_static_pod(pod) or (pod.spec.priority or 0) >= _CRITICAL_PRIORITY
 
 
 def _unassigned_memory(pod: Pod) -> int:
-    """The share of each container in the memory that only the whole pod requests."""
+    """Returns each container's share of the pod-level memory request that is not assigned to any
+    container.
+    """
     spec = pod.spec
     if spec.resources is None or not is_pod_level_requests_set(spec):
         return 0

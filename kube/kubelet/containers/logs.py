@@ -1,7 +1,7 @@
-"""Reads a container's log as ``kubectl logs`` asks for it.
+"""Reads a container's log with the options of ``kubectl logs``.
 
-Semantics: ``ReadLogs`` of k8s.io/cri-client. ``tailLines`` counts before ``sinceTime`` selects, and
-``limitBytes`` includes the timestamps.
+Follows ``ReadLogs`` in k8s.io/cri-client. ``tailLines`` is applied before ``sinceTime``, and ``limitBytes``
+includes the timestamps.
 """
 
 from bisect import bisect_left
@@ -13,11 +13,13 @@ from kube.apimachinery.time import micro_from_seconds, to_seconds
 from kube.cri.streaming import ContainerLog, LogLine, OpenLog
 
 PIECE: Final = 64 * 1024
-"""About as many bytes are read before the reader yields to the loop."""
+"""The approximate number of bytes that ``read_log`` yields at a time."""
 
 
 async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> AsyncGenerator[bytes, None]:
-    """``now``: the wall time, from which ``sinceSeconds`` counts. The log is closed at the end."""
+    """Yields the log in chunks, then closes it. ``now`` is the wall-clock time that ``sinceSeconds`` is
+    relative to.
+    """
     try:
         number = _first(log, options, now)
         left = options.limit_bytes
@@ -39,14 +41,14 @@ async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> Asy
                 piece.clear()
             elif not options.follow or not await log.wait(number):
                 return
-            number = max(number, log.lines().start)  # the oldest lines may have gone meanwhile
+            number = max(number, log.lines().start)  # the oldest lines may have been dropped
     finally:
         if isinstance(log, OpenLog):
             log.close()
 
 
 def _first(log: ContainerLog, options: PodLogOptions, now: float) -> int:
-    """The number of the first line to read."""
+    """Returns the number of the first line to read."""
     lines = log.lines()
     if options.tail_lines is not None:
         lines = lines[max(0, len(lines) - options.tail_lines) :]

@@ -1,6 +1,6 @@
-"""What the containers of a pod find in /etc/hosts and /etc/resolv.conf, and the pod's name in DNS. Pure.
+"""Builds a pod's host name, /etc/hosts and /etc/resolv.conf. Does no I/O.
 
-Semantics: ``GeneratePodHostNameAndDomain`` and ``managedHostsFileContent`` of pkg/kubelet/kubelet_pods.go, and
+Follows ``GeneratePodHostNameAndDomain`` and ``managedHostsFileContent`` in pkg/kubelet/kubelet_pods.go, and
 pkg/kubelet/network/dns.
 """
 
@@ -30,7 +30,7 @@ _HOSTS_OF_NODE: Final = "# Kubernetes-managed hosts file (host network).\n"
 
 
 def hostname(pod: Pod, cluster_domain: str) -> tuple[str, str]:
-    """The name of a pod and its domain, which is "" for a pod without a subdomain."""
+    """Returns a pod's host name and domain. The domain is empty if the pod has no subdomain."""
     spec = pod.spec
     if spec.hostname_override is not None:
         return _shortened(spec.hostname_override), ""
@@ -39,7 +39,9 @@ def hostname(pod: Pod, cluster_domain: str) -> tuple[str, str]:
 
 
 def kernel_hostname(pod: Pod, cluster_domain: str) -> str:
-    """The answer of the command ``hostname``. Raises ValueError if it is too long for the kernel."""
+    """Returns the host name to set in the pod's UTS namespace. Raises ValueError if it is too long for the
+    kernel.
+    """
     name, domain = hostname(pod, cluster_domain)
     if not (pod.spec.set_hostname_as_fqdn and domain):
         return name
@@ -57,7 +59,7 @@ def _shortened(name: str) -> str:
 
 
 def hosts_file(pod: Pod, ips: Iterable[str], cluster_domain: str, of_node: str) -> str:
-    """``of_node`` is the node's own file, which pods in its network see."""
+    """Returns the pod's /etc/hosts. ``of_node`` is the node's hosts file, which host-network pods use."""
     if pod.spec.host_network:
         return f"{_HOSTS_OF_NODE}{of_node}{_aliases(pod.spec.host_aliases)}"
     name, domain = hostname(pod, cluster_domain)
@@ -76,7 +78,9 @@ def _aliases(aliases: Sequence[HostAlias]) -> str:
 def dns_config(
     pod: Pod, servers: Sequence[str], cluster_domain: str, of_node: DNSConfig
 ) -> tuple[DNSConfig, str]:
-    """The resolver's configuration by ``dnsPolicy``, and a warning or "". ``servers`` are the cluster's DNS servers."""
+    """Returns the resolver configuration for the pod's ``dnsPolicy``, and a warning that may be empty.
+    ``servers`` are the cluster DNS servers.
+    """
     spec, warning = pod.spec, ""
     policy = spec.dns_policy
     if policy == "ClusterFirst" and spec.host_network:

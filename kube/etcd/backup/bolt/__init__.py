@@ -1,5 +1,4 @@
-"""bbolt's file format, the database of etcd (go.etcd.io/bbolt): pages, a reader, and a writer for whole
-files.
+"""The file format of bbolt, etcd's database (go.etcd.io/bbolt): the page layout, a reader and a bulk writer.
 
-These modules do no I/O. They have no transactions and change no file in place.
+These modules do no I/O. They have no transactions and never modify a file in place.
 """

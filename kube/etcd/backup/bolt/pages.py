@@ -1,15 +1,14 @@
 """The layout of a bbolt file, little-endian as on every machine that etcd supports (bbolt's page.go, db.go,
 bucket.go).
 
-A file is a sequence of pages of one size. Each begins with ``PAGE``: its id, its kind, the number of its
-elements, and the number of further pages that belong to it. Pages 0 and 1 are the metas, which bbolt writes
-in turn: the valid one with the higher transaction counts. A meta has the first page of the root bucket and
-the number of pages.
+A file is a sequence of equal-sized pages. Each starts with the header ``PAGE``: its ID, type, element count
+and number of overflow pages. Pages 0 and 1 are meta pages, which bbolt writes alternately; the valid one with
+the higher transaction ID is current. A meta page holds the root bucket's first page and the page count.
 
-A bucket is a B+tree of branch and leaf pages. The fixed parts of the elements follow the page's header; each
-has the offset of its variable bytes, counted from its own beginning. A bucket within a bucket is a leaf
-element with the flag ``BUCKET_ELEMENT`` and the value ``BUCKET``. If its root is 0, its only page follows in
-the value itself (an inline bucket).
+A bucket is a B+tree of branch and leaf pages. Fixed-size element headers follow the page header, and each
+holds the offset of its data relative to itself. A nested bucket is a leaf element with the flag
+``BUCKET_ELEMENT`` and a ``BUCKET`` as its value. If its root is 0, it is an inline bucket, whose only page is
+stored in the value.
 """
 
 from functools import reduce
@@ -21,11 +20,11 @@ import msgspec
 MAGIC: Final = 0xED0CDAED
 VERSION: Final = 2
 PAGE_BYTES: Final = 4096
-"""The page size of files that are written here. Files that are read state their own."""
+"""The page size used for writing. The reader takes the page size from the file's meta page."""
 MIN_PAGE_BYTES: Final = 512
 MAX_PAGE_BYTES: Final = 1 << 24
 NO_FREELIST: Final = (1 << 64) - 1
-"""Stands for the freelist's page in files without a freelist, such as etcd's."""
+"""The freelist page ID in files that have no freelist, such as etcd's."""
 
 BRANCH: Final = 0x01
 LEAF: Final = 0x02
@@ -34,16 +33,18 @@ FREELIST: Final = 0x10
 BUCKET_ELEMENT: Final = 0x01
 
 PAGE: Final = Struct("<QHHI")
-"""Id, kind, number of elements, number of further pages."""
+"""The page header: ID, type, element count and number of overflow pages."""
 META_BODY: Final = Struct("<IIIIQQQQQ")
-"""Magic, version, page size, flags, root page, root's sequence, freelist's page, number of pages, transaction."""
+"""The meta page fields: magic, version, page size, flags, root page, root sequence, freelist page, page count
+and transaction ID.
+"""
 META_SUM: Final = Struct("<Q")
 BUCKET: Final = Struct("<QQ")
-"""Root page, sequence."""
+"""The bucket header: root page and sequence."""
 LEAF_ELEMENT: Final = Struct("<IIII")
-"""Flags, offset of the key, size of the key, size of the value, which follows the key."""
+"""The leaf element header: flags, key offset, key size and value size. The value follows the key."""
 BRANCH_ELEMENT: Final = Struct("<IIQ")
-"""Offset of the key, size of the key, page."""
+"""The branch element header: key offset, key size and child page."""
 META_BYTES: Final = PAGE.size + META_BODY.size + META_SUM.size
 
 _FNV_OFFSET: Final = 0xCBF29CE484222325
@@ -52,7 +53,7 @@ _MASK: Final = (1 << 64) - 1
 
 
 class Meta(msgspec.Struct, frozen=True):
-    """``pages``: the number of pages, which is also the id that the next one would have."""
+    """A decoded meta page. ``pages`` is the page count, which is also the next unused page ID."""
 
     page_bytes: int
     root: int
@@ -62,12 +63,12 @@ class Meta(msgspec.Struct, frozen=True):
 
 
 def fnv1a(data: bytes) -> int:
-    """64 bits of FNV-1a, the checksum of a meta page."""
+    """Returns the 64-bit FNV-1a hash, which is the checksum of a meta page."""
     return reduce(lambda found, byte: (found ^ byte) * _FNV_PRIME & _MASK, data, _FNV_OFFSET)
 
 
 def encode_meta(page: int, meta: Meta) -> bytes:
-    """The whole page 0 or 1."""
+    """Encodes meta page 0 or 1, padded to the page size."""
     body = META_BODY.pack(
         MAGIC, VERSION, meta.page_bytes, 0, meta.root, 0, meta.freelist, meta.pages, meta.transaction
     )
@@ -76,7 +77,9 @@ def encode_meta(page: int, meta: Meta) -> bytes:
 
 
 def decode_meta(page: bytes) -> Meta | str:
-    """The meta in the first META_BYTES of a page, or the reason why it is invalid."""
+    """Decodes a meta page from its first META_BYTES. If the page is invalid, returns the reason as a
+    string.
+    """
     if len(page) < META_BYTES:
         return "it is cut off"
     body = page[PAGE.size : PAGE.size + META_BODY.size]
@@ -99,7 +102,7 @@ def inline_leaf(elements: list[tuple[bytes, bytes]]) -> bytes:
 
 
 def encode_leaf(page: int, further: int, elements: list[tuple[bytes, bytes]], flags: int = 0) -> bytes:
-    """A leaf without the zeros that fill its last page. ``flags``: of every element."""
+    """Encodes a leaf node without padding. ``flags`` applies to every element."""
     at = LEAF_ELEMENT.size * len(elements)
     pack = LEAF_ELEMENT.pack
     fixed = [PAGE.pack(page, LEAF, len(elements), further)]
@@ -113,7 +116,9 @@ def encode_leaf(page: int, further: int, elements: list[tuple[bytes, bytes]], fl
 
 
 def encode_branch(page: int, further: int, children: list[tuple[bytes, int]]) -> bytes:
-    """A branch without the zeros that fill its last page. ``children``: the first key and the page of each."""
+    """Encodes a branch node without padding. ``children`` holds the first key and the page ID of each
+    child.
+    """
     at = BRANCH_ELEMENT.size * len(children)
     fixed = [PAGE.pack(page, BRANCH, len(children), further)]
     for key, child in children:

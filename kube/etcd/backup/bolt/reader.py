@@ -1,5 +1,5 @@
-"""Reads a bbolt file. Any malformed data raises ``DamagedError`` with its position, and never another
-exception or an endless loop.
+"""Reads a bbolt file. Malformed data always raises ``DamagedError`` with its offset, and never causes another
+exception or an infinite loop.
 """
 
 from array import array
@@ -20,14 +20,16 @@ from kube.etcd.backup.bolt.pages import (
 )
 
 _META_PLACES: Final = tuple(1 << power for power in range(9, 25))
-"""Possible positions of the second meta, by page size, if the first one is invalid."""
+"""The offsets at which to look for the second meta page if the first is invalid and the page size is
+unknown.
+"""
 _ROOT_PARENT: Final = 1
-"""The parent of the root bucket: page 1 is a meta, and so in no tree."""
+"""A placeholder parent for the root bucket. Page 1 is a meta page, so it is never part of a tree."""
 _MISPLACED: Final = "an element is outside of its page, or on another one"
 
 
 class DamagedError(Exception):
-    """``offset`` in bytes from the file's beginning."""
+    """The file is corrupt at byte ``offset``."""
 
     def __init__(self, offset: int, detail: str) -> None:
         super().__init__(f"at byte {offset}: {detail}")
@@ -40,7 +42,7 @@ def _meta_at(data: memoryview, offset: int) -> Meta | str:
 
 
 def newest_meta(data: memoryview) -> Meta:
-    """The valid meta with the higher transaction. Raises DamagedError."""
+    """Returns the valid meta page with the higher transaction ID. Raises DamagedError."""
     first = _meta_at(data, 0)
     second: Meta | str = "it is not found"
     places = _META_PLACES if isinstance(first, str) else (first.page_bytes,)
@@ -57,10 +59,10 @@ def newest_meta(data: memoryview) -> Meta:
 
 
 class Database:
-    """``size``: bytes of the pages in use. The file has at least that many."""
+    """A read-only bbolt database. ``size`` is the total bytes of the pages in use; the file may be longer."""
 
     def __init__(self, data: memoryview) -> None:
-        """Raises DamagedError, also if ``data`` is shorter than its meta says."""
+        """Raises DamagedError if the meta pages are invalid or ``data`` is truncated."""
         self._data = data
         self.meta = newest_meta(data)
         self.size = self.meta.pages * self.meta.page_bytes
@@ -71,10 +73,12 @@ class Database:
                 "bytes",
             )
         self._parents = array("Q", bytes(8 * self.meta.pages))
-        """The parent of each page that was read. A page has one parent only; otherwise a walk might never end."""
+        """The parent of each page read so far. A second parent is an error, because it could make a traversal
+        loop forever.
+        """
 
     def buckets(self) -> Iterator[tuple[bytes, "Bucket"]]:
-        """The buckets of the root, by name. Raises DamagedError."""
+        """Yields (name, bucket) for each top-level bucket. Raises DamagedError."""
         root = Bucket(self, self.meta.root, _ROOT_PARENT, None, 0)
         for name, value, flags, offset in root.elements():
             if not flags & BUCKET_ELEMENT:
@@ -82,7 +86,7 @@ class Database:
             yield name, self.bucket(value, offset)
 
     def bucket(self, value: memoryview, offset: int) -> "Bucket":
-        """The bucket in an element with ``value``, at ``offset``. Raises DamagedError."""
+        """Opens the bucket stored in the ``value`` of the element at ``offset``. Raises DamagedError."""
         if len(value) < BUCKET.size:
             raise DamagedError(offset, f"{len(value)} bytes are too few for a bucket")
         root, _ = BUCKET.unpack_from(value)
@@ -90,9 +94,9 @@ class Database:
         return Bucket(self, root, offset, inline, offset)
 
     def node(self, page: int, parent: int) -> tuple[memoryview, int, int, int]:
-        """All bytes of a node, its kind, the number of its elements, and its offset.
+        """Returns a node's bytes, page type, element count and file offset.
 
-        ``parent``: the offset of the element that refers to the node. Raises DamagedError.
+        ``parent`` is the offset of the element that refers to the node. Raises DamagedError.
         """
         page_bytes, pages = self.meta.page_bytes, self.meta.pages
         if not 2 <= page < pages:
@@ -117,7 +121,9 @@ class Database:
 
 
 class Bucket:
-    """``inline``: the only page of an inline bucket, within its parent's."""
+    """A bucket in a bbolt file. For an inline bucket, ``inline`` is its only page, which is stored inside the
+    parent's page.
+    """
 
     def __init__(
         self, database: Database, root: int, parent: int, inline: memoryview | None, inline_offset: int
@@ -129,7 +135,7 @@ class Bucket:
         self._inline_offset = inline_offset
 
     def items(self) -> Iterator[tuple[bytes, memoryview]]:
-        """Keys in ascending order, with their values. A bucket within has an empty value, as in bbolt's
+        """Yields keys and values in ascending key order. A nested bucket has an empty value, as in bbolt's
         ForEach.
 
         Raises DamagedError.
@@ -138,7 +144,7 @@ class Bucket:
             yield key, value[:0] if flags & BUCKET_ELEMENT else value
 
     def elements(self) -> Iterator[tuple[bytes, memoryview, int, int]]:
-        """Key, value, flags, and the offset of the element. Raises DamagedError."""
+        """Yields (key, value, flags, offset) for each element. Raises DamagedError."""
         last: bytes | None = None
         for node, count, offset in self._leaves():
             free = _behind_fixed(node, count, LEAF_ELEMENT.size, offset)
@@ -159,7 +165,7 @@ class Bucket:
                 at += LEAF_ELEMENT.size
 
     def _leaves(self) -> Iterator[tuple[memoryview, int, int]]:
-        """The bytes, the number of elements and the offset of each leaf, from the left."""
+        """Yields (bytes, element count, offset) for each leaf, in key order."""
         if self._inline is not None:
             yield self._inline_leaf(self._inline)
             return
@@ -182,7 +188,7 @@ class Bucket:
 
 
 def _children(node: memoryview, count: int, offset: int) -> list[tuple[int, int]]:
-    """The page and the parent of each child of a branch. Raises DamagedError."""
+    """Returns (page ID, offset of the referring element) for each child of a branch. Raises DamagedError."""
     if not count:
         raise DamagedError(offset, "a branch has no children")
     free = _behind_fixed(node, count, BRANCH_ELEMENT.size, offset)
@@ -203,8 +209,8 @@ def _children(node: memoryview, count: int, offset: int) -> list[tuple[int, int]
 
 
 def _behind_fixed(node: memoryview, count: int, element_bytes: int, offset: int) -> int:
-    """The end of the fixed parts. The variable bytes must follow in order and must not overlap; otherwise a
-    small file could describe any amount of data.
+    """Returns the offset at which the element headers end. The elements' data must follow in order without
+    overlapping, or a small file could expand to any size.
 
     Raises DamagedError.
     """

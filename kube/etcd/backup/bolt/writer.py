@@ -1,10 +1,10 @@
-"""Writes a bbolt file from beginning to end, from buckets with sorted contents.
+"""Writes a bbolt file sequentially from buckets with sorted contents.
 
-The first pages refer to pages far behind them, so there are two passes. The first reads only the sizes and
-assigns the pages; the second reads the contents and writes. Leaves are filled to ``LEAF_BYTES``, over several
-pages, and completely, unlike bbolt's own, since nothing will be inserted. The file passes bbolt's checks
-(``bbolt check``, ``Tx.Check``): every page but the metas and the freelist is in exactly one tree, all keys
-are sorted, and no page is free.
+Early pages refer to later ones, so there are two passes. The first reads only the sizes and assigns pages,
+and the second writes the contents. Unlike bbolt, the writer fills multi-page leaves completely, up to
+``LEAF_BYTES``, because nothing will be inserted. The file passes bbolt's checks (``bbolt check``,
+``Tx.Check``): every page except the meta and freelist pages is in exactly one tree, all keys are sorted, and
+no page is free.
 """
 
 from array import array
@@ -27,32 +27,34 @@ from kube.etcd.backup.bolt.pages import (
 )
 
 LEAF_BYTES: Final = 4 * PAGE_BYTES
-"""The limit for a leaf, unless a single element is larger. With values of 2 KB, leaves of one page would be
+"""The maximum leaf size, unless a single element is larger. With 2 KB values, single-page leaves would be
 half empty.
 """
 STEP: Final = 500
-"""Elements that the first pass handles in one step."""
+"""The number of elements that the first pass handles between yields."""
 _INLINE_BYTES: Final = PAGE_BYTES // 4
-"""bbolt's limit for a bucket within its parent's page."""
+"""bbolt's size limit for an inline bucket."""
 _MAX_ELEMENTS: Final = 0xFFFF
 _FREELIST_PAGE: Final = 2
 
 
 class Bucket(Protocol):
-    """The contents of a bucket: ascending keys, each once, and none empty. Both passes must return the same."""
+    """A bucket to write. Keys must be unique, non-empty and ascending, and both passes must see the same
+    entries.
+    """
 
     @property
     def name(self) -> bytes: ...
 
     def sizes(self) -> Iterator[tuple[int, int]]:
-        """The sizes of each key and its value, in bytes."""
+        """Yields the key size and value size of each entry, in bytes."""
         ...
 
     def items(self) -> Iterator[tuple[bytes, bytes]]: ...
 
 
 class _Tree:
-    """The pages for the elements of one bucket."""
+    """The page layout of one bucket's B+tree."""
 
     def __init__(self) -> None:
         self.counts = array("H")
@@ -60,10 +62,10 @@ class _Tree:
         self.pages = array("I")
         """The number of pages of each leaf."""
         self.levels: list[int] = []
-        """The branches of each level, from the lowest up."""
+        """The number of branch nodes on each level, from the bottom up."""
         self.first = self.root = 0
         self.inline_bytes = PAGE.size
-        """The size of an element in an endless page."""
+        """The size of the bucket if it were stored inline as a single page."""
         self._used = PAGE.size
         self._count = 0
         self._longest_key = 0
@@ -83,8 +85,8 @@ class _Tree:
         self._used, self._count = PAGE.size, 0
 
     def place(self, first: int) -> int:
-        """Assign pages from ``first`` on: leaves, then the branches above them, the root last. Returns the
-        next free page.
+        """Assigns pages starting at ``first``: leaves, then branches, with the root last. Returns the next
+        free page.
         """
         if self._count or not self.counts:
             self._end_leaf()
@@ -101,7 +103,7 @@ class _Tree:
 
     @property
     def branch_pages(self) -> int:
-        """The sizes of the branches: more than one page only if two keys do not fit into one."""
+        """The number of pages per branch node. It exceeds 1 only if two keys do not fit in one page."""
         return pages_for(PAGE.size + 2 * (BRANCH_ELEMENT.size + self._longest_key))
 
 
@@ -110,10 +112,10 @@ def pages_for(size: int) -> int:
 
 
 class BulkWriter:
-    """Iterate over ``lay_out`` first, then over ``nodes``, each to its end."""
+    """Writes a bbolt file in two passes. Exhaust ``lay_out`` first, then iterate over ``nodes``."""
 
     def __init__(self, buckets: Sequence[Bucket]) -> None:
-        """``buckets``: those of the root, sorted by name."""
+        """``buckets`` are the top-level buckets, sorted by name."""
         self._buckets = buckets
         self._trees: list[_Tree] = []
         self._root = _Tree()
@@ -121,7 +123,9 @@ class BulkWriter:
         """The size of the file in bytes; known after ``lay_out``."""
 
     def lay_out(self) -> Iterator[None]:
-        """The first pass, in steps."""
+        """Runs the first pass, which assigns pages. Yields periodically so that the caller can do other
+        work.
+        """
         behind = _FREELIST_PAGE + 1
         for bucket in self._buckets:
             tree = _Tree()
@@ -137,7 +141,7 @@ class BulkWriter:
         self.size = self._root.place(behind) * PAGE_BYTES
 
     def nodes(self) -> Iterator[tuple[int, bytes]]:
-        """The second pass: the file in nodes, each with all of its pages, and the number of their elements."""
+        """Runs the second pass. Yields (element count, padded bytes) for each node in file order."""
         last = self.size // PAGE_BYTES
         meta = Meta(PAGE_BYTES, self._root.root, _FREELIST_PAGE, last, 0)
         yield 0, encode_meta(0, meta)

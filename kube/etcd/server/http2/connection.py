@@ -1,9 +1,9 @@
-"""The server's end of one HTTP/2 connection (RFC 9113) as a state machine. It takes bytes, calls receivers,
-and returns bytes.
+"""The server side of one HTTP/2 connection (RFC 9113) as a state machine. It consumes bytes, calls stream
+receivers and produces bytes.
 
-It does no I/O. ``output`` has the bytes to write; ``wake`` is called when some are added outside ``receive``.
-If the peer breaks a rule, the stream or the connection ends, as the RFC says. The memory that a peer can use
-is limited.
+It does no I/O. ``output`` holds the bytes to write, and ``wake`` is called when bytes are added outside of
+``receive``. A protocol violation ends the stream or the connection, as the RFC specifies. The memory that a
+peer can consume is bounded.
 """
 
 from collections import deque
@@ -18,21 +18,23 @@ from kube.etcd.server.http2.hpack import Decoder, HeaderListTooLargeError, Heade
 from kube.etcd.server.http2.stream import Stream
 
 _MAX_ENDED_STREAMS: Final = 512
-"""The number of ended streams whose ids are kept, since their frames may still arrive."""
+"""The number of closed stream IDs to remember, since frames for them may still arrive."""
 _MAX_FRAME: Final = 65_536
-"""The largest frame that is sent, if the peer accepts that size."""
+"""The largest frame to send, if the peer accepts that size."""
 _RESETS: Final = 1_000
-"""A peer may reset this many streams before their answer, plus one for each answered stream."""
+"""The number of stream resets and other overhead frames that a peer may send, plus one per completed
+response.
+"""
 _PING_STRIKES: Final = 2
 _QUEUED: Final = 8_388_608
-"""If more bytes wait on all streams and for the transport, the connection ``is_congested``."""
+"""The connection is congested when more than this many bytes are queued across all streams and ``output``."""
 _IDLE_PING: Final = 7_200.0
-"""Seconds that a peer without an open stream must leave between pings."""
+"""The minimum seconds between pings from a peer that has no open streams."""
 
 
 class Limits(Struct, frozen=True, kw_only=True):
-    """Limits for a peer. Windows and ``max_header_list`` in bytes; ``min_ping_interval`` in seconds (etcd's
-    --grpc-keepalive-min-time).
+    """The limits imposed on a peer. Windows and ``max_header_list`` are in bytes. ``min_ping_interval`` is in
+    seconds (etcd's --grpc-keepalive-min-time).
     """
 
     max_concurrent_streams: int = 10_000
@@ -42,13 +44,13 @@ class Limits(Struct, frozen=True, kw_only=True):
     min_ping_interval: float = 5.0
 
 
-def _nobody(stream: Stream, headers: Headers) -> None:  # noqa: ARG001  # replaced by the owner
+def _nobody(stream: Stream, headers: Headers) -> None:  # noqa: ARG001  # a placeholder handler
     raise RuntimeError("this connection has no handler for requests")
 
 
 class Connection:
-    """``opened`` is called for each request with its headers. It sets the stream's receiver, which then gets
-    the body.
+    """An HTTP/2 server connection. ``opened`` is called with each request's headers and must set the stream's
+    receiver, which then gets the body.
     """
 
     def __init__(
@@ -60,7 +62,7 @@ class Connection:
         self.output: list[bytes] = []
         self.streams: dict[int, Stream] = {}
         self.closed = False
-        """Nothing more is read, and the transport must be closed after ``output`` is written."""
+        """Once true, no more input is read, and the transport must be closed after ``output`` is written."""
         self.opened: Callable[[Stream, Headers], None] = _nobody
         self._wake = wake
         self._now = now
@@ -72,17 +74,19 @@ class Connection:
         self._paused = False
         self._closing = False
         self.greeted = False
-        """The peer has sent HTTP/2's preface and its settings."""
+        """Whether the peer has sent the HTTP/2 preface and its SETTINGS frame."""
         self._last_stream = 0
         self._headers: tuple[int, int, bytearray] | None = None
-        """Stream, flags and first part of headers that continue in the next frame."""
+        """The stream ID, flags and data of a header block that is waiting for CONTINUATION frames."""
         self._ended_early: dict[int, None] = {}
         self._blocked: dict[Stream, None] = {}
-        """Streams with data and a window for it, while the connection's window or its transport is full."""
+        """Streams that have data and stream window, but are blocked by the connection window or the
+        transport.
+        """
         self._queued = 0
-        """Bytes that wait on all streams."""
+        """The total bytes queued on all streams."""
         self._unwritten = 0
-        """Bytes of ``output``."""
+        """The total bytes in ``output``."""
         self._waiting: deque[Callable[[], bool]] = deque()
         self._send_window = frames.DEFAULT_WINDOW
         self._receive_window = limits.connection_window
@@ -105,10 +109,10 @@ class Connection:
             frames.CONTINUATION: self._on_continuation,
         }
 
-    # ---- from the transport
+    # ---- transport events
 
     def start(self) -> None:
-        """Send this side's settings. To be called first."""
+        """Sends the server's settings. Must be called before any other method."""
         limits = self._limits
         self._write(
             frames.settings(
@@ -133,7 +137,7 @@ class Connection:
             self._receiving = False
 
     def pause(self) -> None:
-        """The transport is full."""
+        """Stops sending data because the transport's write buffer is full."""
         self._paused = True
 
     def resume(self) -> None:
@@ -141,7 +145,7 @@ class Connection:
         self._pump()
 
     def lost(self) -> None:
-        """The transport is gone."""
+        """Resets all streams because the transport has closed."""
         self.closed = True
         streams, self.streams = self.streams, {}
         self._blocked.clear()
@@ -152,23 +156,23 @@ class Connection:
                 stream.receiver.reset(ErrorCode.CANCEL)
 
     def ping(self) -> None:
-        """Send a ping, which the peer must answer."""
+        """Sends a PING, which the peer must acknowledge."""
         self._write(frames.frame(frames.PING, 0, 0, bytes(8)))
 
     def shut_down(self) -> None:
-        """Take no new streams, and set ``closed`` when the last stream has ended."""
+        """Stops accepting new streams, and sets ``closed`` when the last stream has ended."""
         if not self._closing and not self.closed:
             self._closing = True
             self._write(frames.goaway(self._last_stream, ErrorCode.NO_ERROR))
             self.closed = not self.streams
 
     def fail(self, code: ErrorCode, why: str) -> None:
-        """End the connection with a reason for the peer."""
+        """Closes the connection with a GOAWAY that carries the error."""
         if not self.closed:
             self._write(frames.goaway(self._last_stream, code, why.encode()))
             self.lost()
 
-    # ---- to be sent
+    # ---- sending
 
     def respond(self, stream: Stream, head: bytes, body: bytes, tail: bytes) -> None:
         """Send a whole response: headers, body and trailers."""
@@ -201,7 +205,9 @@ class Connection:
             self._write(frames.frame(frames.HEADERS, frames.END_HEADERS, stream.id, block))
 
     def send_data(self, stream: Stream, data: bytes) -> None:
-        """Sends as much as the windows allow. ``stream.queued`` has the rest, which the caller must limit."""
+        """Sends as much as flow control allows and queues the rest. The caller must keep ``stream.queued``
+        bounded.
+        """
         size = len(data)
         if stream.ended or not size:
             return
@@ -223,7 +229,7 @@ class Connection:
         self._pump()
 
     def send_trailers(self, stream: Stream, block: bytes) -> None:
-        """Sent after queued data. The stream ends with them."""
+        """Sends trailers after any queued data, which ends the stream."""
         if stream.ended:
             return
         stream.trailers = block
@@ -231,14 +237,14 @@ class Connection:
             self._end(stream)
 
     def is_congested(self) -> bool:
-        """Too much data waits to be sent: callers should ``wait`` before they make more."""
+        """Returns whether too much data is queued. Callers should then ``wait`` before producing more."""
         return self._queued + (self._unwritten if self.output else 0) > _QUEUED
 
     def wait(self, turn: Callable[[], bool]) -> None:
-        """``turn`` is called when there is room for the caller's data. It returns False if the caller has
-        gone.
+        """Queues ``turn`` to be called when the connection is not congested. ``turn`` returns False if its
+        caller has stopped waiting.
 
-        The caller calls ``let_next`` when it is done, and the owner does after writing ``output``.
+        The caller must call ``let_next`` when it is done, as must the transport after writing ``output``.
         """
         self._waiting.append(turn)
 
@@ -253,7 +259,9 @@ class Connection:
             self._forget(stream)
 
     def consumed(self, stream: Stream, size: int) -> None:
-        """The receiver has processed ``size`` bytes."""
+        """Records that the receiver has processed ``size`` bytes, and sends a WINDOW_UPDATE if enough have
+        accumulated.
+        """
         stream.unconsumed += size
         if stream.unconsumed * 2 >= self._limits.stream_window and not stream.remote_closed:
             self._write(frames.window_update(stream.id, stream.unconsumed))
@@ -274,7 +282,7 @@ class Connection:
             self._blocked[stream] = None
 
     def _pump(self) -> None:
-        """Send queued data, a frame of each stream in turn, as far as the windows allow."""
+        """Sends queued data round-robin, one frame per stream, as far as flow control allows."""
         blocked = self._blocked
         while blocked and self._send_window > 0 and not self._paused:
             stream = next(iter(blocked))
@@ -301,7 +309,7 @@ class Connection:
         self._finish(stream)
 
     def _finish(self, stream: Stream) -> None:
-        """The stream has ended here. If the peer still sends, it is told to stop."""
+        """Closes a stream whose response is complete. If the peer is still sending, resets the stream."""
         self._answered += 1
         if not stream.remote_closed:
             self._write(frames.rst_stream(stream.id, ErrorCode.NO_ERROR))
@@ -320,7 +328,7 @@ class Connection:
             self.closed = True
 
     def _remember(self, id_: int) -> None:
-        """Remember that the stream ended here before the peer was done."""
+        """Records that this side closed the stream while the peer was still sending."""
         self._ended_early[id_] = None
         if len(self._ended_early) > _MAX_ENDED_STREAMS:
             del self._ended_early[next(iter(self._ended_early))]
@@ -409,7 +417,9 @@ class Connection:
             stream.receiver.data(data, ended=ended)
 
     def _on_late_frame(self, id_: int) -> None:
-        """A frame for a closed stream. It is allowed if the peer could not know of the end yet."""
+        """Handles a frame for a closed stream, which is allowed if the peer may not have seen the close
+        yet.
+        """
         if id_ > self._last_stream or not id_ & 1:
             raise ConnectionFault(
                 ErrorCode.PROTOCOL_ERROR, "a frame belongs to a stream that was never opened"
@@ -477,15 +487,15 @@ class Connection:
         if stream.receiver is not None:
             stream.receiver.data(b"", ended=True)
 
-    def _on_priority(self, flags: int, id_: int, payload: bytes) -> None:  # noqa: ARG002  # every frame's signature
-        """Priorities are advice, and are ignored."""
+    def _on_priority(self, flags: int, id_: int, payload: bytes) -> None:  # noqa: ARG002  # handler signature
+        """Validates a PRIORITY frame. Priorities are advisory and are ignored."""
         if not id_:
             raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "PRIORITY on stream 0")
         if len(payload) != 5:
             raise StreamFault(id_, ErrorCode.FRAME_SIZE_ERROR)
         self._count_nuisance("priorities")
 
-    def _on_rst_stream(self, flags: int, id_: int, payload: bytes) -> None:  # noqa: ARG002  # as above
+    def _on_rst_stream(self, flags: int, id_: int, payload: bytes) -> None:  # noqa: ARG002  # handler signature
         if len(payload) != 4:
             raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "RST_STREAM is not 4 bytes long")
         if not id_ or id_ > self._last_stream:
@@ -498,7 +508,7 @@ class Connection:
         self._forget(stream)
         if stream.receiver is not None:
             number = int.from_bytes(payload, "big")
-            known = number in ErrorCode._value2member_map_  # the enum has no other way to ask
+            known = number in ErrorCode._value2member_map_  # the enum has no public membership test
             stream.receiver.reset(ErrorCode(number) if known else ErrorCode.CANCEL)
 
     def _on_settings(self, flags: int, id_: int, payload: bytes) -> None:
@@ -538,7 +548,7 @@ class Connection:
         if stream.queue:
             self._offer(stream)
 
-    def _on_push_promise(self, flags: int, id_: int, payload: bytes) -> None:  # noqa: ARG002  # as above
+    def _on_push_promise(self, flags: int, id_: int, payload: bytes) -> None:  # noqa: ARG002  # handler signature
         raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "a client must not send PUSH_PROMISE")
 
     def _on_ping(self, flags: int, id_: int, payload: bytes) -> None:
@@ -558,12 +568,12 @@ class Connection:
         self._write(frames.frame(frames.PING, frames.ACK, 0, payload))
         self._ping_strikes = strikes
 
-    def _on_goaway(self, flags: int, id_: int, payload: bytes) -> None:  # noqa: ARG002  # as above
-        """The peer will open no more streams; running ones go on."""
+    def _on_goaway(self, flags: int, id_: int, payload: bytes) -> None:  # noqa: ARG002  # handler signature
+        """Validates a GOAWAY frame. The peer opens no more streams, and existing streams continue."""
         if id_:
             raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "GOAWAY on a stream other than 0")
 
-    def _on_window_update(self, flags: int, id_: int, payload: bytes) -> None:  # noqa: ARG002  # as above
+    def _on_window_update(self, flags: int, id_: int, payload: bytes) -> None:  # noqa: ARG002  # handler signature
         if len(payload) != 4:
             raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "WINDOW_UPDATE is not 4 bytes long")
         increment = int.from_bytes(payload, "big") & 0x7FFFFFFF
@@ -587,7 +597,9 @@ class Connection:
         self._pump()
 
     def _count_nuisance(self, what: str) -> None:
-        """Counts frames that cost this side more than the peer. Each answer allows one more."""
+        """Limits frames that are cheap to send but costly to handle. Each completed response allows one
+        more.
+        """
         self._resets += 1
         if self._resets > _RESETS + self._answered:
             raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, f"too many {what}")

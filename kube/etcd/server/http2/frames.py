@@ -1,4 +1,4 @@
-"""Frames of HTTP/2 (RFC 9113, section 6) and the errors that a peer can make with them (section 7)."""
+"""HTTP/2 frames (RFC 9113, section 6) and error codes (section 7)."""
 
 import struct
 from enum import IntEnum
@@ -54,8 +54,8 @@ class Setting(IntEnum):
     MAX_HEADER_LIST_SIZE = 6
 
 
-class ConnectionFault(Exception):  # noqa: N818  # the RFC's "connection error"; it never leaves the package
-    """The peer broke a rule, which ends the connection."""
+class ConnectionFault(Exception):  # noqa: N818  # internal to this package
+    """A protocol violation that closes the connection (the RFC's "connection error")."""
 
     def __init__(self, code: ErrorCode, why: str) -> None:
         super().__init__(why)
@@ -63,8 +63,8 @@ class ConnectionFault(Exception):  # noqa: N818  # the RFC's "connection error";
         self.why = why
 
 
-class StreamFault(Exception):  # noqa: N818  # as above
-    """The peer broke a rule, which ends one stream."""
+class StreamFault(Exception):  # noqa: N818  # internal to this package
+    """A protocol violation that resets one stream (the RFC's "stream error")."""
 
     def __init__(self, stream: int, code: ErrorCode) -> None:
         super().__init__(f"stream {stream}: {code.name}")
@@ -76,7 +76,7 @@ _pack_header = struct.Struct(">HBBBI").pack
 
 
 def header(length: int, kind: int, flags: int, stream: int) -> bytes:
-    """The nine bytes before a payload of ``length`` bytes."""
+    """Encodes the 9-byte frame header for a payload of ``length`` bytes."""
     return _pack_header(length >> 8, length & 0xFF, kind, flags, stream)
 
 
@@ -101,7 +101,7 @@ def window_update(stream: int, increment: int) -> bytes:
 
 
 def unpadded(payload: bytes, flags: int) -> bytes:
-    """The payload of a DATA or HEADERS frame without its padding. Raises ConnectionFault."""
+    """Returns the payload of a DATA or HEADERS frame without its padding. Raises ConnectionFault."""
     if not flags & PADDED:
         return payload
     if not payload or payload[0] >= len(payload):

@@ -1,8 +1,8 @@
 """Header compression (RFC 7541): a decoder with its dynamic table, and an encoder without one.
 
-A server's headers hardly vary, so they are encoded once, without the dynamic table. Clients mostly repeat
-theirs, so a block is decoded once while the table stays the same. (The decoder of the library ``hpack`` takes four
-times as long for each new block, so only its tables are used.)
+The server's headers rarely vary, so they are encoded once, without the dynamic table. Clients mostly repeat
+their headers, so decoded blocks are cached until the table changes. (The ``hpack`` library's decoder takes
+four times as long per new block, so only its tables are used.)
 """
 
 from collections import deque
@@ -19,7 +19,7 @@ Header: TypeAlias = tuple[bytes, bytes]
 Headers: TypeAlias = tuple[Header, ...]
 
 STATIC_TABLE: Final[Headers] = tuple(HeaderTable.STATIC_TABLE)
-"""RFC 7541, appendix A; the first has index 1."""
+"""The static table from RFC 7541, appendix A. Its first entry has index 1."""
 
 TABLE_SIZE: Final = 4096
 """The size limit of the dynamic table in bytes: the default of SETTINGS_HEADER_TABLE_SIZE, which this server
@@ -27,7 +27,7 @@ never changes.
 """
 ENTRY_OVERHEAD: Final = 32
 _MEMO: Final = 256
-"""The number of cached blocks."""
+"""The number of decoded header blocks to cache."""
 _decode_huffman: Final = memoize(1024)(decode_huffman)
 
 
@@ -40,7 +40,7 @@ class HeaderListTooLargeError(HpackError):
 
 
 def encode_integer(value: int, prefix_bits: int, first: int) -> bytes:
-    """``first``: the bits before the prefix (RFC 7541, 5.1)."""
+    """Encodes an integer (RFC 7541, 5.1). ``first`` holds the flag bits that precede the prefix."""
     limit = (1 << prefix_bits) - 1
     if value < limit:
         return bytes((first | value,))
@@ -54,7 +54,7 @@ def encode_integer(value: int, prefix_bits: int, first: int) -> bytes:
 
 
 def encode(headers: Iterable[Header]) -> bytes:
-    """A header block of indexed fields and literals without indexing, which means the same on every connection."""
+    """Encodes headers without using the dynamic table, so the block is valid on any connection."""
     out = bytearray()
     for header in headers:
         if header in STATIC_TABLE:
@@ -71,7 +71,9 @@ def encode(headers: Iterable[Header]) -> bytes:
 
 
 class Decoder:
-    """The decoder of one connection. ``max_list`` in bytes, counted as in RFC 9113, 6.5.2."""
+    """The HPACK decoder of one connection. ``max_list`` is the header list limit in bytes, counted as in RFC
+    9113, 6.5.2.
+    """
 
     def __init__(self, max_list: int) -> None:
         self._max_list = max_list
@@ -82,7 +84,7 @@ class Decoder:
         """Decoded blocks, valid until the table changes."""
 
     def decode(self, block: bytes) -> Headers:
-        """Raises HpackError. The decoder can't be used after that."""
+        """Decodes a header block. Raises HpackError, after which the decoder is unusable."""
         known = self._memo.get(block)
         if known is not None:
             return known
@@ -146,7 +148,7 @@ class Decoder:
 
 
 def _integer(block: bytes, position: int, prefix_bits: int) -> tuple[int, int]:
-    """The integer and the position behind it."""
+    """Decodes an integer and returns it with the position that follows it."""
     limit = (1 << prefix_bits) - 1
     value = block[position] & limit
     position += 1

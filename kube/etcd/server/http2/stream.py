@@ -10,21 +10,23 @@ class Receiver(Protocol):
     """The receiver of a stream's frames. The connection calls it directly, so it must not block."""
 
     def data(self, payload: bytes, *, ended: bool) -> None:
-        """A part of the body. It counts against the stream's window until ``Connection.consumed`` is called for it."""
+        """Receives part of the body. It counts against the stream's window until ``Connection.consumed`` is
+        called for it.
+        """
         ...
 
     def reset(self, code: ErrorCode) -> None:
-        """The stream has ended: the peer has reset it, or the connection is lost. This is the last call."""
+        """Called when the peer resets the stream or the connection is lost. No further calls follow."""
         ...
 
     def drained(self) -> None:
-        """Some of the queued data has been sent."""
+        """Called when some of the queued data has been sent."""
         ...
 
 
 class Stream:
-    """``queued``: bytes that wait for a window or for the transport. ``trailers``: headers that follow the
-    queue and end the stream.
+    """An HTTP/2 stream. ``queued`` counts the bytes waiting for flow control or the transport. ``trailers``
+    are sent after the queue and end the stream.
     """
 
     __slots__ = (
@@ -46,19 +48,19 @@ class Stream:
         self.send_window = send_window
         self.receive_window = receive_window
         self.unconsumed = 0
-        """Bytes that the receiver has processed, but for which the peer has no new window yet."""
+        """Bytes that the receiver has processed but that have not been returned in a WINDOW_UPDATE yet."""
         self.receiver: Receiver | None = None
         self.remote_closed = False
         self.ended = False
-        """Nothing can be sent any more."""
+        """True once nothing more can be sent on the stream."""
         self.queue: deque[bytes] = deque()
         self.offset = 0
-        """Bytes of the queue's first piece that have been sent."""
+        """The number of bytes already sent from the queue's first chunk."""
         self.queued = 0
         self.trailers: bytes | None = None
 
     def take(self, most: int) -> bytes:
-        """The next bytes of the queue: at most ``most``, from one piece."""
+        """Removes and returns up to ``most`` bytes from the queue's first chunk."""
         piece, start = self.queue[0], self.offset
         end = start + most
         if end >= len(piece):
