@@ -78,5 +78,5 @@ def _request_headers(authority: str) -> bytes:
 
 def _text(text: str) -> bytes:
     data = text.encode()
-    assert len(data) < 127, "longer texts have a longer length"
+    assert len(data) < 127, "longer strings need a multi-byte length prefix"
     return bytes((len(data),)) + data

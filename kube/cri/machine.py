@@ -52,7 +52,7 @@ mount --make-private "$0"   # otherwise each mount in it would appear a second t
 mount --make-shared "$0"
 ip link set lo up
 """
-ENDED: Final = "the first process of the node has ended, and all containers with it"
+ENDED: Final = "the node's init process has exited, which stopped all of its containers"
 _COMPLETE: Final = "run/machine-is-complete"
 _HIDE_UNIFIED: Final = """
 if mountpoint -q /sys/fs/cgroup/unified; then
@@ -142,7 +142,7 @@ class Machine:
             await self.close()  # the previous process was killed during setup
         await self._start_init()
         if not await self._connect():
-            raise MachineError("the machine's first process has ended")
+            raise MachineError("the node's init process has exited")
         try:
             await self.run(
                 "sh",
@@ -204,7 +204,7 @@ class Machine:
                 if line == machine_init.READY:
                     return
                 last = line
-        raise MachineError(last.decode(errors="replace").strip() or "the machine's first process has ended")
+        raise MachineError(last.decode(errors="replace").strip() or "the node's init process has exited")
 
     @property
     def root(self) -> Path:
@@ -304,7 +304,7 @@ class Machine:
             connection.send(request.encode())
             answer, files, _, _ = socket.recv_fds(connection, 4096, 1)
         if not files:
-            raise MachineError(answer.decode() or "the machine has ended")
+            raise MachineError(answer.decode() or "the node's init process has exited")
         given = socket.socket(fileno=files[0])
         given.set_inheritable(False)  # a child that inherited it would keep the address in use
         given.setblocking(False)

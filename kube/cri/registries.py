@@ -37,7 +37,7 @@ class RegistrySettings(msgspec.Struct, frozen=True):
             if "." not in registry and ":" not in registry and registry != "localhost":
                 raise ValueError(f"no image's name has the registry {registry!r}: Docker Hub is {DOCKER_HUB}")
             if "@" in mirror:
-                raise ValueError("a mirror's URL has no login: a mirror gets the credentials for the image")
+                raise ValueError("a mirror's URL must not contain credentials: the image's are sent to it")
             if not _has_form(_MIRROR, mirror):
                 raise ValueError(f"a mirror is [https://]HOST[:PORT][/PATH], not {mirror!r}")
 

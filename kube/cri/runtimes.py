@@ -28,7 +28,7 @@ interface.
 NAMES: Final = (SIMULATED, *_MODULES, AUTO)
 _IS_LINUX: Final = platform.system() == "Linux"
 _TRIAL_SECONDS: Final = 120.0
-_NO_ROOT: Final = "auto gives users other than root no real containers, because these would have no limits"
+_NO_ROOT: Final = "auto uses real containers only for root, because rootless containers have no limits"
 
 
 class Choice(NamedTuple):
@@ -74,7 +74,7 @@ async def best(verdict_on: Callable[[str], Awaitable[Verdict]]) -> Choice:
         if works:
             return Choice(name, "; ".join((*reasons, "the best that works on this host")))
         reasons.append(f"{name} does not work: {finding.text}")
-    return Choice(SIMULATED, "; ".join((*reasons, "kube doctor names the remedies")))
+    return Choice(SIMULATED, "; ".join((*reasons, "kube doctor shows how to fix this")))
 
 
 async def examine(name: str, folder: Path | None = None) -> Verdict:
@@ -91,7 +91,7 @@ async def examine(name: str, folder: Path | None = None) -> Verdict:
         return Verdict(False, Finding(str(error)))
     found += f", cgroup v{2 if cgroups.is_unified() else 1}{'' if is_root() else ', no limits without root'}"
     if programs.missing("nft"):
-        found += "; without nft, pods have no way out of the cluster, no host ports and no NetworkPolicies"
+        found += "; without nft, pods have no outbound connections, no host ports and no NetworkPolicies"
         return Verdict(True, programs.to_install(found, "nft"))
     return Verdict(True, Finding(found))
 

@@ -70,7 +70,7 @@ async def _accepted(reader: asyncio.StreamReader) -> None:
     try:
         head = await reader.readuntil(b"\r\n\r\n")
     except (asyncio.IncompleteReadError, asyncio.LimitOverrunError):
-        raise RuntimeServiceError("the streaming server has not answered with HTTP") from None
+        raise RuntimeServiceError("the streaming server did not send an HTTP response") from None
     status = head.split(b"\r\n", 1)[0].decode("latin-1").partition(" ")[2]
     if not status.startswith("101"):
         text = (await read_at_most(reader, await _body_size(head, reader))).decode("utf-8", "replace").strip()

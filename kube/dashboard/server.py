@@ -110,9 +110,9 @@ class Dashboard:
         """Authenticates and routes a request. Raises ApiError."""
         # Check the Host header to prevent DNS rebinding.
         if request.header("Host") != f"{HOST}:{self._server.port}":
-            return text(421, "This server has another address.\n")
+            return text(421, "The Host header does not match this server.\n")
         if request.method != "GET" or request.upgrade:
-            return text(405, "The dashboard only reads.\n")
+            return text(405, "The dashboard is read-only.\n")
         if request.path in self._files:
             return HttpResponse(200, *self._files[request.path])
         shown = request.header("Authorization").removeprefix("Bearer ")
@@ -122,7 +122,7 @@ class Dashboard:
             return HttpResponse(200, msgspec.json.encode(await self._routes[request.path](request.query)))
         lists = map(objects.table_path, objects.listable(self._cluster.reader.resources))
         if not _READABLE.fullmatch(request.path) and request.path not in lists:
-            return text(404, "The dashboard does not read this.\n")
+            return text(404, "The dashboard does not serve this path.\n")
         # Forward the request as the cluster administrator, keeping only the browser's Accept header.
         request.headers = CIMultiDict(Accept=request.header("Accept"))
         administrator = self._cluster.kubeconfig().connection().client_certificate

@@ -112,7 +112,7 @@ async def _ask_by_tcp(server: Address, query: Message) -> Message:
         size = int.from_bytes(await reader.readexactly(2), "big")
         answer = dns.message.from_wire(await reader.readexactly(size))
         if not query.is_response(answer):
-            raise ConnectionError("the answer belongs to another query")
+            raise ConnectionError("the response does not match the query")
         return answer
     finally:
         writer.close()

@@ -36,7 +36,7 @@ class TLSFiles(msgspec.Struct, frozen=True):
         try:
             pem.load_chain(context, self.cert_file.read_bytes(), self.key_file.read_bytes())
         except (pem.PEMError, OSError) as error:
-            why = f"no certificate with its key: {error}"
+            why = f"not a valid certificate and key: {error}"
             raise AddressError(f"{self.cert_file} and {self.key_file} are {why}") from None
         if self.trusted_ca_file is None:
             return context

@@ -41,7 +41,7 @@ def test_mirrors_come_before_the_registry_also_for_containerd(mirrors, registry,
         ([], {"dockerhub": "m.example"}, "Docker Hub is docker.io"),
         ([], {"quay.io": ""}, "a mirror is"),
         ([], {"quay.io": "ftp://m.example"}, "a mirror is"),
-        ([], {"quay.io": "https://me:word@m.example"}, "has no login"),
+        ([], {"quay.io": "https://me:word@m.example"}, "must not contain credentials"),
     ],
 )
 def test_mistakes_are_refused(plain_http, mirrors, message):

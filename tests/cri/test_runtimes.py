@@ -40,7 +40,7 @@ async def test_auto_takes_the_best_that_works_and_says_why(reasons, monkeypatch)
     reasons["containerd"] = "no containerd"
     assert await choose(AUTO) == Choice(
         "simulated",
-        "oci does not work: no crun; containerd does not work: no containerd; kube doctor names the remedies",
+        "oci does not work: no crun; containerd does not work: no containerd; kube doctor shows how to fix this",
     )
     with pytest.raises(
         RuntimeUnavailableError,

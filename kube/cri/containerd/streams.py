@@ -65,7 +65,7 @@ class CRIStreams:
             async with upgraded(url, COMMANDS, dial=self.dial) as channels:
                 return await run_command(channels, terminal)
         except TimeoutError:
-            raise RuntimeServiceError(f"the runtime's streaming server does not answer at {url}") from None
+            raise RuntimeServiceError(f"the runtime's streaming server does not respond at {url}") from None
 
     async def port_address(self, pod_uid: str, port: int) -> tuple[str, int]:
         sandbox = (await self._runtime.pod_status(pod_uid)).sandbox

@@ -45,7 +45,7 @@ def require_limits() -> None:
             "Give this container or user namespace a cgroup of its own (docker run --privileged --cgroupns private),"
             " or run kube as an ordinary user, whose containers have no limits"
         )
-        raise UnfitHostError(Finding(f"root can't make cgroups in {ROOT}", remedy))
+        raise UnfitHostError(Finding(f"root can't create cgroups in {ROOT}", remedy))
     if is_nested and _words("cgroup.procs"):
         text = "the cgroup of this container has processes, so the kernel allows no limits below it"
         raise UnfitHostError(Finding(text, "Move them into a group of their own", _MOVE_PROCESSES))

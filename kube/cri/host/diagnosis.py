@@ -18,7 +18,7 @@ def require_rights() -> None:
     """Raises UnfitHostError if root can't create namespaces."""
     status = dict(line.split(":", 1) for line in Path("/proc/self/status").read_text().splitlines())
     if not int(status["CapEff"], 16) & _SYS_ADMIN:
-        remedy = "In a container, start that with --privileged"
+        remedy = "If this is a container, start it with --privileged"
         raise UnfitHostError(Finding("root lacks the capability CAP_SYS_ADMIN", remedy))
 
 
@@ -43,7 +43,7 @@ def unfit_folder(folder: Path) -> Finding | None:
 
 def _only_root(message: str) -> Finding | None:
     if Path("/proc/self/gid_map").read_text().split()[2::3] == ["1"]:
-        remedy = "Make the namespace with unshare --map-auto, or run kube outside of it"
+        remedy = "Create the namespace with unshare --map-auto, or run kube outside of it"
         return Finding(f"{message} (this user namespace has no other users than root)", remedy)
     return None
 

@@ -43,12 +43,12 @@ def why_refused(message: str) -> Finding | None:
         return to_install(f"{message} (users other than root need the program newuidmap)", "newuidmap")
     for name, forbidding, allowing in _SWITCHES:
         if _lines(_SETTINGS / name.replace(".", "/")) == [forbidding]:
-            text = f"{message} ({name} is {forbidding}, which keeps user namespaces from ordinary users)"
+            text = f"{message} ({name} is {forbidding}, which denies user namespaces to ordinary users)"
             remedy = "Run kube as root, or allow them for all programs until the next boot"
             return Finding(text, remedy, f"sudo sysctl {name}={allowing}")
     if not is_of_unshare:
         return None
-    return _without_ranges() or needs_root(f"{message} (this host refuses you a user namespace)")
+    return _without_ranges() or needs_root(f"{message} (this host does not let you create a user namespace)")
 
 
 def _without_ranges() -> Finding | None:

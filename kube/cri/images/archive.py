@@ -99,7 +99,7 @@ class Archive:
             descriptor = choose(manifest)
             manifest = read_manifest(self._blob(descriptor))
         if isinstance(manifest, Index):
-            raise ImageError("an index leads to another index")
+            raise ImageError("nested image indexes are not supported")
         full = next((annotations[key] for key in _FULL_NAMES if key in annotations), "")
         name = full or annotations.get(_REF_NAME, "")
         return ArchivedImage(

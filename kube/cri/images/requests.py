@@ -236,7 +236,7 @@ def _kind(error: Exception) -> type[ImageError]:
 
 def _remedy(failure: str) -> str:
     if failure.endswith("unknown authority"):
-        return "; add the authority to those of the system, or name its file in SSL_CERT_FILE"
+        return "; add the CA to the system's trust store, or name its file in SSL_CERT_FILE"
     if failure.endswith(_NO_TLS):
         return "; if the registry has no TLS, name it with --plain-http, or with plain_http= of Cluster"
     return ""

@@ -142,7 +142,7 @@ class ImageStore:
             chosen = choose(manifest)
             manifest = read_manifest(await repository.manifest(chosen))
         if isinstance(manifest, Index):
-            raise ImageError("an index leads to another index")
+            raise ImageError("nested image indexes are not supported")
         layers = manifest.layers
         configuration = read_configuration(await repository.document(manifest.config))
         check_layers(configuration, len(layers))
@@ -171,7 +171,9 @@ class ImageStore:
             async with in_thread(open_archive(path)) as archive:
                 images = await asyncio.to_thread(archive.images)
                 if name and len(images) != 1:
-                    raise ImageError(f"the archive has {len(images)} images, so they can't get one name")
+                    raise ImageError(
+                        f"the archive has {len(images)} images, so a single name can't be applied"
+                    )
                 records = []
                 for image in images:
                     tags = tuple(archived_name(each, name) for each in image.names or ("",))

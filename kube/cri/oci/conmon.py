@@ -71,7 +71,7 @@ class Conmon:
                 pipes = {"_OCI_SYNCPIPE": sync, "_OCI_ATTACHPIPE": attach, "_OCI_STARTPIPE": start}
                 errors = await self._start(command, pipes)
                 if not await ready.readline():
-                    raise RuntimeServiceError(last_line(errors) or "conmon has ended")
+                    raise RuntimeServiceError(last_line(errors) or "conmon has exited")
                 with connect(folder / "attach") as connection:
                     os.write(go, b"+")  # the client is attached, so let the process start
                     await _answer(answers, errors, folder)
@@ -173,7 +173,7 @@ async def _answer(answers: asyncio.StreamReader, errors: bytes, bundle: Path) ->
     log = bundle / "log"
     words = log.read_bytes() if log.exists() else b""
     raise RuntimeServiceError(
-        last_line(words or given.get("message", "").encode() or errors) or "conmon has ended"
+        last_line(words or given.get("message", "").encode() or errors) or "conmon has exited"
     )
 
 

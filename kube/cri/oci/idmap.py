@@ -44,7 +44,7 @@ def _call(path: str, number: int, *arguments: int | bytes) -> int:
     words = [ctypes.c_long(each) if isinstance(each, int) else each for each in arguments]
     result = int(ctypes.CDLL(None, use_errno=True).syscall(ctypes.c_long(number), *words))
     if result < 0:
-        sys.exit(f"the files of {path} can't be given to the pod's users: {os.strerror(ctypes.get_errno())}")
+        sys.exit(f"failed to create an ID-mapped mount of {path}: {os.strerror(ctypes.get_errno())}")
     return result
 
 

@@ -154,7 +154,7 @@ async def _run_container(machine: Machine, engine: Engine, *, in_memory: bool) -
         await engine.run("start", "trial")
         await ended.wait()
     if (code := (bundle / "exit").read_text()) != "0":
-        raise RuntimeServiceError(f"the program true has ended with the exit code {code} in a container")
+        raise RuntimeServiceError(f"the test container running `true` exited with code {code}")
 
 
 def _programs() -> tuple[Mount, ...]:

@@ -106,7 +106,9 @@ class Sandboxes:
                 os.close(writing)
             await process.wait()
             if (line := await answer.readline()) != pause.READY:
-                raise MachineError(f"failed to share the processes of the pod: {line.decode().strip()}")
+                raise MachineError(
+                    f"failed to create the pod's shared PID namespace: {line.decode().strip()}"
+                )
 
     async def remove(self, sandbox_id: str) -> None:
         """Removes a sandbox, even a partially created one. Idempotent."""

@@ -49,7 +49,7 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         answers = bool(self.command) + (self.run is not None) + bool(self.address)
         if self.allows_reference:
             if answers:
-                raise ValueError(f"{self.image} names its program itself, so its rule has no other")
+                raise ValueError(f"{self.image} already names a program, so its rule can't specify one")
         elif answers != 1:
             raise ValueError(f"the rule for {self.image} needs a command or an address")
         if self.address and _ADDRESS.fullmatch(self.address) is None:

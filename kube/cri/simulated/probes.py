@@ -25,9 +25,9 @@ class SimulatedProbes:
         try:
             container = self._runtime.container(container_id)
         except NotFoundError:
-            return False, "the container does not run"
+            return False, "the container is not running"
         if container.status.state is not ContainerState.RUNNING:
-            return False, "the container does not run"
+            return False, "the container is not running"
         if container.config is not None:
             return await self._of_program(container, pod_ip, probe)
         age, behaviour = self._clock.now() - container.status.started_at, container.behaviour

@@ -77,7 +77,7 @@ TEXT: Final = Kind(str, _same, "a text")
 PROCESSORS: Final = Kind(
     _timeline(annotation_values.nano_units),
     _same,
-    f"an amount of processors such as 250m or 1.5, {_OVER_TIME.format('100m', '100m..2')}",
+    f"a CPU quantity such as 250m or 1.5, {_OVER_TIME.format('100m', '100m..2')}",
 )
 BYTES: Final = Kind(
     _timeline(annotation_values.units),

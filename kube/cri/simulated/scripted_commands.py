@@ -26,7 +26,7 @@ async def run_command(
         return await _play(steps, terminal, sleep)
     if is_shell(command) and len(command) == 1:
         return await _shell(answers, terminal, sleep)
-    message = f'"{" ".join(command)}" has no answer: this container is simulated.'
+    message = f'"{" ".join(command)}" has no scripted output: this container is simulated.'
     hint = "The annotation sim.kube-actors.dev/exec of its pod can script one."
     await _print(terminal, f"{message} {hint}\n".encode(), error=True)
     return NOT_FOUND

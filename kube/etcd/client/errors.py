@@ -72,7 +72,7 @@ class AnotherStoreError(_EndpointError):
     def __str__(self) -> str:
         return (
             f"etcd at {self.endpoint} was replaced or restored: {self.detail}; "
-            "start again to go on with what it holds now"
+            "restart to continue with its current data"
         )
 
 

@@ -202,7 +202,7 @@ async def _answer(
         try:
             return await asker.ask(url, hello)
         except RefusedError as error:
-            why = _WHY.get(error.refusal.reason, "{url} refuses this member: {detail}")
+            why = _WHY.get(error.refusal.reason, "{url} rejects this member: {detail}")
             raise BootstrapError(why.format(url=url, detail=error.refusal.detail)) from None
         except OSError:
             if not said:

@@ -337,7 +337,7 @@ class Standalone(Front):
         except ProposalDroppedError:
             self._not_taken([proposal])
         except ConfChangeError as error:
-            self._log.warning("a change of the members was refused", reason=str(error))
+            self._log.warning("a membership change was rejected", reason=str(error))
             proposal.answer(TooManyRequestsError())
         else:
             self._proposals.taken([proposal], member.raft.term, index)

@@ -70,7 +70,7 @@ class Dialled:
         elif kind is FrameKind.WELCOME:
             self._answer(None)
         else:
-            raise ProtocolError(f"the peer sent {kind.name} instead of an answer to the handshake")
+            raise ProtocolError(f"the peer sent {kind.name} instead of a handshake response")
 
     def closed(self, _: Connection, why: str) -> None:
         self.why = why
@@ -223,5 +223,5 @@ class Link:
 
 def _words(error: OSError) -> str:
     if isinstance(error, TimeoutError):
-        return f"no answer within {CONNECT_TIMEOUT:g} s"
+        return f"no response within {CONNECT_TIMEOUT:g} s"
     return error.strerror or str(error) or type(error).__name__

@@ -175,7 +175,7 @@ class Incoming:
             except msgspec.DecodeError as error:
                 raise CodecError(f"malformed snapshot: {error}") from None
         elif self._header is None:
-            raise ProtocolError("a piece of a snapshot came before its header")
+            raise ProtocolError("a snapshot chunk arrived before its header")
         elif kind is FrameKind.CHUNK:
             self._decoder.feed(payload)
         else:
@@ -185,7 +185,7 @@ class Incoming:
             assert self.hello is not None
             self._checked(self.hello, [message])
             if not self._receiver.install(message):
-                raise ProtocolError("this member cannot take a snapshot now")
+                raise ProtocolError("this member cannot accept a snapshot now")
             connection.send(FrameKind.RECEIVED)
 
 

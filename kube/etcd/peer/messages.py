@@ -134,7 +134,7 @@ def error_of(data: ErrorData) -> StoreError:
     """Deserializes the result of ``error_data``. Raises CodecError."""
     name, arguments = data
     if name not in _CARRIED or len(fields(_CARRIED[name])) != len(arguments):
-        raise CodecError(f"an answer has the unknown error {name}{arguments}")
+        raise CodecError(f"a response has the unknown error {name}{arguments}")
     return _CARRIED[name](*arguments)
 
 

@@ -110,7 +110,7 @@ def describe(text: str) -> dict[str, descriptor_pb2.FileDescriptorProto]:
                 )
                 used = (request, response)
             case _:
-                raise ValueError(f"not a row of a table: {cells}")
+                raise ValueError(f"invalid table row: {cells}")
         for each in map(package_of, used):
             if each != package and f"kube/{each}" not in file.dependency:
                 file.dependency.append(f"kube/{each}")

@@ -314,7 +314,7 @@ def prefix_problem(body: bytes | bytearray, most: int, *, ended: bool) -> tuple[
     if size > most:
         return Code.RESOURCE_EXHAUSTED, f"grpc: received message larger than max ({size} vs. {most})"
     if len(body) > PREFIX + size:
-        return Code.INTERNAL, "a call of one request has more"
+        return Code.INTERNAL, "a unary call received more than one request message"
     if ended and len(body) < PREFIX + size:
         return Code.INTERNAL, "unexpected EOF"
     return None

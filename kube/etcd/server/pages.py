@@ -22,17 +22,27 @@ _METRICS: Final[tuple[tuple[str, str, str, Callable[[StoreStatus], int]], ...]] 
     (
         "etcd_server_is_leader",
         "gauge",
-        "Whether this member leads.",
+        "Whether this member is the leader.",
         lambda status: int(status.leader == status.member),
     ),
-    ("etcd_server_is_learner", "gauge", "Whether this member learns.", lambda status: int(status.is_learner)),
+    (
+        "etcd_server_is_learner",
+        "gauge",
+        "Whether this member is a learner.",
+        lambda status: int(status.is_learner),
+    ),
     (
         "etcd_server_proposals_applied_total",
         "gauge",
         "Entries of the log that are applied.",
         lambda status: status.raft_applied_index,
     ),
-    ("etcd_mvcc_db_total_size_in_bytes", "gauge", "Bytes held.", lambda status: status.db_size),
+    (
+        "etcd_mvcc_db_total_size_in_bytes",
+        "gauge",
+        "Total size of the store in bytes.",
+        lambda status: status.db_size,
+    ),
     (
         "etcd_mvcc_db_total_size_in_use_in_bytes",
         "gauge",

@@ -61,7 +61,7 @@ def examined(after, script, runtime="oci"):
         ("mount -t tmpfs empty /sys/fs/cgroup", "lacks the controllers cpu, memory", "cgroup_enable"),
         (
             "findmnt -nlo TARGET -t cgroup,cgroup2 | xargs -n1 mount -o remount,bind,ro",
-            "root can't make cgroups",
+            "root can't create cgroups",
             "ordinary user",
         ),
         ("before='unshare --map-root-user'", "no other users than root", "--map-auto"),

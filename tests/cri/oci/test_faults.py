@@ -70,7 +70,7 @@ async def test_the_end_of_the_whole_node(rig):
     os.kill(rig.machine.pid, signal.SIGKILL)
     assert (await rig.ended(container)).exit_code == 137
     await until(lambda: not rig.machine.is_running)
-    assert "the first process of the node has ended" in await rig.runtime.status()
+    assert "the node's init process has exited" in await rig.runtime.status()
     await rig.runtime.aclose()
     await rig.machine.close()
     await rig.start(is_new=await rig.machine.start())

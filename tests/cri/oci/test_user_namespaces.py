@@ -44,5 +44,5 @@ async def test_a_container_whose_volume_cannot_belong_to_others_leaves_nothing(r
     """The rig checks at its end that the folder is gone."""
     if not rig.machine.is_root:
         pytest.skip("only root can give a pod users")
-    with pytest.raises(RuntimeServiceError, match="can't be given to the pod's users"):
+    with pytest.raises(RuntimeServiceError, match="failed to create an ID-mapped mount"):
         await rig.container(await rig.sandbox(linux=POD), mounts=(Mount("/of-node", "/proc"),))

@@ -66,7 +66,7 @@ def test_references(image, is_readable):
 
 def test_rules_of_the_command_line():
     assert parse_short_rule("host:///bin/*") == ImageRule(image="host:///bin/*")
-    with pytest.raises(ValueError, match="names its program itself"):
+    with pytest.raises(ValueError, match="already names a program"):
         ImageRule(image="host:///bin/date", command="date")
 
 

@@ -170,5 +170,5 @@ async def test_containers_use_what_their_annotations_say(rig: Rig):
 
 
 async def test_an_unknown_amount_is_refused(rig: Rig):
-    with pytest.raises(RuntimeServiceError, match="not an amount of processors"):
+    with pytest.raises(RuntimeServiceError, match="not a CPU quantity"):
         await rig.container(await rig.sandbox(cpu_usage="much"))

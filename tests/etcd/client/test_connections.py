@@ -304,7 +304,7 @@ async def test_an_etcd_that_was_replaced_is_not_taken_for_the_one_before(server:
         if how == "another cluster":
             server.add_flags("--initial-cluster-token", "other")
         server.start()
-        with pytest.raises(AnotherStoreError, match=r"replaced or restored.*start again"):
+        with pytest.raises(AnotherStoreError, match=r"replaced or restored.*restart to continue"):
             await store.range(b"k", b"l")
         for watch in (live, future):
             async with asyncio.timeout(5):

@@ -306,7 +306,7 @@ END = (FrameKind.END, b"")
 @pytest.mark.parametrize(
     ("sent", "reason"),
     [
-        pytest.param([*PIECES, END], "a piece of a snapshot came before its header", id="no header"),
+        pytest.param([*PIECES, END], "a snapshot chunk arrived before its header", id="no header"),
         pytest.param([(FrameKind.SNAPSHOT, b"\xc1")], "malformed snapshot", id="bad header"),
         pytest.param(
             [HEADER, HEADER], "a snapshot began before the previous one was complete", id="two headers"

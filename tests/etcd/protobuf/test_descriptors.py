@@ -25,7 +25,7 @@ def test_the_committed_files_equal_the_generators_output(capsys: pytest.CaptureF
 
 
 def test_an_invalid_row_is_refused() -> None:
-    with pytest.raises(ValueError, match="not a row of a table"):
+    with pytest.raises(ValueError, match="invalid table row"):
         describe("field\tetcdserverpb.Few")
 
 

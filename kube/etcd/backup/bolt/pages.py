@@ -93,7 +93,7 @@ def decode_meta(page: bytes) -> Meta | str:
     if META_SUM.unpack(page[PAGE.size + META_BODY.size : META_BYTES])[0] != fnv1a(body):
         return "its checksum is wrong"
     if page_bytes & (page_bytes - 1) or not MIN_PAGE_BYTES <= page_bytes <= MAX_PAGE_BYTES:
-        return f"pages of {page_bytes} bytes are none"
+        return f"the page size {page_bytes} is invalid"
     return Meta(page_bytes, root, freelist, pages, transaction)
 
 

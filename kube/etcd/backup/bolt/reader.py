@@ -25,7 +25,7 @@ unknown.
 """
 _ROOT_PARENT: Final = 1
 """A placeholder parent for the root bucket. Page 1 is a meta page, so it is never part of a tree."""
-_MISPLACED: Final = "an element is outside of its page, or on another one"
+_MISPLACED: Final = "an element is outside of its page, or overlaps another element"
 
 
 class DamagedError(Exception):

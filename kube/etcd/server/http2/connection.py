@@ -412,7 +412,7 @@ class Connection:
         if ended:
             stream.remote_closed = True
         elif not data:
-            self._count_nuisance("data that is empty")
+            self._count_nuisance("empty DATA frames")
         if stream.receiver is not None:
             stream.receiver.data(data, ended=ended)
 
@@ -445,7 +445,7 @@ class Connection:
             raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "CONTINUATION without HEADERS")
         _, first_flags, block = self._headers
         if not payload and not flags & frames.END_HEADERS:
-            self._count_nuisance("continuations that are empty")
+            self._count_nuisance("empty CONTINUATION frames")
         block += payload
         if len(block) > self._limits.max_header_list:
             raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, "the headers are too large")
