@@ -1,4 +1,6 @@
-"""The reasons of the events that a kubelet records (pkg/kubelet/events), and how they name pods and containers."""
+"""The kubelet's event reasons (pkg/kubelet/events), and helpers that refer to pods and containers in
+events.
+"""
 
 from typing import Final
 
@@ -37,7 +39,7 @@ STARTING_KUBELET: Final = "Starting"
 
 
 def full_name(pod: Pod) -> str:
-    """``NAME_NAMESPACE(UID)``, as messages name a pod."""
+    """Formats a pod for messages as ``NAME_NAMESPACE(UID)``."""
     metadata = pod.metadata
     return f"{metadata.name}_{metadata.namespace}({metadata.uid})"
 

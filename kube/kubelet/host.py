@@ -1,4 +1,4 @@
-"""What the parts of a kubelet need from the actor that runs them."""
+"""The interfaces through which kubelet components use the actor that runs them."""
 
 import asyncio
 from collections.abc import Callable, Coroutine
@@ -18,35 +18,35 @@ class Host(Protocol):
 
     @property
     def stopping(self) -> bool:
-        """Whether the kubelet stops and can start no more tasks. Callbacks check this first."""
+        """Whether the kubelet is stopping and cannot start new tasks. Callbacks check this first."""
 
     def start(self, work: Coroutine[Any, Any, None], name: str) -> "asyncio.Task[None]":
         """Run a task that is cancelled when the kubelet stops. An exception in it fails the whole kubelet."""
 
     def after(self, seconds: float, call: Callable[[], object]) -> Timer:
-        """Call a function in so many seconds, unless the kubelet has stopped by then."""
+        """Calls a function after ``seconds``, unless the kubelet has stopped by then."""
 
     @property
     def timers(self) -> Timers:
-        """The timers of the process."""
+        """The process-wide timers."""
 
 
 class WorkerHost(Host, Protocol):
-    """The kubelet's functions for the workers of its pods."""
+    """The kubelet operations that pod workers can call."""
 
     async def read_node(self) -> None:
-        """Read the Node again, because the known version may be old. Raises ApiError."""
+        """Fetches the Node again, because the cached version may be stale. Raises ApiError."""
 
     def pods(self) -> list[Pod]:
-        """The pods of the node, each with its newest status."""
+        """Returns the node's pods, each with its latest status."""
 
     def evict(self, pod: Pod, reason: str, message: str, disruption: str) -> None:
-        """End a pod. ``disruption`` is the message of its condition DisruptionTarget, or "" if the pod has exceeded its
-        own limits.
+        """Evicts a pod. ``disruption`` is the message for its DisruptionTarget condition, or an empty string
+        if the pod exceeded its own limits.
         """
 
     def gone(self, uid: str) -> None:
-        """Forget the worker of this pod, which is finished."""
+        """Removes the finished worker of the pod with this UID."""
 
     def wake(self, uid: str) -> None:
-        """Sync another pod soon."""
+        """Schedules a sync of the pod with this UID."""

@@ -1,4 +1,4 @@
-"""Follows Services and EndpointSlices, and says which virtual servers have changed."""
+"""Tracks Services and EndpointSlices, and reports which virtual servers have changed."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -13,15 +13,15 @@ SERVICE_NAME: Final = "kubernetes.io/service-name"
 """The label with which an EndpointSlice names its Service."""
 
 Changes = Mapping[ServicePortName, VirtualServer | None]
-"""None stands for a port that is no longer served."""
+"""The changed virtual servers. A value of None means that the port was removed."""
 
 _Key = tuple[str, str]
 """The namespace and name of a Service."""
 
 
 class ChangeTracker:
-    """The state for one node and one IP family. Several changes of a Service between two calls of ``changes``
-    count as one.
+    """Tracks changes for one node and one IP family. Multiple changes to a Service between two calls of
+    ``changes`` are coalesced.
     """
 
     def __init__(self, family: str, node_name: str = "", zone: str = "") -> None:
@@ -44,7 +44,9 @@ class ChangeTracker:
         self._changed[key] = None
 
     def endpoint_slice_changed(self, old: EndpointSlice | None, new: EndpointSlice | None) -> None:
-        """A slice can change its Service, and one without the label has none."""
+        """Records an EndpointSlice change. A slice can move to another Service, and a slice without the
+        service-name label is ignored.
+        """
         if old is not None and (key := _service_of(old)) is not None:
             slices = self._slices.get(key, {})
             slices.pop(old.metadata.name, None)
@@ -61,7 +63,7 @@ class ChangeTracker:
             self._changed.update(dict.fromkeys(self._services))
 
     def changes(self) -> dict[ServicePortName, VirtualServer | None]:
-        """The virtual servers that differ from those at the last call."""
+        """Returns the virtual servers that changed since the last call."""
         found: dict[ServicePortName, VirtualServer | None] = {}
         for key in self._changed:
             before, now = self._servers.pop(key, {}), self._serve(key)

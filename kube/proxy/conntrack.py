@@ -1,11 +1,9 @@
-"""Ends UDP flows to endpoints that are gone.
+"""Deletes the conntrack entries of UDP flows to removed endpoints.
 
-The kernel translates the addresses of a flow as it did for the first packet. A UDP client that keeps its port
-would go on sending to an endpoint that no longer exists, so the flow's entry in the connection tracking table
-is deleted.
+The kernel translates every packet of a flow as it did the first. A UDP client that reuses its port would keep
+sending to a removed endpoint, so the flow's conntrack entry must be deleted.
 
-The messages are those of ctnetlink (linux/netfilter/nfnetlink_conntrack.h). The kernel answers within the
-call.
+The protocol is ctnetlink (linux/netfilter/nfnetlink_conntrack.h). The kernel responds synchronously.
 """
 
 import socket
@@ -22,7 +20,7 @@ _REQUEST, _ACK, _DUMP = 0x1, 0x4, 0x300
 _ERROR, _DONE = 0x2, 0x3
 _NESTED: Final = 0x8000
 
-# Attributes of an entry, of a tuple, of its addresses (IPv4, IPv6) and of its ports.
+# Netlink attribute types for a conntrack entry, its tuples, their addresses (by IP version) and their ports.
 _TUPLE_ORIG, _TUPLE_REPLY, _ID, _FILTER = 1, 2, 12, 25
 _TUPLE_IP, _TUPLE_PROTO = 1, 2
 _IP_SRC, _IP_DST = {4: 1, 6: 3}, {4: 2, 6: 4}
@@ -36,17 +34,18 @@ class Flow(NamedTuple):
     """The tuple of the client's packets, which identifies the flow."""
     number: bytes
     service: Address
-    """Where the client sends its packets."""
+    """The Service address that the client sends to."""
     endpoint: Address
-    """The address that answers."""
+    """The endpoint address that replies."""
 
 
 def end_udp_flows(
     netlink: socket.socket, version: int, services: Mapping[Address, Collection[Address]]
 ) -> int:
-    """End the flows to a service that go to none of its endpoints, and return their number. Raises OSError.
+    """Deletes the flows to a Service that lead to an address other than its current endpoints, and returns
+    their number. Raises OSError.
 
-    A service without an address is a node port. ``version`` is that of IP.
+    A key in ``services`` with an empty IP address is a node port. ``version`` is the IP version.
     """
     stale = []
     for flow in _udp_flows(netlink, version):
@@ -97,7 +96,7 @@ def _attributes(data: bytes) -> Iterator[tuple[int, bytes]]:
 
 
 def _answers(netlink: socket.socket) -> Iterator[bytes]:
-    """The bodies of all messages until the last one. Entries that are gone already are no error."""
+    """Yields the body of each response message. An entry that was already deleted is not an error."""
     while True:
         data = netlink.recv(_BUFFER)
         while data:

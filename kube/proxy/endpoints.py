@@ -1,4 +1,4 @@
-"""The endpoints of a Service, from all its EndpointSlices. Source of the semantics: pkg/proxy/endpointslicecache.go."""
+"""Merges the endpoints from all of a Service's EndpointSlices. Semantics: pkg/proxy/endpointslicecache.go."""
 
 from collections.abc import Iterable
 from operator import itemgetter
@@ -8,7 +8,9 @@ from kube.api.types.discovery_v1 import Endpoint as SliceEndpoint
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.proxy.service_port import MAX_PORT, of_family
 
-"""The API accepts any number as the port of an EndpointSlice. Endpoints with other ports than 1 to this are left out."""
+"""The API accepts any number as an EndpointSlice port. Endpoints with a port outside 1 to MAX_PORT are
+ignored.
+"""
 
 Address = tuple[str, int]
 """An IP address and a port."""
@@ -17,23 +19,23 @@ Address = tuple[str, int]
 class Endpoint(NamedTuple):
     address: Address
     is_local: bool
-    """Whether it is on the node of this kube-proxy."""
+    """Whether the endpoint is on this kube-proxy's node."""
     is_ready: bool
-    """Terminating endpoints are not ready, unless the Service publishes all of them."""
+    """A terminating endpoint is not ready, unless the Service sets publishNotReadyAddresses."""
     is_serving: bool
     is_terminating: bool
     zones: tuple[str, ...]
     nodes: tuple[str, ...]
-    """The zones and nodes that the hints want to send here."""
+    """The zones and nodes in the endpoint's topology hints."""
 
 
 def endpoints_by_port(
     slices: Iterable[EndpointSlice], family: str, node_name: str
 ) -> dict[tuple[str, str], tuple[Endpoint, ...]]:
-    """For each port's name and protocol the endpoints, sorted by address.
+    """Returns the endpoints for each (port name, protocol), sorted by address.
 
-    An address that is there twice belongs to the endpoint that is not terminating: pods can get the address
-    of one that still shuts down.
+    If an address appears twice, the non-terminating endpoint wins, because a new pod can reuse the address of
+    a pod that is still shutting down.
     """
     found: dict[tuple[str, str], dict[Address, Endpoint]] = {}
     for piece in slices:
@@ -52,7 +54,7 @@ def endpoints_by_port(
 
 
 def _endpoint(endpoint: SliceEndpoint, port: int, family: str, node_name: str) -> Endpoint | None:
-    """None if it has no valid address."""
+    """Converts an EndpointSlice endpoint, or returns None if it has no valid address."""
     addresses = of_family(endpoint.addresses[:1], family)
     if not addresses:
         return None

@@ -1,4 +1,4 @@
-"""Chooses how kube-proxy works on this node."""
+"""Selects the kube-proxy mode for this node."""
 
 import random
 import sys
@@ -22,11 +22,13 @@ _LOG: Final = get_logger(__name__)
 class Proxiers(NamedTuple):
     mode: str
     make: Callable[[str], Proxier]
-    """Makes the proxier of an IP family."""
+    """Creates the proxier for an IP family."""
 
 
 async def proxiers(network: Network, clock: Clock, chance: random.Random, mode: Mode = "auto") -> Proxiers:
-    """``auto`` takes nftables if this node has them. Raises ProxierError if the node can't have the mode."""
+    """Selects the proxy mode; ``auto`` uses nftables if the node supports it. Raises ProxierError if the
+    requested mode is unavailable.
+    """
     if mode != "userspace":
         if sys.platform == "linux":
             from kube.proxy.nftables.proxier import NftablesProxier  # noqa: PLC0415  # only Linux can import it
@@ -54,7 +56,7 @@ async def proxiers(network: Network, clock: Clock, chance: random.Random, mode: 
 async def clean_up(network: Network) -> None:
     """Remove the rules that a kube-proxy has left in the network. Raises ProxierError."""
     if sys.platform == "linux":
-        from kube.proxy.nftables.proxier import NftablesProxier  # noqa: PLC0415  # as above
+        from kube.proxy.nftables.proxier import NftablesProxier  # noqa: PLC0415  # only Linux can import it
 
         for family in (IPV4, IPV6):
             proxier = NftablesProxier(network, Settings(family))

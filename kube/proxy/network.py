@@ -1,4 +1,4 @@
-"""The network in which a proxier works."""
+"""The network namespace in which a proxier works."""
 
 import socket
 from typing import Any, Protocol
@@ -10,18 +10,18 @@ class Sockets(Protocol):
     async def open_socket(
         self, family: int = socket.AF_INET, kind: int = socket.SOCK_STREAM, protocol: int = 0
     ) -> socket.socket:
-        """A socket that doesn't block."""
+        """Returns a new non-blocking socket."""
 
 
 class Network(Sockets, Protocol):
-    """``kube.cri.machine.Machine`` implements it for one of several nodes on a host."""
+    """A node's network namespace. ``kube.cri.machine.Machine`` implements it for nodes that share a host."""
 
     async def spawn(self, *command: str, **options: Any) -> Process:
-        """``options`` are those of ``subprocess.Popen``."""
+        """Starts a process in the network namespace. ``options`` are passed to ``subprocess.Popen``."""
 
 
 class OwnNetwork:
-    """The network of this process."""
+    """The network namespace of this process."""
 
     async def spawn(self, *command: str, **options: Any) -> Process:
         return await start_process(*command, **options)

@@ -1,4 +1,4 @@
-"""Serves health checks in the network of a node."""
+"""Serves HTTP health checks in a node's network namespace."""
 
 import asyncio
 import socket
@@ -9,7 +9,7 @@ from kube.proxy.network import Network
 
 
 async def serve(network: Network, ip: str, port: int, page: Callable[[str], Page]) -> asyncio.Server:
-    """Answer each request with the page of its path. Raises OSError."""
+    """Starts an HTTP server that responds to each request with ``page(path)``. Raises OSError."""
 
     def answer(_method: str, target: str, reply: Reply) -> None:
         reply(page(target.partition("?")[0]))

@@ -1,4 +1,4 @@
-"""What kube-proxy's modes have in common."""
+"""The interface shared by kube-proxy's modes."""
 
 from typing import Protocol
 
@@ -7,16 +7,16 @@ from kube.proxy.settings import Settings
 
 
 class ProxierError(Exception):
-    """The changes did not take effect. The message says why."""
+    """Raised when a proxier could not apply its changes."""
 
 
 class Proxier(Protocol):
-    """Puts the virtual servers of one IP family into effect."""
+    """Applies the virtual servers of one IP family."""
 
     async def sync(self, changes: Changes, settings: Settings, now: float) -> None:
-        """``now`` is in seconds, on any clock that never goes back. Raises ProxierError.
+        """Applies the changes. ``now`` is a monotonic time in seconds. Raises ProxierError.
 
-        After an error, the next call puts these changes into effect too.
+        After an error, the next call also applies the changes that failed.
         """
 
     async def aclose(self) -> None: ...

@@ -1,5 +1,5 @@
-"""The health pages of kube-proxy itself. Source of the semantics: pkg/proxy/healthcheck/proxy_health.go, and
-serveMetrics of cmd/kube-proxy/app/server.go.
+"""kube-proxy's own health endpoints. Semantics: pkg/proxy/healthcheck/proxy_health.go, and serveMetrics of
+cmd/kube-proxy/app/server.go.
 """
 
 import asyncio
@@ -18,18 +18,21 @@ from kube.proxy.proxy_metrics import ProxyMetrics
 
 HEALTH: Final = "0.0.0.0:10256"
 STATUS: Final = "127.0.0.1:10249"
-"""The addresses of ``/healthz`` and ``/livez``, and of ``/metrics`` and ``/proxyMode``."""
+"""The default bind addresses: HEALTH for ``/healthz`` and ``/livez``, STATUS for ``/metrics`` and
+``/proxyMode``.
+"""
 LATE_SECONDS: Final = 60.0
-"""How long a change may wait until kube-proxy counts as unhealthy."""
+"""How long a change may stay unsynced before kube-proxy counts as unhealthy."""
 _TO_BE_DELETED: Final = "ToBeDeletedByClusterAutoscaler"
 _NOT_FOUND: Final = Page(HTTPStatus.NOT_FOUND, TEXT, b"404 page not found\n")
 _LOG: Final = get_logger(__name__)
 
 
 class ProxyHealth:
-    """``mode`` is that of kube-proxy. ``health`` and ``status`` are the addresses of the pages, or "" for none.
+    """Serves kube-proxy's health and metrics endpoints. ``mode`` is the proxy mode. ``health`` and ``status``
+    are bind addresses; an empty string disables that server.
 
-    Load balancers send nothing to a node whose ``/healthz`` fails.
+    Load balancers send no traffic to a node whose ``/healthz`` fails.
     """
 
     def __init__(
@@ -40,14 +43,14 @@ class ProxyHealth:
         self._mode = mode
         self._clock = clock
         self._updated: dict[str, float] = {}
-        """When the rules of each IP family were up to date last."""
+        """The time of the last successful sync for each IP family."""
         self._waiting_since: float | None = None
         self._network = network
         self._pages = (health, self.health), (status, self._status)
         self._servers: list[asyncio.Server] = []
 
     async def start(self) -> None:
-        """An address that can't be used is only logged, as upstream."""
+        """Starts the servers. As in upstream, a failure to bind is only logged."""
         for address, page in self._pages:
             ip, _, port = address.rpartition(":")
             if ip:
@@ -62,7 +65,7 @@ class ProxyHealth:
         self._servers.clear()
 
     def queued(self) -> None:
-        """Record that a change waits to be synced."""
+        """Records that a change is waiting to be synced."""
         now = self._clock.now()
         self.metrics.queued(now)
         if self._waiting_since is None:
@@ -108,7 +111,7 @@ class ProxyHealth:
 
 
 def _is_eligible(node: Node | None) -> bool:
-    """Whether load balancers may use the node: it exists, and nothing is about to delete it."""
+    """Returns whether load balancers may use the node: it exists and is not about to be deleted."""
     if node is None or node.metadata.deletion_timestamp is not None:
         return False
     return all(taint.key != _TO_BE_DELETED for taint in node.spec.taints)

@@ -1,4 +1,4 @@
-"""The metrics of one kube-proxy, with the names of pkg/proxy/metrics."""
+"""The metrics of one kube-proxy, named as in pkg/proxy/metrics."""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -19,7 +19,9 @@ _KINDS: Final[Mapping[type, str]] = {Service: "service", EndpointSlice: "endpoin
 
 
 class ProxyMetrics:
-    """Every kube-proxy has its own, also if several share a process. ``since`` is the time of its start."""
+    """The metrics of one kube-proxy; instances that share a process do not share metrics. ``since`` is the
+    start time.
+    """
 
     def __init__(self, since: float) -> None:
         self._since = since
@@ -69,7 +71,7 @@ class ProxyMetrics:
             for name in ("healthz", "livez")
         }
         self._triggers: dict[tuple[str, str], tuple[str, float]] = {}
-        """For each EndpointSlice that is not synced yet: its IP family, and when its pods or Service changed."""
+        """Maps each unsynced EndpointSlice to its IP family and its last-change trigger time."""
         self._without: dict[str, set[ServicePortName]] = {
             f"{policy} {version}": set() for policy in ("internal", "external") for version in (IPV4, IPV6)
         }
@@ -80,7 +82,7 @@ class ProxyMetrics:
             self._pending[kind].inc()
             self._total[kind].inc()
         if isinstance(new, EndpointSlice) and (text := new.metadata.annotations.get(_TRIGGER_TIME)):
-            with suppress(ValueError):  # users can write any text there, which then measures nothing
+            with suppress(ValueError):  # users can write any string there; ignore invalid times
                 triggered = to_seconds(Time(text))
                 if triggered > self._since:
                     self._triggers[new.metadata.namespace, new.metadata.name] = new.address_type, triggered
@@ -101,8 +103,8 @@ class ProxyMetrics:
         self._count_lacking(family, changes)
 
     def settled(self) -> None:
-        """The rules have all changes."""
-        self._triggers.clear()  # those of slices that no proxier serves
+        """Records that no changes are pending."""
+        self._triggers.clear()  # drop the triggers of slices that no proxier serves
         for each in self._pending.values():
             each.set(0)
 
@@ -120,7 +122,7 @@ class ProxyMetrics:
             self._lacking.child(policy, family).set(len(self._without[f"{policy} {family}"]))
 
     def answered(self, path: str, code: int) -> None:
-        """A health check got this status code."""
+        """Counts a health check response by status code."""
         self._answers[path].child(str(code)).inc()
 
     def render(self) -> str:

@@ -1,7 +1,7 @@
-"""The health checks of load balancers, which ask each node if it has endpoints of a Service.
+"""Serves health check node ports, which tell load balancers whether a node has endpoints for a Service.
 
-Only Services of the type LoadBalancer with ``externalTrafficPolicy: Local`` have them. The source of the
-answer is pkg/proxy/healthcheck.
+Only LoadBalancer Services with ``externalTrafficPolicy: Local`` have such a port. The response format is from
+pkg/proxy/healthcheck.
 """
 
 import asyncio
@@ -22,7 +22,9 @@ _LOG: Final = get_logger(__name__)
 
 
 class _Check:
-    """One Service. ``ready`` has the addresses of this node's endpoints, for each of its ports."""
+    """The health check of one Service. ``ready`` maps each Service port to the addresses of this node's ready
+    endpoints.
+    """
 
     def __init__(self, namespace: str, name: str, port: int) -> None:
         self.namespace = namespace
@@ -48,7 +50,7 @@ class _Check:
 
 
 class ServiceHealth:
-    """Wraps a proxier, and answers the health checks of load balancers beside it."""
+    """Wraps a proxier and also serves load balancer health checks."""
 
     def __init__(self, proxier: Proxier, network: Network) -> None:
         self._proxier = proxier

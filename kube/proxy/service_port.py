@@ -1,4 +1,4 @@
-"""What kube-proxy reads from a Service. Source of the semantics: pkg/proxy/serviceport.go."""
+"""The Service fields that kube-proxy uses. Semantics: pkg/proxy/serviceport.go."""
 
 from collections.abc import Iterable
 from typing import Final, NamedTuple
@@ -18,7 +18,7 @@ MAX_PORT: Final = 65535
 
 
 class ServicePortName(NamedTuple):
-    """A port without a name has an empty one."""
+    """Identifies a Service port. ``port`` is the port's name, which is empty for an unnamed port."""
 
     namespace: str
     service: str
@@ -36,22 +36,24 @@ class ServicePort(msgspec.Struct, frozen=True):
     external_ips: tuple[str, ...] = ()
     load_balancer_ips: tuple[str, ...] = ()
     source_ranges: tuple[str, ...] = ()
-    """The clients that the load balancer's addresses accept. All are accepted if this is empty."""
+    """The client CIDRs that the load balancer IPs accept. If empty, all clients are accepted."""
     affinity_seconds: int = 0
-    """How long a client stays with its endpoint after its last connection. 0 is no affinity."""
+    """How long a client sticks to its endpoint after its last connection. 0 disables session affinity."""
     external_local: bool = False
     internal_local: bool = False
-    """Whether traffic from outside or inside the cluster stays on the node that it reaches."""
+    """Whether the external and internal traffic policies, respectively, are Local."""
     health_check_node_port: int = 0
 
     @property
     def is_external(self) -> bool:
-        """Whether there are other addresses than the ClusterIP."""
+        """Whether the port is exposed on any address other than the ClusterIP."""
         return bool(self.node_port or self.external_ips or self.load_balancer_ips)
 
     @property
     def uses_cluster_endpoints(self) -> bool:
-        """Even with ``external_local``, external addresses lead this node's own clients to every endpoint."""
+        """Whether cluster-wide endpoints are needed. Even with ``external_local``, clients on this node reach
+        every endpoint through external addresses.
+        """
         return not self.internal_local or self.is_external
 
     @property
@@ -60,7 +62,9 @@ class ServicePort(msgspec.Struct, frozen=True):
 
 
 def service_ports(service: Service, family: str) -> dict[ServicePortName, ServicePort]:
-    """The ports that kube-proxy serves. Headless Services and those without an address of the family have none."""
+    """Returns the ports that kube-proxy serves. The result is empty for a headless Service or one without an
+    address in the family.
+    """
     spec, metadata = service.spec, service.metadata
     cluster_ips = of_family(spec.cluster_ips or (spec.cluster_ip,), family)
     if spec.type == EXTERNAL_NAME or is_headless(service) or not cluster_ips:
@@ -86,7 +90,9 @@ def service_ports(service: Service, family: str) -> dict[ServicePortName, Servic
 
 
 def _can_be_served(port: ApiServicePort) -> bool:
-    """One invalid port would make nftables refuse the rules of all Services."""
+    """Returns whether the port is valid. One invalid port would make nftables reject the rules of all
+    Services.
+    """
     return (
         0 < port.port <= MAX_PORT
         and 0 <= port.node_port <= MAX_PORT
@@ -103,7 +109,9 @@ def _affinity_seconds(service: Service) -> int:
 
 
 def _source_ranges(ranges: Iterable[str], family: str) -> tuple[str, ...]:
-    """Validation lets spaces around a range pass. A range of all addresses is the same as no ranges."""
+    """Parses the source ranges, stripping the whitespace that API validation allows. A /0 range is equivalent
+    to no ranges.
+    """
     found = ranges_of_family(map(str.strip, ranges), family)
     return () if any(each.endswith("/0") for each in found) else found
 
@@ -113,7 +121,7 @@ def ranges_of_family(cidrs: Iterable[str], family: str) -> tuple[str, ...]:
 
 
 def of_family(addresses: Iterable[str], family: str) -> tuple[str, ...]:
-    """The addresses of the family in their standard form. Empty and invalid ones are left out."""
+    """Returns the addresses of the IP family in canonical form, skipping empty and invalid addresses."""
     found = []
     for address in addresses:
         if is_plain_ipv4(address):

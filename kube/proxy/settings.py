@@ -1,4 +1,4 @@
-"""What the work of a proxier depends on, beside the Services."""
+"""The inputs of a proxier, other than the Services."""
 
 from collections.abc import Iterable, Sequence
 from typing import Final
@@ -12,18 +12,20 @@ PRIMARY: Final = "primary"
 
 
 class Settings(msgspec.Struct, frozen=True):
-    """For one node and one IP family."""
+    """The proxier settings for one node and one IP family."""
 
     family: str
     pod_cidr: str = ""
-    """The range of the addresses of the node's pods. Connections from elsewhere to a ClusterIP get the node's
-    address as their source, so that the answers come back through the node.
+    """The node's pod CIDR. Connections to a ClusterIP from outside this range are masqueraded, so that
+    replies return through the node.
     """
     service_cidrs: tuple[str, ...] = ()
-    """Connections to addresses in these ranges that no Service has are dropped."""
+    """Connections to unallocated addresses in these ranges are dropped."""
     node_ips: tuple[str, ...] = ()
     node_port_cidrs: tuple[str, ...] = ()
-    """Node ports are open at the node's addresses in these ranges. Without a range, they are open at all of them."""
+    """Node ports are open on the node's addresses in these ranges, or on all addresses if there are no
+    ranges.
+    """
 
     @property
     def ip(self) -> str:
@@ -34,8 +36,8 @@ class Settings(msgspec.Struct, frozen=True):
 def settings(
     family: str, node: Node | None, service_cidrs: Iterable[str], node_port_addresses: Sequence[str] = ()
 ) -> Settings:
-    """``node`` is None until it is registered. ``node_port_addresses`` are ranges, or only the word ``primary`` for the
-    addresses in the Node.
+    """Builds the settings. ``node`` is None until the Node is registered. ``node_port_addresses`` holds
+    CIDRs, or just ``primary`` for the addresses in the Node's status.
     """
     if node is None:
         return Settings(family, service_cidrs=_ranges(family, service_cidrs))

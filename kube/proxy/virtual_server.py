@@ -1,4 +1,4 @@
-"""Which endpoints may answer for a Service's port on this node. Source of the semantics: pkg/proxy/topology.go."""
+"""Selects the endpoints that may serve a Service port on this node. Semantics: pkg/proxy/topology.go."""
 
 from collections.abc import Callable, Sequence
 
@@ -11,7 +11,7 @@ from kube.proxy.service_port import ServicePort
 class VirtualServer(msgspec.Struct, frozen=True):
     """One port of a Service and its endpoints: all that a proxier needs.
 
-    If it is unchanged, the proxier has nothing to sync.
+    If a virtual server is unchanged, the proxier has nothing to sync.
     """
 
     port: ServicePort
@@ -20,21 +20,23 @@ class VirtualServer(msgspec.Struct, frozen=True):
     local: tuple[Address, ...] = ()
     """The endpoints for traffic that has to stay on the node."""
     has_endpoints: bool = False
-    """Whether any node has an endpoint. If not, connections are refused; if only this node has none, they are
-    dropped.
+    """Whether any node has an endpoint. If not, connections are rejected; if only this node lacks endpoints,
+    they are dropped.
     """
     own_ips: tuple[str, ...] = ()
-    """The addresses of those endpoints that are on this node."""
+    """The IP addresses of the selected endpoints that are on this node."""
     serving: tuple[Address, ...] = ()
     """For UDP, the endpoints whose existing flows are kept."""
     local_ready: tuple[str, ...] = ()
-    """For the health check of load balancers, the addresses of this node's ready endpoints."""
+    """The addresses of this node's ready endpoints, for load balancer health checks."""
 
 
 def virtual_server(
     port: ServicePort, endpoints: Sequence[Endpoint], node_name: str = "", zone: str = ""
 ) -> VirtualServer:
-    """If no endpoint is ready, terminating endpoints that still serve are used."""
+    """Builds a virtual server. If no endpoint is ready, it falls back to terminating endpoints that are still
+    serving.
+    """
     cluster: tuple[Endpoint, ...] = ()
     local: tuple[Endpoint, ...] = ()
     if port.uses_cluster_endpoints:
@@ -63,7 +65,9 @@ def _usable(endpoints: Sequence[Endpoint]) -> tuple[Endpoint, ...]:
 
 
 def _preference(endpoints: Sequence[Endpoint], node_name: str, zone: str) -> Callable[[Endpoint], bool]:
-    """Follow the hints for nodes, else those for zones, if all ready endpoints have them and one is for this node."""
+    """Returns an endpoint filter that follows node hints, or else zone hints. Hints apply only if every ready
+    endpoint has them and at least one matches this node.
+    """
     ready = [each for each in endpoints if each.is_ready]
     if all(each.nodes for each in ready) and any(node_name in each.nodes for each in ready):
         return lambda each: node_name in each.nodes

@@ -1,6 +1,7 @@
-"""What scheduler plugins are written with.
+"""The public API for writing scheduler plugins.
 
-The package is the scheduler's core, which does no I/O. ``kube.actors.scheduler`` watches and writes for it.
+This package is the scheduler's core and does no I/O. ``kube.actors.scheduler`` runs the watches and API
+writes.
 """
 
 from typing import TYPE_CHECKING

@@ -1,7 +1,7 @@
-"""Schedules a pod while room is kept for nominated pods.
+"""Schedules a pod while taking nominated pods into account.
 
-A nominated pod may still go to another node. So its room is reserved, and its anti-affinity holds, but a pod that
-must be near other pods has to find them among those that already have a node. Semantics:
+A nominated pod may still end up on another node. Its resources are reserved and its anti-affinity applies,
+but it cannot satisfy another pod's affinity; only pods that already have a node can. Semantics:
 RunFilterPluginsWithNominatedPods in pkg/scheduler/framework/runtime/framework.go.
 """
 
@@ -42,7 +42,9 @@ def run(cycle: SchedulingCycle, nominations: Nominations, pod: Pod) -> Placed | 
 
 
 def _needs_others(pod: Pod) -> bool:
-    """Whether more pods elsewhere may let the pod fit on a node."""
+    """Returns whether the presence of other pods can make this pod fit, through required pod affinity or a
+    hard spread constraint.
+    """
     affinity = pod.spec.affinity
     near = affinity.pod_affinity if affinity is not None else None
     return (near is not None and bool(near.required_during_scheduling_ignored_during_execution)) or any(

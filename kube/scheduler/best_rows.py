@@ -1,4 +1,4 @@
-"""Chooses one of the rows with the highest score without looking at all rows for each pod."""
+"""Picks one of the highest-scoring node rows without scanning all rows for each pod."""
 
 import random
 from collections.abc import Callable
@@ -14,20 +14,22 @@ _DRAWS: Final = 16
 
 
 class BestRows:
-    """``scores`` and ``fits`` belong to the caller, who reports each change of a row."""
+    """Tracks the highest-scoring rows. The caller owns ``scores`` and ``fits``, and must report each change
+    to a row.
+    """
 
     def __init__(self, scores: Ints, fits: Bools) -> None:
         self._scores = scores
         self._fits = fits
         self._highest = REJECTED
         self._rows: Ints | None = None
-        """All rows that have the highest score, and some that had it before. None if unknown."""
+        """All rows with the highest score, plus some stale rows that no longer have it. None if unknown."""
         self._is_narrow = False
 
     def changed(self, row: int, before: int, score: int) -> None:
-        """The row had the score ``before``."""
+        """Updates the candidates after a row's score changed from ``before`` to ``score``."""
         rows = self._rows
-        # While better rows are left out, the change may also have allowed this one.
+        # While narrowed, even a change that doesn't raise the score may have made this row allowed.
         if rows is None or score < self._highest or (score <= before and not self._is_narrow):
             return
         if score > self._highest:
@@ -36,18 +38,21 @@ class BestRows:
             self._rows = np.append(rows, row)
 
     def narrow(self, rows: Ints) -> None:
-        """No row with a higher score is allowed at the moment, until ``widen``."""
+        """Restricts the candidates to ``rows`` until ``widen`` is called, because no higher-scoring row is
+        currently allowed.
+        """
         self._highest, self._rows, self._is_narrow = self._scores.item(rows.item(0)), rows, True
 
     def widen(self) -> None:
-        """Other rows may be allowed now."""
+        """Undoes ``narrow``, because other rows may now be allowed."""
         if self._is_narrow:
             self._rows, self._is_narrow = None, False
 
     def pick(self, chance: random.Random, is_allowed: Callable[[int], bool] | None) -> int | None:
-        """One of the rows with the highest score that are allowed, each with the same chance. With None, all are.
+        """Picks uniformly at random among the allowed rows with the highest score. If ``is_allowed`` is None,
+        all rows are allowed.
 
-        None if some draws have found none; then there may be allowed rows with a lower score.
+        Returns None if a few random draws find no such row. Allowed rows with a lower score may still exist.
         """
         rows, scores, fits = self._rows, self._scores, self._fits
         if rows is None:

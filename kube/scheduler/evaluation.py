@@ -1,7 +1,8 @@
-"""The answers of all nodes for one kind of pod, updated row by row while more pods of this kind come.
+"""The filter and score results of all nodes for one kind of pod, updated incrementally as more such pods are
+scheduled.
 
-A new evaluation asks every plugin about all rows. ``refresh`` asks only about changed rows, unless a plugin
-reports that a change matters for other rows, too. The result is the same in both cases.
+A new evaluation runs every plugin on all rows. ``refresh`` runs them only on changed rows, unless a plugin
+reports that a change affects other rows too. Both give the same result.
 """
 
 import random
@@ -23,11 +24,11 @@ from kube.scheduler.framework.status import unresolvable
 from kube.scheduler.row_answers import RowAnswers
 
 _ROWS_ONE_BY_ONE: Final = 24
-"""For more changed rows, it is faster to ask about all rows at once."""
+"""With more changed rows than this, re-evaluating all rows at once is faster."""
 
 
 class Evaluation:
-    """The rows are those of the columns, or those that PreFilter has left."""
+    """The results for one kind of pod, over all node rows or only the rows that PreFilter selected."""
 
     def __init__(
         self,
@@ -39,7 +40,9 @@ class Evaluation:
         only: Ints | None = None,
         narrowing: Sequence[str] = (),
     ) -> None:
-        """``only``: the rows that the PreFilter plugins in ``narrowing`` have left, ascending."""
+        """``only`` holds the rows, in ascending order, that the PreFilter plugins named in ``narrowing``
+        selected.
+        """
         self._framework = framework
         self._columns = columns
         self._structure = columns.structure
@@ -49,9 +52,9 @@ class Evaluation:
         self._only = only
         self._narrowing = narrowing
         self._is_stale = False
-        """Whether ``feasible`` and ``total`` lack changes."""
+        """Whether ``feasible`` and ``total`` are out of date."""
         self._reasons: Diagnosis | None = None
-        """What ``diagnose`` has found since the last change."""
+        """The cached result of ``diagnose``, cleared on each change."""
         filters = self._filters = framework.filters_without(state.skip_filter)
         view = self._view = View.everything(columns) if only is None else View(columns, only)
         fits: Bools = columns.valid[view.rows].copy()
@@ -82,7 +85,9 @@ class Evaluation:
             self._find_totals()
 
     def refresh(self) -> bool:
-        """Bring the answers up to date. Returns false if that is impossible, and a new evaluation is needed."""
+        """Applies recent cache changes to the results. Returns False if that is impossible and a new
+        evaluation is needed.
+        """
         columns = self._columns
         changes = columns.changed_since(self._position) if columns.structure == self._structure else None
         if changes is None:
@@ -112,7 +117,9 @@ class Evaluation:
         return True
 
     def _tell(self, changes: Iterable[Change]) -> bool:
-        """Report the changed pods to the plugins that count pods on all nodes."""
+        """Reports the changed pods to the plugins that count pods across nodes. Returns whether other rows
+        are affected.
+        """
         reaches_far = False
         for row, pod, sign in changes:
             if pod is not None:
@@ -124,14 +131,16 @@ class Evaluation:
     # All rows
 
     def _ask_about_pods(self) -> None:
-        """Ask all rows again for what may change with their pods."""
+        """Recomputes the pod-dependent filter and score results for all rows."""
         self._row_fits = fits = self._static_fits.copy()
         self._reject(fits, self._filters.by_row)
         self._scored = self._is_stale = False
         self._find_feasible()
         self._find_totals()
         self._best = None
-        """Set if scores do not depend on which rows fit. Then only the chosen row is asked whether it fits."""
+        """Set if the scores do not depend on which rows fit. In that case, cross-node filters run only on the
+        chosen row.
+        """
         if self._scored and self._only is None and not self._normalized and not self._reaching_scorers:
             self._best = BestRows(self._base, self._row_fits)
             self._answers = RowAnswers(
@@ -152,7 +161,7 @@ class Evaluation:
 
     def _find_totals(self) -> None:
         feasible = self._feasible
-        fitting = np.count_nonzero(feasible)  # a fifth of the time of any() or all()
+        fitting = np.count_nonzero(feasible)  # five times as fast as any() or all()
         if not fitting:
             self._total: Ints = np.full(len(feasible), REJECTED, np.int64)
             return
@@ -172,7 +181,7 @@ class Evaluation:
         self._total = total
 
     def _score(self) -> None:
-        """Ask for the scores that do not depend on which rows fit."""
+        """Computes the scores that do not depend on which rows fit."""
         self._framework.run_pre_score(self.state, self.pod)
         skipped = self.state.skip_score
         self._constant = 0
@@ -208,7 +217,7 @@ class Evaluation:
         self._scored = True
 
     def _add(self, total: Ints, chosen: Bools | slice, scorer: Scorer, scores: Ints | None) -> None:
-        """Add normalized and weighted scores to the totals of the chosen rows, which are those that fit."""
+        """Adds normalized, weighted scores to the totals of the ``chosen`` (feasible) rows."""
         if scores is None:
             total += scorer.of_zeros
             return
@@ -220,8 +229,8 @@ class Evaluation:
     # One row
 
     def _refresh_row(self, row: int, *, reaches_far: bool) -> bool:
-        """Whether the totals of all rows must be computed again. ``reaches_far``: plugins that count pods on all nodes will
-        be asked about all rows.
+        """Re-evaluates one row, and returns whether all totals must be recomputed. ``reaches_far`` means that
+        the cross-node plugins will be rerun on all rows anyway.
         """
         fits = self._static_fits.item(row) and not self._is_rejected(self._filters.by_row, row)
         before = 0
@@ -289,7 +298,7 @@ class Evaluation:
         return found if self._only is None else self._only[found]
 
     def pick(self, chance: random.Random) -> int | None:
-        """One of the best rows, each with the same chance. None if the pod fits nowhere."""
+        """Picks one of the best rows uniformly at random. Returns None if the pod fits nowhere."""
         if self._best is not None:
             row = self._best.pick(chance, self._is_allowed if self._filters.by_pods else None)
             if row is not None:
@@ -302,10 +311,12 @@ class Evaluation:
         return rows.item(int(chance.random() * len(rows)))
 
     def diagnose(self) -> Diagnosis:
-        """The first plugin that rejects each row, and its reason. Many waiting pods get the same answer."""
+        """Returns the first plugin that rejects each row, and its reason. The result is cached for the many
+        pending pods of this kind.
+        """
         if self._reasons is None:
             self._reasons = self._diagnose()
-        own = [*self._reasons.rejections]  # callers complete the list for one pod
+        own = [*self._reasons.rejections]  # copied, because callers append to the list
         return replace(self._reasons, rejections=own)
 
     def _diagnose(self) -> Diagnosis:

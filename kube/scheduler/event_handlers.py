@@ -1,6 +1,6 @@
 """Handles changes of nodes, pods and other objects, which may arrive late, twice or out of order.
 
-Each change goes into the cache or the queue, and moves the pods that it may help. Semantics:
+Each change updates the cache or the queue, and requeues the pods that it may make schedulable. Semantics:
 pkg/scheduler/eventhandlers.go.
 """
 
@@ -45,7 +45,7 @@ class EventHandlers:
         cycles: Mapping[str, SchedulingCycle],
         gangs: dict[str, dict[str, Pod]],
     ) -> None:
-        """``gangs``: see ``Handle``."""
+        """``gangs`` is the mapping in ``Handle.gangs``."""
         self._gangs = gangs
         self._cache = cache
         self._queue = queue
@@ -53,10 +53,12 @@ class EventHandlers:
         self._cycles = cycles
         self._counts_waiting_pods = queue.hints.is_registered(UNSCHEDULED_POD_ADD)
         self._logged: dict[tuple[str, str], None] = {}
-        """Objects with invalid values, by name and uid."""
+        """The (name, UID) of invalid objects that have already been logged."""
 
     def node_changed(self, old: Node | None, new: Node | None, now: float) -> None:
-        """A node with invalid values is ignored, and its former state stays in the cache."""
+        """Handles a node event. A node with invalid values is ignored, and its previous state stays in the
+        cache.
+        """
         try:
             if new is None:
                 assert old is not None
@@ -76,7 +78,9 @@ class EventHandlers:
                 self._queue.move_all(ClusterEvent(Resource.NODE, action), old, new, now)
 
     def pod_changed(self, old: Pod | None, new: Pod | None, now: float) -> None:
-        """A pod with invalid values is not scheduled, and its former state stays in the cache."""
+        """Handles a pod event. A pod with invalid values is not scheduled, and its previous state stays in
+        the cache.
+        """
         pod = old if new is None else new
         assert pod is not None
         if pod.spec.scheduling_group is not None:
@@ -92,13 +96,13 @@ class EventHandlers:
             self._log_ignored("pod", pod, error)
 
     def object_changed(self, old: Any, new: Any, now: float) -> None:
-        """For the kinds in ``queue.hints.resources``."""
+        """Handles an event for one of the kinds in ``queue.hints.resources``."""
         for cycle in self._cycles.values():
             cycle.framework.run_object_changed(old, new)
         self._queue.move_all(object_event(old, new), old, new, now)
 
     def _log_ignored(self, kind: str, obj: Node | Pod | None, error: Exception) -> None:
-        """Log one line for each object, however often it comes."""
+        """Logs an ignored object, once per object."""
         assert obj is not None
         metadata = obj.metadata
         name = f"{metadata.namespace}/{metadata.name}".lstrip("/")
@@ -138,19 +142,21 @@ class EventHandlers:
         if self._cache.put_pod(new):
             self._queue.move_all(ASSIGNED_POD_ADD, None, new, now)
         elif old is not None and len(self._queue):
-            # To find out what has changed takes long, and only parked pods need to know it.
+            # Diffing the pod is slow, and is needed only if unschedulable pods are waiting for events.
             is_awaited = self._queue.has_parked
             events = pod_changes(Resource.ASSIGNED_POD, old, new) if is_awaited else (ASSIGNED_POD_UPDATE,)
             for event in events:
                 self._queue.move_all(event, old, new, now)
 
     def _pod_waits(self, old: Pod | None, new: Pod, now: float) -> None:
-        """Queue a pod without a node, unless the cache has it: then it is being bound, or this change is old."""
+        """Queues an unassigned pod. If the cache already has the pod, it is being bound or the event is
+        stale, so it is not queued.
+        """
         uid = new.metadata.uid
         if new.metadata.deletion_timestamp is not None:
             self._queue.delete(uid)
             self._end_nomination(new, now)
-            if self._cache.is_assumed(uid):  # no binding can succeed any more
+            if self._cache.is_assumed(uid):  # its binding can no longer succeed
                 self._end_waiting(uid)
                 self._cache.forget(uid)
                 self._queue.move_all(ASSIGNED_POD_DELETE, new, None, now)
@@ -170,15 +176,17 @@ class EventHandlers:
                 self._queue.move_all(UNSCHEDULED_POD_ADD, None, new, now)
 
     def admit(self, pod: Pod) -> None:
-        """Make the plugins that this pod is the first to need."""
+        """Creates any lazily loaded plugins that this pod is the first to need."""
         framework = self._cycles[pod.spec.scheduler_name].framework
         if framework.admit(pod):
-            self._cache.columns.structure += 1  # kept results lack the new plugins
+            self._cache.columns.structure += 1  # cached results lack the new plugins
             self._queue.hints.register(framework.name, hints_of(framework))
             self._counts_waiting_pods = self._queue.hints.is_registered(UNSCHEDULED_POD_ADD)
 
     def _follow_nomination(self, old: Pod | None, new: Pod, now: float) -> None:
-        """Other components can nominate a node, too, or take a nomination back."""
+        """Syncs the nomination with the pod's status, because other components can also set or clear
+        nominatedNodeName.
+        """
         before, after = "" if old is None else old.status.nominated_node_name, new.status.nominated_node_name
         if after:
             self._nominations.put(new, after)
@@ -193,7 +201,9 @@ class EventHandlers:
             self._move_less_important(pod, now)
 
     def _move_less_important(self, pod: Pod, now: float) -> None:
-        """The room reserved for the pod is free again for pods of the same or a lower priority."""
+        """Requeues pods of equal or lower priority, because the resources reserved for this pod are free
+        again.
+        """
         uid, most = pod.metadata.uid, pod.spec.priority or 0
 
         def was_blocked(other: Pod) -> bool:
@@ -202,7 +212,7 @@ class EventHandlers:
         self._queue.move_all(ASSIGNED_POD_DELETE, pod, None, now, only=was_blocked)
 
     def _end_waiting(self, uid: str) -> None:
-        """End the wait of a deleted pod for its Permit plugins."""
+        """Rejects a deleted pod that is waiting for Permit plugins."""
         for cycle in self._cycles.values():
             waiting = cycle.framework.waiting_pods.get(uid)
             if waiting is not None:

@@ -1,4 +1,4 @@
-"""Explains for every node why a pod may or may not go there, without changing anything."""
+"""Explains, for every node, why a pod does or does not fit, without changing any state."""
 
 from collections.abc import Mapping
 
@@ -12,31 +12,33 @@ from kube.scheduler.framework.status import SUCCESS, Status
 
 
 class NodeExplanation(Struct, frozen=True):
-    """``status`` is success for a node that fits; only such a node has scores."""
+    """The result for one node. ``status`` is success if the pod fits, and only then are there scores."""
 
     name: str
     status: Status
     scores: Mapping[str, int] = field(default_factory=dict)
-    """From 0 to 100. ``total`` is their weighted sum."""
+    """The normalized score of each plugin, from 0 to 100. ``total`` is their weighted sum."""
     total: int = 0
     raw: Mapping[str, int] = field(default_factory=dict)
-    """The scores as the plugins gave them."""
+    """The scores before normalization."""
 
 
 class Explanation(Struct, frozen=True):
-    """The nodes that fit, best first, then the others. The scheduler chooses at random among ``best``."""
+    """The results for all nodes: feasible nodes first, best to worst, then rejected nodes. The scheduler
+    chooses at random among ``best``.
+    """
 
     nodes: tuple[NodeExplanation, ...]
     best: tuple[str, ...]
     weights: Mapping[str, int]
     message: str = ""
-    """The reason if a PreFilter plugin has rejected the pod. The nodes are not asked then."""
+    """The reason if a PreFilter plugin rejected the pod, in which case no nodes were evaluated."""
 
     def fitting(self) -> tuple[NodeExplanation, ...]:
         return tuple(node for node in self.nodes if node.status.is_success)
 
     def rejections(self) -> dict[Status, list[str]]:
-        """The names of the nodes that don't fit by the reason for it, the most common reason first."""
+        """Groups the names of rejected nodes by reason, most common reason first."""
         found: dict[Status, list[str]] = {}
         for node in self.nodes:
             if not node.status.is_success:
@@ -45,7 +47,7 @@ class Explanation(Struct, frozen=True):
 
 
 def explain(evaluation: Evaluation, columns: Columns, weights: Mapping[str, int]) -> Explanation:
-    """The answers of the plugins, node by node. This takes time for every node."""
+    """Builds the per-node explanation. The cost is linear in the number of nodes."""
     names = columns.names
     fitting = _fitting(evaluation, names)
     rejected = _rejected(columns, evaluation.diagnose(), {node.name for node in fitting})
@@ -54,7 +56,9 @@ def explain(evaluation: Evaluation, columns: Columns, weights: Mapping[str, int]
 
 
 def summary(explanation: Explanation, chosen: str) -> str:
-    """One line about the choice of this node, which is not one of the best if preemption chose it."""
+    """Returns a one-line summary of why a node was chosen. A node chosen by preemption may not have the
+    highest score.
+    """
     fitting = explanation.fitting()
     node = next(each for each in fitting if each.name == chosen)
     parts = " + ".join(f"{name} {explanation.weights[name] * score}" for name, score in node.scores.items())

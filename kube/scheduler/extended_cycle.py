@@ -1,7 +1,7 @@
 """A scheduling cycle in which extenders take part.
 
-Meanwhile no other pod is scheduled, but nodes and pods may change. So the plugins are asked again about the
-nodes that the extenders leave, after the last answer.
+No other pod is scheduled while extenders are called, but nodes and pods may change. So after the last
+response, the plugins are run again on the nodes that the extenders accepted.
 """
 
 import random
@@ -22,7 +22,7 @@ from kube.scheduler.preemption.candidates import best
 from kube.scheduler.schedule_one import Placed, Rejected, SchedulingCycle
 
 MIN_FEASIBLE: Final = 100
-"""Of fewer nodes that fit, extenders are asked about all."""
+"""With fewer nodes than this, all feasible nodes are sent to the extenders."""
 _MIN_PERCENTAGE: Final = 5
 _LEFT_OUT: Final = unschedulable("node(s) were left out by an extender")
 
@@ -34,7 +34,9 @@ class ExtendedCycle:
         self._chance = chance
 
     async def run(self, pod: Pod, nominated: str, prepare: Callable[[], None]) -> Placed | Rejected:
-        """``prepare`` makes the cache show what this pod must respect. Raises ExtenderError."""
+        """Schedules a pod with the extenders. ``prepare`` applies the nominations that this pod must respect
+        to the cache. Raises ExtenderError.
+        """
         prepare()
         cycle, extenders, columns = self._cycle, self._extenders, self._cycle.cache.columns
         info = PodInfo(pod, cycle.cache.facts.of(pod))
@@ -54,7 +56,7 @@ class ExtendedCycle:
             return await self._preempt(pod, self._reject(info, filtered.rejected))
         chosen = cycle.evaluate_anew(info, frozenset(filtered.names))
         if not isinstance(chosen, Evaluation) or not chosen.feasible.any():
-            # The extenders don't want the nominated node, or the nodes have changed meanwhile.
+            # The extenders rejected the nominated node, or the nodes changed in the meantime.
             return await self.run(pod, "", prepare)
         totals = {
             columns.names[row]: total + scores.get(columns.names[row], 0)
@@ -76,13 +78,13 @@ class ExtendedCycle:
         return {name: node for name, row in rows.items() if (node := columns.nodes[row]) is not None}
 
     def _sample(self, names: list[str]) -> list[str]:
-        """As many nodes as percentageOfNodesToScore says, from any place on."""
+        """Returns as many nodes as percentageOfNodesToScore allows, starting at a random offset."""
         number = number_to_find(self._cycle.cache.columns.count, self._cycle.framework.percentage)
         start = self._chance.randrange(len(names))
         return (names[start:] + names[:start])[:number]
 
     def _reject(self, info: PodInfo, rejected: Mapping[str, Status]) -> Rejected:
-        """The extenders have left no node."""
+        """Builds the rejection for a pod when the extenders filtered out every node."""
         evaluation = self._cycle.evaluate(info)
         if isinstance(evaluation, Rejected):
             return evaluation
@@ -107,8 +109,8 @@ class ExtendedCycle:
 def _extended(
     explanation: Explanation, left: Collection[str], rejected: Mapping[str, Status], scores: Mapping[str, int]
 ) -> Explanation:
-    """With the answers of extenders: the nodes that they have left, their reasons against others, and their weighted
-    scores.
+    """Adds the extenders' results to an explanation: the nodes that they accepted, their reasons for
+    rejecting others, and their weighted scores.
     """
     nodes = []
     for node in explanation.nodes:
@@ -126,7 +128,9 @@ def _extended(
 
 
 def number_to_find(nodes: int, percentage: int) -> int:
-    """How many nodes that fit are enough. With 0, the percentage falls with the size of the cluster."""
+    """Returns how many feasible nodes are enough. A percentage of 0 selects a default that decreases with the
+    cluster size.
+    """
     if nodes < MIN_FEASIBLE:
         return nodes
     percentage = percentage or max(50 - nodes // 125, _MIN_PERCENTAGE)

@@ -1,4 +1,4 @@
-"""Asks servers outside about decisions, with the bodies of k8s.io/kube-scheduler/extender/v1.
+"""Calls scheduler extenders over HTTP, using the message types of k8s.io/kube-scheduler/extender/v1.
 
 Semantics: pkg/scheduler/extender.go, findNodesThatPassExtenders and prioritizeNodes in
 pkg/scheduler/schedule_one.go.
@@ -19,7 +19,7 @@ from kube.scheduler.framework.status import MAX_NODE_SCORE, Status, unresolvable
 from kube.scheduler.preemption.candidates import Candidate
 
 NAME: Final = "Extender"
-"""Stands for all extenders among the plugins that reject a pod. Every event may help such a pod."""
+"""The plugin name under which extender rejections are recorded. Any event may requeue such a pod."""
 MAX_PRIORITY: Final = 10
 """The highest score that an extender gives."""
 
@@ -32,7 +32,7 @@ class ManagedResource(Struct, frozen=True, rename="camel"):
 
 
 class TLSConfig(Struct, frozen=True, rename="camel"):
-    """The data are PEM in base64, as in a kubeconfig."""
+    """An extender's TLS settings. The data fields are base64-encoded PEM, as in a kubeconfig."""
 
     insecure: bool = False
     server_name: str = ""
@@ -45,7 +45,7 @@ class TLSConfig(Struct, frozen=True, rename="camel"):
 
 
 class Extender(Struct, frozen=True, rename="camel"):
-    """A server that takes part in decisions. It is asked at ``urlPrefix/VERB`` for each verb that is given."""
+    """The configuration of one extender, which is called at ``urlPrefix/VERB`` for each verb that is set."""
 
     url_prefix: str
     filter_verb: str = ""
@@ -62,22 +62,24 @@ class Extender(Struct, frozen=True, rename="camel"):
 
 
 Send = Callable[[Extender, str, bytes], Awaitable[bytes]]
-"""(extender, verb, body) -> the body of the answer. Raises ExtenderError."""
+"""Sends (extender, verb, body) and returns the response body. Raises ExtenderError."""
 
 
 class ExtenderError(PluginError):
-    """An extender can't be reached, or has answered with an error."""
+    """An extender is unreachable or responded with an error."""
 
 
 class Filtered(Struct):
-    """``names`` are the nodes that are left; ``rejected`` has reasons for some of the others."""
+    """The result of extender filtering. ``names`` are the remaining nodes, and ``rejected`` has the reasons
+    given for rejected nodes.
+    """
 
     names: list[str]
     rejected: dict[str, Status]
 
 
 class Extenders:
-    """Those whose errors can be ignored are asked last."""
+    """Calls the configured extenders in order, with ignorable extenders last."""
 
     def __init__(self, configured: Sequence[Extender], send: Send) -> None:
         self._all = sorted(configured, key=lambda extender: extender.ignorable)
@@ -87,7 +89,7 @@ class Extenders:
         return [extender for extender in self._all if _manages(extender, pod)]
 
     async def filter(self, pod: Pod, nodes: Mapping[str, Node]) -> Filtered:
-        """Raises ExtenderError."""
+        """Filters the nodes through each interested extender. Raises ExtenderError."""
         found = Filtered(list(nodes), {})
         for extender in self.interested_in(pod):
             if not found.names or not extender.filter_verb:
@@ -128,7 +130,9 @@ class Extenders:
         return scores
 
     async def preempt(self, pod: Pod, candidates: Sequence[Candidate]) -> list[Candidate]:
-        """The candidates that the extenders leave, maybe with other victims. Raises ExtenderError."""
+        """Returns the preemption candidates that the extenders accept, possibly with different victims.
+        Raises ExtenderError.
+        """
         found = list(candidates)
         for extender in self.interested_in(pod):
             if not extender.preempt_verb or not found:
@@ -148,7 +152,9 @@ class Extenders:
         return found
 
     async def bind(self, pod: Pod, node: str) -> bool:
-        """Whether an extender has bound the pod. Raises ExtenderError."""
+        """Binds the pod through an extender, and returns whether any extender did so. Raises
+        ExtenderError.
+        """
         metadata = pod.metadata
         for extender in self.interested_in(pod):
             if extender.bind_verb:
@@ -163,7 +169,9 @@ class Extenders:
         return False
 
     async def _ask(self, extender: Extender, verb: str, body: bytes) -> dict[str, Any] | None:
-        """None if the extender fails and its errors are to be ignored. Raises ExtenderError."""
+        """Calls an extender and returns its response, or None if an ignorable extender fails. Raises
+        ExtenderError.
+        """
         try:
             answer = _lowered(_decoded(await self._send(extender, verb, body), dict))
             if answer.get("error"):
@@ -182,7 +190,9 @@ def _skip(extender: Extender, error: ExtenderError) -> None:
 
 
 def _manages(extender: Extender, pod: Pod) -> bool:
-    """Whether the pod asks for a resource that the extender manages. Without such resources, it gets all pods."""
+    """Returns whether the pod requests a resource that the extender manages. An extender without managed
+    resources gets all pods.
+    """
     managed = {resource.name for resource in extender.managed_resources}
 
     def asks(container: Container) -> bool:
@@ -193,7 +203,7 @@ def _manages(extender: Extender, pod: Pod) -> bool:
 
 
 def _candidates(extender: Extender, pod: Pod, nodes: Iterable[Node]) -> bytes:
-    """ExtenderArgs: an extender with a cache of its own gets only the names."""
+    """Encodes ExtenderArgs. A nodeCacheCapable extender gets only the node names."""
     body: dict[str, Any] = {"Pod": pod, "Nodes": None, "NodeNames": None}
     if extender.node_cache_capable:
         body["NodeNames"] = [node.metadata.name for node in nodes]
@@ -203,7 +213,7 @@ def _candidates(extender: Extender, pod: Pod, nodes: Iterable[Node]) -> bytes:
 
 
 def _victims(extender: Extender, pod: Pod, candidates: Iterable[Candidate]) -> bytes:
-    """ExtenderPreemptionArgs, with the uids or with the whole pods."""
+    """Encodes ExtenderPreemptionArgs, with either pod UIDs or whole pods."""
     only_uids = extender.node_cache_capable
     chosen = {
         candidate.node: {
@@ -220,7 +230,9 @@ def _victims(extender: Extender, pod: Pod, candidates: Iterable[Candidate]) -> b
 def _chosen(
     extender: Extender, node: str, victims: dict[str, Any], known: Mapping[str, Candidate]
 ) -> Candidate | None:
-    """None for an answer without victims that may be ignored. Raises ExtenderError."""
+    """Converts an extender's victims to a candidate. Returns None if an ignorable extender lists no victims.
+    Raises ExtenderError.
+    """
     before = known.get(node)
     pods = {pod.metadata.uid: pod for pod in before.victims} if before is not None else {}
     uids = [_lowered(each).get("uid", "") for each in victims.get("pods") or ()]
@@ -264,5 +276,5 @@ def _decoded(body: bytes, kind: type[Any]) -> Any:
 
 
 def _lowered(answer: Mapping[str, Any]) -> dict[str, Any]:
-    """Go ignores the case of the names in an answer."""
+    """Lowercases the keys of a response, because Go matches JSON field names case-insensitively."""
     return {key.lower(): value for key, value in answer.items()}

@@ -1,6 +1,7 @@
-"""Schedules the waiting pods of a PodGroup together: enough of them get nodes at the same time, or none does.
+"""Schedules the pending pods of a PodGroup together: either enough of them get nodes at once, or no pod does.
 
-If too few fit, plugins may make room for all of them. Semantics: pkg/scheduler/schedule_one_podgroup.go; KEP-4671, KEP-5710.
+If too few pods fit, plugins may preempt other pods for the whole group. Semantics:
+pkg/scheduler/schedule_one_podgroup.go; KEP-4671, KEP-5710.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -25,11 +26,13 @@ _UNSCHEDULABLE: Final = "pod group is unschedulable"
 class Attempt(Struct):
     queued: QueuedPod
     result: Placed | Rejected | Exception
-    """An exception if a plugin raised it."""
+    """The outcome, or the exception that a plugin raised."""
 
 
 class Attempts(Struct):
-    """``why``: too few pods have got a node; "" if they are enough. ``victims`` must go so that the group fits."""
+    """The outcome for a whole group. ``why`` explains why too few pods got a node, and is empty on success.
+    ``victims`` must be preempted for the group to fit.
+    """
 
     of_pods: list[Attempt] = field(default_factory=list)
     why: str = ""
@@ -52,9 +55,11 @@ class GangCycle:
         self._run_one = run_one
 
     def run(self, first: QueuedPod) -> Attempts:
-        """``first`` was taken from the queue, which gives the other pods of its group now."""
+        """Schedules the group of ``first``, which was just popped from the queue. The group's other pods are
+        taken from the queue here.
+        """
         status = self._gangs.pre_enqueue(first.pod)
-        if not status.is_success:  # since the pod came to the queue, others were deleted, or the group was
+        if not status.is_success:  # other members or the group were deleted after the pod was queued
             return Attempts([Attempt(first, _rejected(status.message))])
         members = self._gangs.members(first.pod)
         taken = (first if uid == first.pod.metadata.uid else self._queue.take(uid) for uid in members)
@@ -76,7 +81,7 @@ class GangCycle:
             return self._failed(found, waiting, PluginError(why), {})
         room = self._make_room(first.pod, waiting, found, held)
         if room is not None and not room.victims and room.nodes != held:
-            # Enough pods fit, but not where they would go one by one.
+            # Enough pods fit, but only on other nodes than they would get if placed one by one.
             self._nominate(waiting, room.nodes)
             placed = self._try_all(waiting)
             if not placed.why:
@@ -88,13 +93,13 @@ class GangCycle:
         return self._failed(found, waiting, None, {} if room is None else room.nodes)
 
     def _nominate(self, waiting: Sequence[QueuedPod], nodes: Mapping[str, str]) -> None:
-        """Let each pod go to its node, by uid, if it fits there."""
+        """Nominates each pod for its node in ``nodes``, which is keyed by pod UID."""
         for queued in waiting:
             if node := nodes.get(queued.pod.metadata.uid):
                 self._nominations.put(queued.pod, node)
 
     def _try_all(self, waiting: Sequence[QueuedPod]) -> Attempts:
-        """Try one pod after the other, until too few are left."""
+        """Schedules the pods one by one, stopping early once minCount can no longer be reached."""
         found = Attempts()
         pod = waiting[0].pod
         minimum, members = self._gangs.minimum(pod), self._gangs.members(pod)
@@ -123,7 +128,7 @@ class GangCycle:
             if queued.error is not None:
                 raise queued.error
             return self._run_one(queued.pod)
-        except Exception as error:  # noqa: BLE001  # whatever a plugin raises fails this group alone
+        except Exception as error:  # noqa: BLE001  # a plugin error fails only this group
             return error
 
     def _give_back(self, attempts: Sequence[Attempt]) -> None:
@@ -137,14 +142,16 @@ class GangCycle:
     def _make_room(
         self, pod: Pod, waiting: Sequence[QueuedPod], found: Attempts, held: Mapping[str, str]
     ) -> Room | None:
-        """Let the plugins choose pods to evict, so that the group fits. If they find none, ``found`` gets the reason."""
+        """Asks the plugins to choose victims so that the group fits. If they find no victims, the reason is
+        added to ``found``.
+        """
         for uid in held:
             self._nominations.drop(uid)
         pods = [queued.pod for queued in waiting]
 
         def attempt() -> tuple[list[tuple[Pod, Placed]], str]:
             tried = self._try_all(waiting)
-            self._nominations.show_to(pod)  # the last attempt may have hidden them
+            self._nominations.show_to(pod)  # the last attempt may have hidden the nominations
             placed = [
                 (each.queued.pod, each.result) for each in tried.of_pods if isinstance(each.result, Placed)
             ]
@@ -161,7 +168,8 @@ class GangCycle:
             if room is not None:
                 found.victims = room.victims
                 return room  # type: ignore[no-any-return]  # plugins may come from other programs
-        self._nominate(waiting, held)  # the failure takes the nodes back, in the pods' statuses, too
+        # Restore the nominations, so that failure handling also clears them in the pods' statuses.
+        self._nominate(waiting, held)
         return None
 
     def _failed(
@@ -171,7 +179,9 @@ class GangCycle:
         error: Exception | None,
         nodes: Mapping[str, str],
     ) -> Attempts:
-        """No pod gets a node. ``nodes`` has those where there will be room, by the pods' uids."""
+        """Marks every pod of the group as failed. ``nodes`` maps pod UIDs to the nodes nominated by
+        preemption.
+        """
         tried = {attempt.queued.pod.metadata.uid: attempt.result for attempt in found.of_pods}
         failures: list[Attempt] = []
         for queued in waiting:

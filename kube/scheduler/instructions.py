@@ -1,4 +1,4 @@
-"""What the scheduler wants to be done for a pod, for the actor that does I/O."""
+"""The instructions that the scheduler core returns to the actor that performs I/O."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -14,13 +14,14 @@ from kube.scheduler.queue.queued_pod import QueuedPod
 REASON_UNSCHEDULABLE: Final = "Unschedulable"
 REASON_SCHEDULER_ERROR: Final = "SchedulerError"
 NOTE_LIMIT: Final = 1024
-"""The longest message of an event, in characters."""
+"""The maximum length of an event message, in characters."""
 
 
 class Bind(Struct, frozen=True):
-    """Run the binding cycle (Permit, PreBind, Bind), then call ``bound`` or ``bind_failed``.
+    """An instruction to run the binding cycle (Permit, PreBind, Bind) and then call ``bound`` or
+    ``bind_failed``.
 
-    ``again``: run only Bind, because the result of the first attempt is unknown.
+    If ``again`` is true, only Bind runs, because the result of the first attempt is unknown.
     """
 
     queued: QueuedPod
@@ -33,7 +34,8 @@ class Bind(Struct, frozen=True):
 
 
 class Failed(Struct, frozen=True):
-    """Write ``note`` as a FailedScheduling event and, unless it is None, the condition into the pod's status.
+    """An instruction to record ``note`` as a FailedScheduling event and to write ``condition``, unless it is
+    None, to the pod's status.
 
     ``error`` is the error that a plugin raised.
     """
@@ -48,17 +50,23 @@ class Failed(Struct, frozen=True):
     nominated: str | None = None
     """The new ``nominatedNodeName`` of the pod, or None if it does not change."""
     victims: tuple[Pod, ...] = ()
-    """The pods to delete from that node. Call ``preempted`` or ``preemption_failed`` afterwards."""
+    """The pods to delete from the nominated node. The actor calls ``preempted`` or ``preemption_failed``
+    afterwards.
+    """
     displaced: tuple[Pod, ...] = ()
-    """The less important pods that lose their nomination for that node."""
+    """The lower-priority pods that lose their nomination for the nominated node."""
     group: str = ""
-    """The uid of the PodGroup for which the victims must go, on whichever nodes; "" if it is only for the pod."""
+    """The UID of the PodGroup that the victims are preempted for, on any nodes. Empty if the preemption is
+    for a single pod.
+    """
     waiting: tuple[str, ...] = ()
-    """The uids of the group's pods that wait for this."""
+    """The UIDs of the group's pods that are waiting for this preemption."""
 
 
 class Consult(Struct, frozen=True):
-    """Await ``Scheduler.consult``, since extenders take part in the decision. Meanwhile no other pod is scheduled."""
+    """An instruction to await ``Scheduler.consult``, because extenders take part in the decision. No other
+    pod is scheduled in the meantime.
+    """
 
     queued: QueuedPod
     pod: Pod
@@ -69,7 +77,9 @@ Instruction = Decision | Consult
 
 
 def new_condition(pod: Pod, message: str, *, is_error: bool) -> PodCondition | None:
-    """The condition PodScheduled, or None if the pod has it already. The caller fills in the times."""
+    """Returns the PodScheduled=False condition, or None if the pod already has it. The caller fills in the
+    times.
+    """
     reason = REASON_SCHEDULER_ERROR if is_error else REASON_UNSCHEDULABLE
     wanted = POD_SCHEDULED, "False", reason, message
     if any((each.type, each.status, each.reason, each.message) == wanted for each in pod.status.conditions):

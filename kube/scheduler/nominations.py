@@ -1,7 +1,8 @@
-"""Keeps the room of nominated pods, for which other pods leave a node, until they are scheduled.
+"""Reserves node resources for nominated pods until they are scheduled, so that the space freed by preemption
+is not taken.
 
-A nominated pod counts on its node, under another uid, as an assumed pod does, but only for pods whose
-priority is not higher. Semantics: pkg/scheduler/backend/queue/nominator.go,
+A nominated pod counts on its node like an assumed pod, as a placeholder with a different UID, but only
+against pods of equal or lower priority. Semantics: pkg/scheduler/backend/queue/nominator.go,
 RunFilterPluginsWithNominatedPods.
 """
 
@@ -21,7 +22,7 @@ def is_stand_in(pod: Pod) -> bool:
 
 
 class _Nomination(Struct, eq=False):
-    """``counts``: whether the stand-in is in the cache at the moment."""
+    """A nominated pod's placeholder. ``counts`` is true while the placeholder is in the cache."""
 
     pod: Pod
     node: str
@@ -29,16 +30,16 @@ class _Nomination(Struct, eq=False):
 
 
 class Nominations:
-    """``show_to`` must come before anything that asks whether a pod fits."""
+    """Tracks nominated pods. Call ``show_to`` before evaluating whether a pod fits."""
 
     def __init__(self, cache: Cache) -> None:
         self._cache = cache
         self._held: dict[str, _Nomination] = {}
         self._by_priority: dict[int, dict[str, _Nomination]] = {}
         self._lowest: int | None = None
-        """The lowest priority whose nominations count; None if all do."""
+        """The lowest priority whose nominations are in the cache, or None if all are."""
         self._own = ""
-        """The pod that was shown the cache without its own nomination."""
+        """The UID of the pod whose own nomination is currently excluded from the cache."""
 
     def __contains__(self, uid: str) -> bool:
         return uid in self._held
@@ -82,7 +83,9 @@ class Nominations:
         )
 
     def show_to(self, pod: Pod) -> None:
-        """Let those nominations count that this pod must respect, which are not its own and not less important."""
+        """Puts into the cache the nominations that this pod must respect: those of other pods with equal or
+        higher priority.
+        """
         uid, priority = pod.metadata.uid, pod.spec.priority or 0
         self._restore_own()
         self._count_from(priority)
@@ -91,13 +94,15 @@ class Nominations:
             self._set_counting(self._held[uid], False)
 
     def hide(self) -> None:
-        """Let no nomination count until ``show_to`` is called."""
+        """Removes all nominations from the cache until ``show_to`` is called."""
         self._restore_own()
         if self._by_priority:
             self._count_from(max(self._by_priority) + 1)
 
     def _restore_own(self) -> None:
-        """All nominations of a priority count alike again, as ``_count_from`` expects."""
+        """Restores the excluded nomination, because ``_count_from`` expects all nominations of one priority
+        to be in the same state.
+        """
         if self._own in self._held:
             nomination = self._held[self._own]
             self._set_counting(nomination, self._is_shown(nomination))
@@ -113,7 +118,7 @@ class Nominations:
         for priority, group in self._by_priority.items():
             for nomination in group.values():
                 if nomination.counts == (priority >= lowest):
-                    break  # so do the others of this priority
+                    break  # all nominations of this priority are already in that state
                 self._set_counting(nomination, priority >= lowest)
 
     def _set_counting(self, nomination: _Nomination, counts: bool) -> None:

@@ -1,4 +1,4 @@
-"""What the plugins say about a row after its pods have changed, cached for rows with equal amounts."""
+"""Evaluates a single row after its pods change, caching the result for rows with equal resource amounts."""
 
 from collections.abc import Sequence
 from operator import itemgetter
@@ -16,7 +16,9 @@ _CACHE_SIZE: Final = 1024
 
 
 class RowAnswers:
-    """The answers for one kind of pod. Most clusters have many nodes of the same size, which fill up alike."""
+    """The per-row results for one kind of pod. Caching pays off because most clusters have many identical
+    nodes that fill up in the same way.
+    """
 
     def __init__(
         self,

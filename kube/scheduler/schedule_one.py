@@ -32,7 +32,7 @@ _CACHE_SIZE: Final = 64
 
 
 class Placed(Struct, frozen=True):
-    """The pod is assumed on the node. ``waits`` has the time limits of its Permit plugins in seconds."""
+    """The pod was assumed on a node. ``waits`` maps Permit plugins to their timeouts in seconds."""
 
     node_name: str
     state: CycleState
@@ -40,16 +40,20 @@ class Placed(Struct, frozen=True):
 
 
 class Rejected(Struct, frozen=True):
-    """No node was chosen. The hints of ``plugins`` may requeue the pod; after an error it is empty."""
+    """No node was chosen. The queueing hints of ``plugins`` may requeue the pod; the set is empty after an
+    error.
+    """
 
     status: Status
     message: str
     plugins: frozenset[str]
     pending: frozenset[str] = frozenset()
-    """The plugins that answered Pending. Their hints requeue the pod without a back-off."""
+    """The plugins that returned Pending. Their hints requeue the pod without a back-off."""
     diagnosis: Diagnosis | None = None
     nominated: str | None = None
-    """The node on which room is being made for the pod; "" if there is none, and None if that has not changed."""
+    """The node that preemption nominated for the pod. An empty string clears the nomination, and None leaves
+    it unchanged.
+    """
 
 
 def failure(error: Exception, framework: Framework) -> Rejected:
@@ -59,7 +63,9 @@ def failure(error: Exception, framework: Framework) -> Rejected:
 
 
 def late_rejection(status: Status) -> Rejected:
-    """The result if a plugin rejects the node that was already chosen. The message counts only this node."""
+    """Returns the result for a plugin that rejects the node after it was chosen. The message counts only that
+    node.
+    """
     if not status.is_rejected:
         return Rejected(status, status.message, frozenset(), nominated="")
     plugins = frozenset({status.plugin})
@@ -83,7 +89,9 @@ class SchedulingCycle:
         return frozenset(plugin.name for plugin in self.framework.filters)
 
     def run(self, pod: Pod, nominated: str = "") -> Placed | Rejected:
-        """``nominated``: the node that the pod goes to if it fits there, whatever the scores are."""
+        """Schedules one pod. If the pod fits on the ``nominated`` node, that node is chosen regardless of
+        scores.
+        """
         info = PodInfo(pod, self.cache.facts.of(pod))
         columns = self.cache.columns
         if not columns.count:
@@ -96,7 +104,9 @@ class SchedulingCycle:
         return self.post_filter(info, evaluation.state, evaluation.diagnose()) if chosen is None else chosen
 
     def choose(self, info: PodInfo, evaluation: Evaluation, nominated: str) -> Placed | Rejected | None:
-        """Take the nominated node if the pod fits there, or else one of the best. None if there is none."""
+        """Chooses the nominated node if the pod fits there, or else one of the best nodes. Returns None if
+        the pod fits nowhere.
+        """
         if nominated and evaluation.fits(nominated):
             return self.commit(info, evaluation.state, nominated)
         row = evaluation.pick(self._chance)
@@ -119,7 +129,9 @@ class SchedulingCycle:
         return known
 
     def evaluate_anew(self, info: PodInfo, among: frozenset[str] | None = None) -> Evaluation | Rejected:
-        """``among``: the names of the only nodes to evaluate."""
+        """Evaluates the pod without using cached results. ``among`` restricts the evaluation to these node
+        names.
+        """
         state = CycleState()
         names, status, narrowing = self.framework.run_pre_filter(state, info)
         if not status.is_success:
@@ -133,7 +145,7 @@ class SchedulingCycle:
         return Evaluation(self.framework, self.cache.columns, info, state, only=only, narrowing=narrowing)
 
     def _pre_filter_rejection(self, state: CycleState, status: Status, narrowing: Sequence[str]) -> Rejected:
-        """A PreFilter plugin's status applies to every node."""
+        """Builds the result for a PreFilter failure, whose status applies to every node."""
         if not status.is_rejected:
             text = f'running PreFilter plugin "{status.plugin}": {status.message}'
             return Rejected(status, text, frozenset(), nominated="")
@@ -164,7 +176,7 @@ class SchedulingCycle:
         return Rejected(status, message, plugins, diagnosis.pending_plugins(), diagnosis)
 
     def explain(self, pod: Pod) -> Explanation:
-        """Ask the plugins about the pod in the current state, without changing it."""
+        """Runs the plugins for the pod and explains the result, without changing any state."""
         weights = {scorer.plugin.name: scorer.weight for scorer in self.framework.scorers}
         if not self.cache.columns.count:
             return Explanation((), (), weights, NO_NODES)
@@ -180,7 +192,9 @@ class SchedulingCycle:
         node_name: str,
         extend: "Callable[[Explanation], Explanation] | None" = None,
     ) -> Placed | Rejected:
-        """Assume the pod on the node. ``extend`` adds the answers of extenders to the explanation."""
+        """Assumes the pod on the node and runs Reserve and Permit. ``extend`` adds the extenders' results to
+        the explanation.
+        """
         pod, framework = info.pod, self.framework
         if EXPLAIN in pod.metadata.annotations:
             reasons = self.explain(pod)

@@ -40,7 +40,9 @@ if TYPE_CHECKING:
 
 
 class Scheduler:
-    """Raises ValueError for profiles with different QueueSort plugins, LookupError for unknown plugins."""
+    """The scheduler core. Raises ValueError for profiles with different QueueSort plugins, or LookupError for
+    unknown plugins.
+    """
 
     def __init__(
         self,
@@ -54,8 +56,8 @@ class Scheduler:
         backoff: tuple[float, float] = (INITIAL_BACKOFF, MAX_BACKOFF),
         **environment: Any,
     ) -> None:
-        """``lister`` gives plugins the caches of other objects, which are empty by default. ``backoff`` has
-        the first and the longest time in seconds. ``environment`` has further fields of ``Handle``.
+        """``lister`` gives plugins the caches of other kinds, which are empty by default. ``backoff`` is the
+        initial and maximum back-off in seconds. ``environment`` holds additional ``Handle`` fields.
         """
         self.cache = Cache(lambda: lister(Namespace))
         self.nominations = Nominations(self.cache)
@@ -76,7 +78,7 @@ class Scheduler:
             max_backoff=backoff[1],
         )
         self._decided_before: deque[Decision] = deque()
-        """The decisions about the other pods of a group."""
+        """Decisions for the remaining pods of a PodGroup, which have not been returned yet."""
         self.extenders = extenders
         self._chance = chance
         handlers = EventHandlers(self.cache, self.queue, self.nominations, self.cycles, handle.gangs)
@@ -88,7 +90,7 @@ class Scheduler:
     def _pre_enqueue(self, pod: Pod) -> Status:
         return self.cycles[pod.spec.scheduler_name].framework.run_pre_enqueue(pod)
 
-    # Deciding
+    # Scheduling
 
     def schedule_one(self, now: float) -> Instruction | None:
         """Schedule the next pod and assume it on its node. Returns None if no pod is ready."""
@@ -110,12 +112,14 @@ class Scheduler:
             if self.extenders is not None and self.extenders.interested_in(pod):
                 return Consult(queued, pod)
             result = cycle.run(pod) if not self.nominations else self._run_beside_nominated(cycle, pod)
-        except Exception as error:  # noqa: BLE001  # whatever a plugin raises fails this pod alone
+        except Exception as error:  # noqa: BLE001  # a plugin error fails only this pod
             return self._raised(queued, cycle, error, now)
         return self._decided(queued, pod, cycle, result, now)
 
     def _schedule_gang(self, queued: QueuedPod, cycle: SchedulingCycle, now: float) -> Decision:
-        """Decide about all waiting pods of a group. ``schedule_one`` returns the further decisions next."""
+        """Schedules all pending pods of a group and returns the first decision. Later calls of
+        ``schedule_one`` return the rest.
+        """
         if self.extenders is not None and self.extenders.interested_in(queued.pod):
             raise PluginError("extenders can't take part in the scheduling of a pod group")
         run_one = partial(self._run_beside_nominated, cycle)
@@ -136,7 +140,7 @@ class Scheduler:
         return first
 
     async def consult(self, asked: Consult, clock: Callable[[], float]) -> Decision | None:
-        """Decide about a pod together with the extenders. Returns None if it is gone meanwhile."""
+        """Schedules a pod with the extenders. Returns None if the pod left the queue in the meantime."""
         from kube.scheduler.extended_cycle import ExtendedCycle  # noqa: PLC0415  # few schedulers have extenders
 
         assert self.extenders is not None
@@ -146,7 +150,7 @@ class Scheduler:
         try:
             nominated = self.nominations.node_of(uid)
             result = await extended.run(pod, nominated, lambda: self.nominations.show_to(pod))
-        except Exception as error:  # noqa: BLE001  # as above
+        except Exception as error:  # noqa: BLE001  # a plugin error fails only this pod
             return self._raised(queued, cycle, error, clock())
         is_gone = self.queue.get(uid) is not queued
         if isinstance(result, Placed):
@@ -163,7 +167,7 @@ class Scheduler:
         return self._failed(queued, result, now)
 
     def _raised(self, queued: QueuedPod, cycle: SchedulingCycle, error: Exception, now: float) -> Failed:
-        self.cache.columns.structure += 1  # kept results may be incomplete
+        self.cache.columns.structure += 1  # cached results may be incomplete
         return self._failed(queued, failure(error, cycle.framework), now, error)
 
     def _run_beside_nominated(self, cycle: SchedulingCycle, pod: Pod) -> Placed | Rejected:
@@ -173,16 +177,16 @@ class Scheduler:
         return result
 
     def bound(self, bind: Bind) -> None:
-        """The pod is bound. It stays assumed until the informer shows it on its node."""
+        """Handles a successful binding. The pod stays assumed until the informer shows it on its node."""
         self.queue.delete(bind.pod.metadata.uid)
 
     def bind_failed(
         self, bind: Bind, status: Status, now: float, error: Exception | None = None
     ) -> Failed | None:
-        """Take the assumption back and queue the pod again. Returns None if the pod is gone or has a node.
+        """Undoes the assumption and requeues the pod. Returns None if the pod was deleted or has a node.
 
-        If it is unknown whether the pod was bound, it keeps its room, and the next attempt repeats the
-        binding.
+        If it is unknown whether the pod was bound, its resources stay reserved and the next attempt repeats
+        the binding.
         """
         uid, queued = bind.pod.metadata.uid, bind.queued
         known = self.cache.get(uid)
@@ -203,25 +207,25 @@ class Scheduler:
         return failed
 
     def prepare(self, pod: Pod) -> Pod:
-        """Let the plugins ask for the objects that they need for ``explain``. Returns the pod as the API server would store
-        it, because it may not exist yet. Raises LookupError for a pod of another scheduler.
+        """Lets the plugins request the listers that ``explain`` needs. Returns the pod with API defaults
+        applied, because it may not exist yet. Raises LookupError for a pod of another scheduler.
         """
         pod = default(pod)
         if not pod.metadata.namespace:
             pod = replace(pod, metadata=replace(pod.metadata, namespace="default"))
         self._admit(pod)
-        with suppress(Exception):  # `explain` asks again, and names a plugin that fails
+        with suppress(Exception):  # ``explain`` runs the plugins again and reports any failure
             self._pre_enqueue(pod)
         return pod
 
     def explain(self, pod: Pod) -> "Explanation":
-        """Raises LookupError for a pod of another scheduler."""
+        """Explains where the pod fits and why. Raises LookupError for a pod of another scheduler."""
         cycle = self.cycles[pod.spec.scheduler_name]
         self.nominations.show_to(pod)
         try:
             self._pre_enqueue(pod)  # a rejection keeps the pod waiting, but says nothing about nodes
             return cycle.explain(pod)
-        except Exception as error:  # noqa: BLE001  # a plugin that fails is the explanation
+        except Exception as error:  # noqa: BLE001  # a plugin error becomes the explanation
             weights = cycle.framework.weights
             return Explanation((), (), weights, describe(error, weights))
 
@@ -254,7 +258,9 @@ class Scheduler:
                 yield queued.pod
 
     def _nominate(self, pod: Pod, node: str | None) -> str | None:
-        """Keep room for the pod on the node, or give it up if the node is "". Returns ``Failed.nominated``."""
+        """Nominates the node for the pod, or clears the nomination if ``node`` is empty. Returns the value
+        for ``Failed.nominated``.
+        """
         if node:
             self.nominations.put(pod, node)
             return node
@@ -264,14 +270,14 @@ class Scheduler:
         return ""
 
     def preempted(self, failed: Failed, now: float) -> None:
-        """The deletion of all victims has begun. Until now the pod was not tried again."""
+        """Ungates the preemptor once the deletion of all its victims has begun."""
         for uid in failed.waiting or (failed.pod.metadata.uid,):
             self._preempting.discard(uid)
             self.queue.ask_gate(uid, now)
 
     def preemption_failed(self, failed: Failed, now: float) -> None:
-        """A victim could not be deleted. The pod is tried again after its back-off, and others may get the
-        room that it had been promised.
+        """Handles a failure to delete a victim. The pod is retried after its back-off, and its nomination is
+        dropped so that other pods can use the space.
         """
         for uid in failed.waiting or (failed.pod.metadata.uid,):
             self._preempting.discard(uid)
@@ -282,6 +288,6 @@ class Scheduler:
             self._move_others(victim, failed.queued, now)
 
     def _move_others(self, gone: Pod, besides: QueuedPod, now: float) -> None:
-        """The room of this pod is free, but one queued pod could not use it."""
+        """Requeues the pods that the removal of ``gone`` may help, except ``besides``."""
         uid = besides.pod.metadata.uid
         self.queue.move_all(ASSIGNED_POD_DELETE, gone, None, now, only=lambda pod: pod.metadata.uid != uid)

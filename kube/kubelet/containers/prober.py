@@ -1,4 +1,4 @@
-"""When each probe is due, and what its results mean. Pure.
+"""Schedules container probes and interprets their results. Does no I/O.
 
 Semantics: pkg/kubelet/prober/worker.go. A container is neither ready nor started until its probes succeed,
 and it is alive until the liveness probe fails ``failureThreshold`` times in a row. Liveness and readiness
@@ -25,9 +25,9 @@ FAILED: Final[dict[Kind, str]] = {
 
 
 class Health(Struct, frozen=True):
-    """The result of a running container's probes.
+    """The combined result of a running container's probes.
 
-    ``failed`` is the message of a failed liveness or startup probe, ``grace`` the probe's own
+    ``failed`` is the message of a failed liveness or startup probe, and ``grace`` is that probe's
     terminationGracePeriodSeconds.
     """
 
@@ -37,21 +37,19 @@ class Health(Struct, frozen=True):
 
 
 class ProbeRunner(Protocol):
-    """Runs the probes of containers: exec, http, tcp and grpc. Calls may go over the network; they raise
-    RuntimeServiceError.
-    """
+    """Runs exec, HTTP, TCP and gRPC probes. Calls may use the network and raise RuntimeServiceError."""
 
     def implies_readiness(self, annotations: Mapping[str, str], container: str) -> bool:
-        """Whether to ask for the readiness of a container that has no readiness probe, because the pod's
-        annotations set it.
+        """Returns whether the pod's annotations control the container's readiness, so that it must be probed
+        even without a readiness probe.
         """
 
     async def probe(self, kind: Kind, container_id: str, pod_ip: str, probe: Probe) -> tuple[bool, str]:
-        """Whether the probe has succeeded, and its output."""
+        """Runs the probe and returns whether it succeeded, and its output."""
 
 
 class Prober(Struct):
-    """One probe of one run of a container. ``due`` is the wall time of the next try."""
+    """The state of one probe for one container instance. ``due`` is the wall time of the next attempt."""
 
     kind: Kind
     probe: Probe
@@ -61,14 +59,14 @@ class Prober(Struct):
     last: bool | None = None
     on_hold: bool = False
     running: bool = False
-    """The probe runs in the background."""
+    """Whether the probe is currently running in the background."""
     successes: int = 0
     failures: int = 0
     seconds: Histogram | None = None
     """The durations of the successful probes, if they are measured."""
 
     def postpone(self, now: float) -> None:
-        """Set the time of the next try."""
+        """Schedules the next attempt."""
         period = self.probe.period_seconds if self.probe.period_seconds > 0 else DEFAULT_PERIOD
         self.due += period
         if self.due <= now:
@@ -80,7 +78,7 @@ class Prober(Struct):
         self.seconds.observe(seconds)
 
     def record(self, success: bool, now: float) -> bool:
-        """Count a result; returns whether ``good`` has changed."""
+        """Records a probe result and returns whether ``good`` changed."""
         if success:
             self.successes += 1
         else:
@@ -104,14 +102,14 @@ class Prober(Struct):
 
 DEFAULT_PERIOD: Final = 10
 IMPLIED_READINESS: Final = Probe(period_seconds=1, failure_threshold=1, success_threshold=1)
-"""For containers without a readiness probe whose readiness the pod's annotations set."""
+"""The probe used when a container has no readiness probe but the pod's annotations control its readiness."""
 
 
 class ContainerProbes:
-    """The probes of one run of a container, from ``started_at`` on.
+    """The probes of one container instance, which started at ``started_at``.
 
-    ``started`` and ``ready`` come from the pod's status if an earlier kubelet has probed this run. They hold
-    until a probe gives another result.
+    If a previous kubelet already probed the container, ``started`` and ``ready`` come from the pod's status.
+    They apply until a probe returns a different result.
     """
 
     __slots__ = ("probers",)
@@ -155,14 +153,16 @@ class ContainerProbes:
         return Health(self.started)
 
     def active(self) -> tuple[Prober, ...]:
-        """The probes to run now: startup until it has succeeded, then the others. None after a failure."""
+        """Returns the probers to run: the startup probe until it succeeds, then liveness and readiness.
+        Returns no probers after a liveness or startup failure.
+        """
         if any(prober.on_hold for prober in self.probers):
             return ()
         started = self.started
         return tuple(prober for prober in self.probers if (prober.kind == "Startup") is not started)
 
     def end(self) -> None:
-        """The container is being stopped, so only its readiness still matters."""
+        """Keeps only the readiness probe, because the container is being stopped."""
         self.probers = tuple(prober for prober in self.probers if prober.kind == "Readiness")
 
     def next_due(self) -> float | None:
@@ -170,9 +170,10 @@ class ContainerProbes:
 
 
 def resolved(probe: Probe, container: Container) -> Probe:
-    """The probe with the number of its port instead of the name, and the values of ``$(NAME)`` in its command.
+    """Returns the probe with its named port resolved to a number and ``$(NAME)`` expanded in its command.
 
-    Only variables count whose values are in the pod itself. An unknown name stays.
+    Only environment variables with a literal value in the pod spec are expanded. Unknown names are left
+    unchanged.
     """
     if probe.http_get is not None and isinstance(probe.http_get.port, str):
         return replace(probe, http_get=port_number(probe.http_get, container))

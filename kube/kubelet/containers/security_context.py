@@ -1,4 +1,4 @@
-"""The user, the privileges and the namespaces of containers. Pure.
+"""Computes the user, privileges and Linux namespaces of containers. Does no I/O.
 
 Semantics: pkg/securitycontext, and ``determineEffectiveSecurityContext``, ``verifyRunAsNonRoot`` and
 ``NamespacesForPod`` of pkg/kubelet/kuberuntime.
@@ -54,7 +54,7 @@ READONLY_PATHS: Final = ("/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/pr
 _INHERITED: Final = ("se_linux_options", "run_as_user", "run_as_group", "run_as_non_root")
 """The fields that a container inherits from its pod."""
 _USERS: Final = 65_536
-"""The number of users in a pod's namespace (userNamespaces.idsPerPod)."""
+"""The number of UIDs in a pod's user namespace (userNamespaces.idsPerPod)."""
 _USER_RANGES: Final = 65_533
 _NO_CONTEXT: Final = SecurityContext()
 _NO_POD_CONTEXT: Final = PodSecurityContext()
@@ -68,11 +68,11 @@ def effective_security_context(pod: Pod, container: Container) -> SecurityContex
 
 
 def non_root_fault(pod: Pod, container: Container, uid: int | None = None, username: str = "") -> str:
-    """Why ``runAsNonRoot`` forbids to start a container, or "". ``uid`` or ``username`` is the image's user; without
-    both the image is unknown.
+    """Returns the reason that ``runAsNonRoot`` forbids starting the container, or an empty string. ``uid`` or
+    ``username`` is the image's user; if neither is given, the image is unknown.
     """
     own, of_pod = container.security_context or _NO_CONTEXT, pod.spec.security_context or _NO_POD_CONTEXT
-    if not own.run_as_non_root and not of_pod.run_as_non_root:  # as for most pods
+    if not own.run_as_non_root and not of_pod.run_as_non_root:  # the common case
         return ""
     context = effective_security_context(pod, container)
     if not context.run_as_non_root:
@@ -86,7 +86,9 @@ def non_root_fault(pod: Pod, container: Container, uid: int | None = None, usern
 
 
 def namespaces(pod: Pod, target_id: str = "") -> NamespaceOption:
-    """``target_id``: the container whose processes an ephemeral container sees."""
+    """Returns the pod's Linux namespace options. ``target_id`` is the container whose PID namespace an
+    ephemeral container joins.
+    """
     spec = pod.spec
     pid = NamespaceMode.CONTAINER
     if spec.host_pid:
@@ -105,10 +107,10 @@ def namespaces(pod: Pod, target_id: str = "") -> NamespaceOption:
 
 
 def user_namespace(pod: Pod) -> UserNamespace:
-    """The host's users that stand for those of a pod with ``hostUsers: false``.
+    """Returns the user namespace mapping for a pod with ``hostUsers: false``.
 
-    The pod's uid chooses one of 65,533 ranges. So nodes that share a host need no common list, and hardly
-    ever choose the same one.
+    A hash of the pod's UID selects one of 65,533 ID ranges, so nodes that share a host need no coordination
+    and rarely collide.
     """
     if pod.spec.host_users is not False:
         return UserNamespace()
@@ -142,8 +144,8 @@ def container_security_context(
     profiles: Path,
     target_id: str = "",
 ) -> LinuxContainerSecurityContext:
-    """``uid`` or ``username`` is the image's user, and ``profiles`` the folder of the node's seccomp profiles. Raises
-    ValueError.
+    """Builds a container's CRI security context. ``uid`` or ``username`` is the image's user, and
+    ``profiles`` is the node's seccomp profile directory. Raises ValueError.
     """
     context = effective_security_context(pod, container)
     of_pod = pod.spec.security_context or _NO_POD_CONTEXT
@@ -173,7 +175,9 @@ def container_security_context(
 
 
 def volume_owner(pod: Pod) -> int | None:
-    """The user of all containers, who then owns the files with tokens; None if they have several."""
+    """Returns the UID that all containers run as, which then owns the token files. Returns None if the
+    containers run as different users.
+    """
     users = {effective_security_context(pod, each).run_as_user for each in all_containers(pod.spec)}
     return users.pop() if len(users) == 1 else None
 

@@ -1,4 +1,4 @@
-"""The variables that give containers the addresses of Services. Pure.
+"""Builds the environment variables that give containers the addresses of Services. Does no I/O.
 
 Semantics: pkg/kubelet/envvars, and ``getServiceEnvVarMap`` of pkg/kubelet/kubelet_pods.go.
 """
@@ -9,11 +9,13 @@ from kube.api.types.core_v1 import Service
 from kube.apimachinery.netip import join_host_port
 
 MASTER = ("default", "kubernetes")
-"""The namespace and name of the Service for which every container gets variables."""
+"""The namespace and name of the Service for which every container gets environment variables."""
 
 
 def service_variables(services: Iterable[Service], namespace: str, *, links: bool) -> dict[str, str]:
-    """``links``: whether the pod wants the Services of its namespace (``enableServiceLinks``)."""
+    """Returns the Service environment variables for a pod. ``links`` is the pod's ``enableServiceLinks``,
+    which includes the Services in its namespace.
+    """
     chosen: dict[str, Service] = {}
     for service in services:
         meta = service.metadata

@@ -1,4 +1,4 @@
-"""The termination message of a container, which its status shows.
+"""Reads the termination message that appears in a container's status.
 
 Semantics: ``getTerminationMessage`` and ``readLastStringFromContainerLogs`` of pkg/kubelet/kuberuntime.
 """
@@ -15,8 +15,8 @@ MAX_LOG_LINES: Final = 80
 
 
 def termination_message(path: Path, policy: str, status: ContainerStatus) -> str:
-    """The content of the file at terminationMessagePath, or with the policy FallbackToLogsOnError the end of
-    the log.
+    """Returns the contents of the file at terminationMessagePath or, under the FallbackToLogsOnError policy,
+    the tail of the log.
     """
     try:
         with path.open("rb") as file:
@@ -38,7 +38,7 @@ def termination_message(path: Path, policy: str, status: ContainerStatus) -> str
 
 
 def _content(line: bytes) -> bytes:
-    """The text of a line in CRI's log format."""
+    """Returns the message part of a line in the CRI log format."""
     _, _, rest = line.partition(b" ")
     _, _, rest = rest.partition(b" ")
     tag, _, text = rest.partition(b" ")

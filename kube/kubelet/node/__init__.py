@@ -1,4 +1,4 @@
-"""The node as a whole: the state that its pods share, admission, heartbeats, evictions and disk space."""
+"""Node-level kubelet logic: state shared by pods, admission, heartbeats, eviction and disk space."""
 
 from typing import TYPE_CHECKING
 

@@ -1,8 +1,8 @@
-"""Decides whether a node admits a pod that was bound to it. Pure.
+"""Decides whether a node admits a pod that was bound to it. Does no I/O.
 
 Semantics: pkg/kubelet/lifecycle/predicate.go. The kubelet repeats the scheduler's checks of resources, node
-affinity, ports and NoExecute taints with the pods that are really on the node. The first failure is the
-reason.
+affinity, ports and NoExecute taints against the pods that are actually on the node. It reports the first
+check that fails.
 """
 
 from collections.abc import Container, Iterator
@@ -18,7 +18,7 @@ from kube.api.helpers.taints import find_untolerated_taint
 from kube.api.types.core_v1 import Node, Pod, PodSpec
 
 PodPort = tuple[str, str, int]
-"""Protocol, host address, number."""
+"""A host port as (protocol, host IP, port number)."""
 
 ANY_ADDRESS: Final = "0.0.0.0"
 
@@ -62,7 +62,7 @@ class Usage:
             self.ports[port] = pod.metadata.uid
 
     def differences(self, wanted: "Usage", passed_over: Container[str]) -> Iterator[str]:
-        """The differences from ``wanted``, without the pods whose uids are ``passed_over``."""
+        """Describes each difference from ``wanted``, ignoring the pods whose UIDs are in ``passed_over``."""
         for uid in sorted({*self.pods, *wanted.pods}):
             if uid not in passed_over and self.pods.get(uid) != wanted.pods.get(uid):
                 yield f"pod {uid} is counted with {self.pods.get(uid)}, not with {wanted.pods.get(uid)}"
@@ -90,7 +90,9 @@ class Usage:
 
 
 def is_counted(pod: Pod) -> bool:
-    """Whether a pod uses resources of its node according to the API: it was admitted and has not ended."""
+    """Returns whether a pod uses node resources according to the API, that is, it was admitted and has not
+    terminated.
+    """
     return pod.status.start_time is not None and not is_phase_terminal(pod.status.phase)
 
 
@@ -99,7 +101,9 @@ def pod_ports(spec: PodSpec) -> tuple[PodPort, ...]:
 
 
 def admit(pod: Pod, node: Node, usage: Usage, *, is_room_made: bool = False) -> Rejection | None:
-    """None if the pod may run; then the caller adds it to the usage. With ``is_room_made``, resources don't matter."""
+    """Returns a rejection, or None if the pod may run; the caller then adds the pod to the usage.
+    ``is_room_made`` skips the resource check.
+    """
     os = pod.spec.os
     if os is not None and os.name != node.status.node_info.operating_system:
         return Rejection("PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS")
@@ -115,7 +119,7 @@ def _insufficient(name: str, requested: int, used: int, capacity: int) -> Reject
 
 
 def lacking_resources(pod: Pod, node: Node, usage: Usage) -> Amounts:
-    """How much more of each resource the node would need for the pod."""
+    """Returns the additional amount of each resource that the node would need to fit the pod."""
     allocatable = usage.allocatable_of(node)
     lacking = {
         name: requested + usage.amounts.get(name, 0) - allocatable.get(name, 0)
@@ -142,7 +146,7 @@ def _resources(pod: Pod, node: Node, usage: Usage) -> Rejection | None:
 
 
 def unit_of(name: str) -> int:
-    """What messages count: thousandths of a CPU, and whole units of everything else."""
+    """Returns the unit in which messages report a resource: millicores for CPU, and whole units otherwise."""
     return 10**6 if name == "cpu" else 10**9
 
 

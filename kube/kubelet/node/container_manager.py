@@ -1,4 +1,4 @@
-"""What a node needs for real containers: the folders and control groups of its pods, and the services they can use.
+"""Manages what real containers need on a node: pod directories, cgroups and Service environment variables.
 
 Semantics: pkg/kubelet/cm, and ``RuntimeHelper`` of pkg/kubelet/container.
 """
@@ -52,13 +52,14 @@ for place in "$1"/volume-subpaths/*/*/* "$1"/volumes/*; do
 done
 rm -rf --one-file-system -- "$@"
 """
-"""The node removes a pod's folders, because without root only it has the rights of all users of containers. Nothing is
-removed while a folder of the host is still mounted in them.
+"""The script that removes a pod's directories. It runs inside the node because, in rootless mode, only the
+node can access the files of every container user. It removes nothing while a host directory is still mounted
+there.
 """
 
 
 class ContainerManager:
-    """``root`` is the node's folder."""
+    """Manages the directories and cgroups of a node's pods. ``root`` is the node's directory."""
 
     def __init__(
         self,
@@ -79,13 +80,14 @@ class ContainerManager:
         self._streams = machine.streams
         self._resolv_conf = machine.resolv_conf
         self.isolate = isolate
-        """Enforces the NetworkPolicies at the addresses of a new sandbox. Raises RuntimeServiceError."""
+        """Enforces NetworkPolicies for the IP addresses of a new sandbox. Raises RuntimeServiceError."""
         self._cgroups = Cgroups()
         self._limits: dict[tuple[str, str], LinuxContainerResources] = {}
-        """The limits that the runtime enforces, by the pod's uid and the container's name."""
+        """The limits that the runtime enforces, keyed by pod UID and container name."""
         self._groups: dict[str, LinuxContainerResources | None] = {}
-        """By uid, the limits of the pod's own group; None while it is resized, and has to allow the old and the new
-        limits."""
+        """Maps each pod UID to the limits of the pod's cgroup. The value is None during a resize, when the
+        cgroup must allow both the old and the new limits.
+        """
         capacity = {**DEFAULT_CAPACITY, **config.capacity}
         self._memory = value(Quantity(capacity["memory"]))
 
@@ -93,7 +95,7 @@ class ContainerManager:
         return self.root / "pods" / uid
 
     def memory_folder(self, uid: str) -> Path:
-        """The folder of a pod in the node's memory, as the node sees it."""
+        """Returns the pod's in-memory directory, as a path inside the node."""
         return _IN_MEMORY / uid
 
     def log_directory(self, pod: Pod) -> Path:
@@ -101,7 +103,9 @@ class ContainerManager:
         return self.root / "logs" / f"{metadata.namespace}_{metadata.name}_{metadata.uid}"
 
     def sandbox(self, pod: Pod, config: PodSandboxConfig) -> tuple[PodSandboxConfig, str]:
-        """The complete configuration of a pod's sandbox, and a warning about it or "". Raises ValueError."""
+        """Returns the complete sandbox configuration for a pod, and a DNS warning or an empty string. Raises
+        ValueError.
+        """
         domain, metadata, context = self._config.cluster_domain, pod.metadata, pod.spec.security_context
         of_node = parse_resolv_conf(self._resolv_conf())
         dns, warning = dns_config(pod, self._config.cluster_dns, domain, of_node)
@@ -132,7 +136,7 @@ class ContainerManager:
         await check_devices(self._client, pod)
 
     def prepare(self, pod: Pod, config: PodSandboxConfig) -> None:
-        """Make the folders and the control group of a pod. Raises OSError."""
+        """Creates the pod's directories and cgroup. Raises OSError."""
         self.pod_folder(pod.metadata.uid).mkdir(mode=0o750, parents=True, exist_ok=True)
         Path(config.log_directory).mkdir(parents=True, exist_ok=True)
         if config.linux.cgroup_parent:
@@ -140,12 +144,12 @@ class ContainerManager:
             self._groups[pod.metadata.uid] = config.linux.resources
 
     async def runtime_handler(self, pod: Pod) -> str:
-        """The handler of the pod's RuntimeClass, or "". Raises ApiError."""
+        """Returns the handler of the pod's RuntimeClass, or an empty string. Raises ApiError."""
         name = pod.spec.runtime_class_name
         return (await self._client.get(RuntimeClass, name)).handler if name else ""
 
     async def service_variables(self, pod: Pod) -> dict[str, str]:
-        """Raises ApiError."""
+        """Returns the pod's Service environment variables. Raises ApiError."""
         namespace, links = pod.metadata.namespace, pod.spec.enable_service_links is not False
         services = (await self._client.list(Service, namespace=namespace)).items if links else ()
         if namespace != MASTER[0] or not links:
@@ -164,8 +168,8 @@ class ContainerManager:
         *,
         target_id: str = "",
     ) -> ContainerConfig:
-        """The complete configuration of a container, whose volumes are mounted already. ``target_id`` is the container
-        whose processes it sees. Raises ValueError, OSError.
+        """Returns the complete configuration for a container whose volumes are already mounted. ``target_id``
+        is the container whose PID namespace it joins. Raises ValueError or OSError.
         """
         uid, username = (0, "") if image is None or not image.username else (None, image.username)
         if image is not None and image.uid is not None:
@@ -204,7 +208,7 @@ class ContainerManager:
     def _own_mounts(
         self, pod: Pod, container: Container, config: ContainerConfig, ips: tuple[str, ...]
     ) -> tuple[Mount, ...]:
-        """The files for /etc/hosts and the termination message."""
+        """Creates /etc/hosts and the termination message file, and returns their mounts."""
         mounts = []
         if all(mount.container_path != HOSTS for mount in config.mounts):
             path = self.pod_folder(pod.metadata.uid) / "etc-hosts"
@@ -223,8 +227,8 @@ class ContainerManager:
         return self.pod_folder(pod.metadata.uid) / "containers" / container / str(attempt)
 
     def with_messages(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
-        """Add the termination messages of containers that have exited. Containers whose postStart hook has not ended
-        (``hooked``, by id) do not run yet.
+        """Adds the termination messages of exited containers to the status. Containers whose postStart hook
+        is still running (the IDs in ``hooked``) are reported as not yet running.
         """
         spec = pod.spec
         policies = {each.name: each.termination_message_policy for each in all_containers(spec)}
@@ -243,8 +247,8 @@ class ContainerManager:
         return replace(status, containers=tuple(containers))
 
     async def resize(self, pod: Pod, status: PodStatus, waiting: Collection[str]) -> None:
-        """Give running containers the limits that the pod has now, except those with the ids ``waiting``, which will
-        restart. Raises RuntimeServiceError, OSError.
+        """Applies the pod's current limits to its running containers, except the IDs in ``waiting``, which
+        will restart. Raises RuntimeServiceError or OSError.
         """
         uid, changed = pod.metadata.uid, []
         for container in all_containers(pod.spec):
@@ -265,13 +269,15 @@ class ContainerManager:
             self._limits[key] = limits
         if parent and not waiting:
             for each in status.containers:
-                if each.state is ContainerState.EXITED:  # its group may allow more than the pod's will
+                if each.state is ContainerState.EXITED:  # its cgroup may exceed the pod's new limits
                     self._cgroups.remove(f"{parent}/{each.id}")
             self._cgroups.create(parent, whole)
             self._groups[uid] = whole
 
     async def _check_memory(self, uid: str, limits: Mapping[str, int]) -> None:
-        """The kernel would end a container that uses more than its new limit. Raises RuntimeServiceError."""
+        """Raises RuntimeServiceError if a container uses more memory than its new limit, because the kernel
+        would kill it.
+        """
         lowered = {name: limit for name, limit in limits.items() if limit}
         stats = await self._runtime.list_pod_sandbox_stats() if lowered else ()
         for container in (each for pod in stats if pod.uid == uid for each in pod.containers):
@@ -283,7 +289,7 @@ class ContainerManager:
                 )
 
     async def remove(self, pod: Pod) -> None:
-        """Remove the files, ports and control groups of a pod that has ended. Raises RuntimeServiceError, OSError."""
+        """Removes the files, ports and cgroups of a terminated pod. Raises RuntimeServiceError or OSError."""
         uid = pod.metadata.uid
         self._streams.forget(uid)
         self._groups.pop(uid, None)

@@ -1,4 +1,4 @@
-"""Keeps a pod from running without its devices. Real nodes have no DRA drivers and no device plugins.
+"""Prevents a pod from running without its devices. Real nodes support neither DRA drivers nor device plugins.
 
 Semantics: ``PrepareResources`` of pkg/kubelet/cm/dra, and ``Allocate`` of pkg/kubelet/cm/devicemanager.
 """
@@ -14,9 +14,11 @@ from kube.kubelet.container import ClaimError
 
 
 async def check_devices(client: TypedClient, pod: Pod) -> None:
-    """Raises ClaimError if the pod needs a DRA driver, ValueError if it needs a device plugin, and ApiError.
+    """Raises ClaimError if the pod needs a DRA driver, ValueError if it needs a device plugin, or ApiError if
+    a request fails.
 
-    An extended resource that a user has written into the Node's status is only counted, and needs no plugin.
+    An extended resource that a user added to the Node's status is only used for accounting and needs no
+    plugin.
     """
     try:
         names = [claim_name(pod, each) for each in pod.spec.resource_claims]

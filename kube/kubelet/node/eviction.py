@@ -1,6 +1,6 @@
-"""Finds the resources of a node that have run out, and the order in which pods are evicted for them. Pure.
+"""Finds the node resources that are running out, and ranks pods for eviction. Does no I/O.
 
-Semantics: pkg/kubelet/eviction, with its default thresholds, which all are hard.
+Semantics: pkg/kubelet/eviction with its default thresholds, which are all hard thresholds.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -32,18 +32,20 @@ _SIGNALS: Final = {
     "imagefs.inodesFree": (INODES, DISK_PRESSURE),
     "pid.available": (PIDS, PID_PRESSURE),
 }
-"""The resource to reclaim, and the condition of the node. Memory comes first."""
+"""Maps each eviction signal to the resource to reclaim and the node condition. Memory has the highest
+priority.
+"""
 
 
 class Observation(msgspec.Struct, frozen=True):
-    """In bytes, or a number of inodes or processes."""
+    """The observed value of an eviction signal, in bytes, inodes or processes."""
 
     available: int
     capacity: int
 
 
 class Starved(msgspec.Struct, frozen=True):
-    """A resource of which less is available than the threshold."""
+    """A resource whose available amount is below its eviction threshold."""
 
     resource: str
     condition: str
@@ -52,8 +54,8 @@ class Starved(msgspec.Struct, frozen=True):
 
 
 def refuse_under_pressure(pod: Pod, pressures: Collection[str]) -> Rejection | None:
-    """``pressures`` are the node's conditions that are true. Under memory pressure alone, only pods that request
-    nothing are refused.
+    """Returns a rejection if the pod may not start under the node conditions in ``pressures``. Memory
+    pressure alone rejects only BestEffort pods.
     """
     if is_critical(pod):
         return None
@@ -81,8 +83,8 @@ def _amount(threshold: str, capacity: int) -> int:
 
 
 def ranked(pods: Iterable[Pod], usage: Mapping[str, int], resource: str) -> list[Pod]:
-    """The pods in the order in which they should be evicted: those that use more than they request, then those of low priority,
-    then those that use most above their request. ``usage`` is that of the resource, by uid.
+    """Sorts pods into eviction order: first by whether usage exceeds requests, then by lowest priority, then
+    by the most usage above requests. ``usage`` maps each pod UID to its usage of the resource.
     """
 
     def key(pod: Pod) -> tuple[bool, int, int]:
@@ -93,7 +95,7 @@ def ranked(pods: Iterable[Pod], usage: Mapping[str, int], resource: str) -> list
 
 
 def eviction_message(found: Starved, pod: Pod, usage: Mapping[str, int]) -> str:
-    """``usage`` has the bytes that each container of the pod uses, by name."""
+    """Builds the eviction message. ``usage`` maps each container name to the bytes that it uses."""
     style = Format.BINARY_SI if found.resource in (MEMORY, STORAGE) else Format.DECIMAL_SI
     text = (
         f"The node was low on resource: {found.resource}. Threshold quantity: {_text(found.threshold, style)}, "
@@ -111,7 +113,9 @@ def eviction_message(found: Starved, pod: Pod, usage: Mapping[str, int]) -> str:
 
 
 def disrupted_status(status: PodStatus, message: str, generation: int, now: float) -> PodStatus:
-    """The status of a pod that is evicted because a resource of its node has run out, or for a critical pod."""
+    """Adds the DisruptionTarget condition to the status of a pod that is evicted for node pressure or
+    preempted by a critical pod.
+    """
     condition = PodCondition(
         type=DISRUPTION_TARGET,
         observed_generation=generation,
@@ -123,7 +127,7 @@ def disrupted_status(status: PodStatus, message: str, generation: int, now: floa
 
 
 def _text(amount: int, style: Format) -> str:
-    """``1234Ki`` for bytes, and ``1234`` for other things."""
+    """Formats an amount as ``1234Ki`` for bytes, or as ``1234`` for counts."""
     if style is Format.BINARY_SI:
         amount = amount // 1024 * 1024
     return format_quantity(amount * 10**9, style)

@@ -36,11 +36,11 @@ from kube.kubelet.node.storage_limits import PodStorage, has_storage_limits, sto
 
 PERIOD: Final = 10.0
 TRANSITION: Final = 300.0
-"""A condition stays for so many seconds after the pressure has ended."""
+"""How long a node condition remains set after the pressure has ended, in seconds."""
 
 
 class EvictionManager:
-    """``free_images`` removes the images that no container uses."""
+    """Evicts pods under node pressure. ``free_images`` removes unused images."""
 
     def __init__(
         self,
@@ -67,7 +67,9 @@ class EvictionManager:
         self._host.after(PERIOD, self.start)
 
     async def synchronize(self) -> None:
-        """Raises RuntimeServiceError, OSError."""
+        """Updates the pressure conditions and evicts pods if necessary. Raises RuntimeServiceError or
+        OSError.
+        """
         state, now = self._state, self._state.clock.now()
         found = await self._starved()
         self._seen |= {each.condition: now for each in found}
@@ -88,8 +90,8 @@ class EvictionManager:
             self._end(pod, eviction_message(worst, pod, usage[pod.metadata.uid]), is_disruption=True)
 
     async def _reclaim(self) -> None:
-        """Remove what ended pods have left, and then the images that no container uses. Raises RuntimeServiceError,
-        OSError.
+        """Removes the sandboxes and files of terminated pods, then unused images. Raises RuntimeServiceError
+        or OSError.
         """
         runtime = self._state.runtime
         sandboxes = await runtime.list_pod_sandboxes()
@@ -116,7 +118,7 @@ class EvictionManager:
         return found
 
     async def _enforce_limits(self) -> bool:
-        """Evict the pods that use more of the disk than they may. Returns whether there were any."""
+        """Evicts pods that exceed their ephemeral storage limits, and returns whether it evicted any."""
         limited = [pod for pod in self._host.pods() if has_storage_limits(pod) and not is_critical(pod)]
         stats, ended = await self._stats() if limited else {}, False
         for pod in limited:
@@ -128,7 +130,7 @@ class EvictionManager:
         return ended
 
     async def _stats(self) -> dict[str, PodSandboxStats]:
-        """By uid, those of pods with containers that run."""
+        """Returns the stats of pods that have running containers, keyed by pod UID."""
         return {
             each.uid: each for each in await self._state.runtime.list_pod_sandbox_stats() if each.containers
         }
@@ -136,7 +138,9 @@ class EvictionManager:
     async def _usage(
         self, pod: Pod, stats: Mapping[str, PodSandboxStats], resource: str
     ) -> Mapping[str, int]:
-        """By container. For the disk, volumes are included by their names."""
+        """Returns the pod's usage of a resource per container. Disk usage also has an entry for each
+        volume.
+        """
         own = stats[pod.metadata.uid]
         if resource == MEMORY:
             return {each.name: each.memory.working_set_bytes or 0 for each in own.containers if each.memory}
@@ -175,6 +179,6 @@ def _filesystem(name: str, path: Path) -> dict[str, Observation]:
         found = os.statvfs(path)
         size = found.f_frsize
         observed[f"{name}.available"] = Observation(found.f_bavail * size, found.f_blocks * size)
-        if found.f_files:  # some file systems have as many inodes as they need
+        if found.f_files:  # some file systems have no inode limit
             observed[f"{name}.inodesFree"] = Observation(found.f_ffree, found.f_files)
     return observed

@@ -1,4 +1,4 @@
-"""Registers the kubelet's Node, follows its changes, and renews its Lease and status.
+"""Registers the kubelet's Node, watches it, and renews its Lease and status.
 
 Semantics: pkg/kubelet/kubelet_node_status.go; KEP-589: a Lease is renewed every few seconds, and the status
 is written when it differs or has not been written for five minutes.
@@ -37,14 +37,15 @@ from kube.kubelet.objects.watch import ObjectWatch
 RETRY: Final = Backoff(0.1, 7.0, factor=2.0, jitter=0.1)
 """The back-off after a failed registration or heartbeat."""
 TURN: Final = 0.0251327
-"""Heartbeats are aligned to this fraction of their interval, so that the store batches those of many nodes. It is no round
-number, so that in a simulation they don't coincide with other work and change its order.
+"""Heartbeats are aligned to this fraction of their interval, so that the store can batch the writes of many
+nodes. The value is deliberately not round, so that in a simulation heartbeats don't coincide with other work
+and reorder it.
 """
 STATUS_TRIES: Final = 5
 
 
 class Heartbeat:
-    """Calls ``changed`` when the Node has changed."""
+    """Registers the Node and renews its Lease and status. Calls ``changed`` when the Node changes."""
 
     def __init__(
         self, state: NodeState, client: TypedClient, host: Host, chance: Chance, changed: Callable[[], None]
@@ -60,9 +61,11 @@ class Heartbeat:
         self._interval = state.config.lease_renew_interval
         self._period = TURN * self._interval
         self._first = 0.0
-        """The time of the first heartbeat, which is random. The others follow at whole intervals."""
+        """The randomly chosen time of the first heartbeat. Later heartbeats follow at multiples of the
+        interval.
+        """
         self._pause: asyncio.Future[float] | None = None
-        """The present or the last pause between two heartbeats."""
+        """The current or most recent wait between two heartbeats."""
         self._failures = 0
         self._reported = 0.0
         """When the status was last written."""
@@ -73,10 +76,10 @@ class Heartbeat:
         self._deleted = False
         self._complaint = ""
 
-    # Registering
+    # Registration
 
     async def register(self) -> None:
-        """Retry until the API server has the Node and its newest version is known."""
+        """Registers the Node, retrying until it exists in the API server and its latest version is cached."""
         for attempts in count():
             try:
                 self._state.see(await self._try_register())
@@ -116,7 +119,7 @@ class Heartbeat:
         state.note(events.node_reference(node), events.STARTING_KUBELET, "Starting kubelet.")
         return node
 
-    # Following
+    # Watching the Node
 
     def start(self) -> None:
         self._watch.start()
@@ -148,7 +151,9 @@ class Heartbeat:
             self._pause.set_result(self._state.clock.monotonic())
 
     async def _run(self, pause: "asyncio.Future[float]") -> None:
-        """Send heartbeats until the kubelet stops. After a failure the next one comes earlier."""
+        """Sends heartbeats until the kubelet stops. A failed heartbeat is retried before the full interval
+        has passed.
+        """
         while True:
             now = await pause
             try:
@@ -168,9 +173,11 @@ class Heartbeat:
             self._pause = pause = self._timers.turn(next_, self._period)
 
     async def _rest(self) -> float:
-        """Skip heartbeats until the status may have changed. Returns the time of the last turn before that."""
+        """Skips heartbeats until the status may have changed. Returns the current time, rounded down to the
+        heartbeat alignment period.
+        """
         state = self._state
-        # Pulling an image again, as every pod with the tag latest does, changes nothing.
+        # Pulling an image again, as every pod with a ``latest`` tag does, does not change the status.
         while not (self._outdated or state.network_error or await state.images.list_images() != self._images):
             await state.next_change()
         return state.clock.monotonic() // self._period * self._period
@@ -191,7 +198,7 @@ class Heartbeat:
             else:
                 self._lease = await self._client.update(renewed_lease(lease, config, now))
         except ApiError:
-            await self._report(now)  # a node whose Lease is refused must still become Ready
+            await self._report(now)  # a node whose Lease is rejected must still become Ready
             raise
         await self._report(now)
 
@@ -221,7 +228,7 @@ class Heartbeat:
         return await self._client.update(renewed_lease(lease, config, now))
 
     async def _post_status(self, images: tuple[Image, ...], now: float, *, due: bool) -> None:
-        """Write the status, with what is known now. Raises ApiError."""
+        """Writes the status with the current images and pressure conditions. Raises ApiError."""
         pressures = self._state.pressures
         self._outdated = False
         try:
@@ -232,7 +239,9 @@ class Heartbeat:
         self._images, self._pressures = images, pressures
 
     async def _write_status(self, images: tuple[Image, ...], now: float, *, due: bool) -> None:
-        """Write the status of the known Node, and after a conflict that of the newest. Raises ApiError."""
+        """Updates the status of the cached Node, and retries with the latest Node after a conflict. Raises
+        ApiError.
+        """
         state = self._state
         for tries in range(1, STATUS_TRIES + 1):
             node = state.node

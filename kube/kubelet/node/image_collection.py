@@ -22,7 +22,9 @@ class ImageCollection:
         self._host.start(self._collect(), "collect images")
 
     async def _collect(self) -> None:
-        """One failure may be due to the start of the runtime, so only repeated ones get an event."""
+        """Runs image garbage collection. The first failure may just mean that the runtime is starting, so
+        only repeated failures emit ImageGCFailed.
+        """
         about = events.node_reference(self._state.node)
         try:
             await self._gc.collect(await self._in_use())
@@ -42,7 +44,7 @@ class ImageCollection:
         await self._gc.free(inf, await self._in_use())
 
     async def _in_use(self) -> set[str]:
-        """The images of all containers, also of those that have ended."""
+        """Returns the images of all containers, including exited containers."""
         runtime, found = self._state.runtime, set()
         for uid in await runtime.list_pod_sandboxes():
             with suppress(NotFoundError):  # the pod has just been removed

@@ -1,4 +1,4 @@
-"""Counts how the pods of a node start and end, for its page ``/metrics``.
+"""Metrics about pod and container starts and terminations, served at the node's ``/metrics`` endpoint.
 
 Names, labels and semantics: pkg/kubelet/metrics, ``SyncPod`` of pkg/kubelet/kuberuntime, and pkg/kubelet/status.
 """
@@ -56,7 +56,7 @@ class LifecycleMetrics:
         ).child()
 
     def start(self, type_: str) -> None:
-        """A container is going to start. ``type_`` is a ``ContainerType`` of the kubelet."""
+        """Counts a container start. ``type_`` is a kubelet ``ContainerType``."""
         self._started.child(_TYPES[type_]).inc()
 
     @contextmanager
@@ -68,7 +68,7 @@ class LifecycleMetrics:
             raise
 
     def changed(self, pod: Pod, old: PodStatus, new: PodStatus, now: float) -> None:
-        """A pod gets another status."""
+        """Updates the metrics when a pod's status changes."""
         if new.phase == "Running" != old.phase and new.start_time and pod.metadata.creation_timestamp:
             self._seconds.observe(now - to_seconds(new.start_time))
             self._total_seconds.observe(now - to_seconds(pod.metadata.creation_timestamp))

@@ -17,7 +17,7 @@ from kube.kubelet.node.state import NodeState
 PERIOD: Final = 10.0
 MAX_SIZE: Final = 10 * 1024 * 1024
 MAX_FILES: Final = 5
-"""The files of one container, with the one that it writes."""
+"""The maximum number of log files per container, including the active file."""
 
 
 class LogRotation:
@@ -37,7 +37,9 @@ class LogRotation:
         self._host.after(PERIOD, self.start)
 
     async def rotate(self) -> None:
-        """Raises RuntimeServiceError, OSError."""
+        """Rotates every container log that has reached the maximum size. Raises RuntimeServiceError or
+        OSError.
+        """
         runtime = self._state.runtime
         for uid in await runtime.list_pod_sandboxes():
             for container in (await runtime.pod_status(uid)).containers:
@@ -59,7 +61,9 @@ def _size(path: Path) -> int:
 
 
 def _tidy(log: Path) -> None:
-    """Compress the earlier files, and remove the oldest. The newest two are the present one and its predecessor."""
+    """Compresses rotated logs and deletes the oldest, leaving room for the active log and the log about to be
+    rotated.
+    """
     earlier = sorted(each for each in log.parent.glob(f"{log.name}.*") if each.suffix != ".tmp")
     surplus = max(0, len(earlier) - (MAX_FILES - 2))
     for path in earlier[:surplus]:

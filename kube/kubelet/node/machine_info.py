@@ -1,4 +1,4 @@
-"""What the kubelet of a real node reports about its machine.
+"""The machine information that a real node's kubelet reports.
 
 Semantics: pkg/kubelet/nodestatus, and cadvisor's machine information.
 """
@@ -18,7 +18,7 @@ _ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm",
 
 
 def described(config: KubeletConfig, root: Path, node_ip: str = "") -> KubeletConfig:
-    """The configuration with the facts of this host, where it has no others. ``root`` is the node's folder."""
+    """Returns the configuration with defaults filled in from this host. ``root`` is the node's directory."""
     return replace(
         config,
         capacity={**_capacity(root), **config.capacity},
@@ -38,13 +38,13 @@ def _capacity(root: Path) -> Mapping[str, str]:
 
 
 def memory() -> dict[str, int]:
-    """The amounts of /proc/meminfo in bytes."""
+    """Returns the values in /proc/meminfo, in bytes."""
     lines = [line.split() for line in Path("/proc/meminfo").read_text().splitlines()]
     return {words[0].rstrip(":"): int(words[1]) * 1024 for words in lines}
 
 
 def processes() -> tuple[int, int]:
-    """How many processes and threads there are, and how many there may be."""
+    """Returns the current number of processes and threads, and the system limit."""
     running = Path("/proc/loadavg").read_text().split()[3].partition("/")[2]
     limits = [int(Path("/proc/sys/kernel", name).read_text()) for name in ("pid_max", "threads-max")]
     return int(running), min(limits)

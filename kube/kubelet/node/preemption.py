@@ -1,7 +1,7 @@
-"""Chooses the pods to preempt so that a critical pod fits the node. Pure.
+"""Chooses the pods to preempt so that a critical pod fits on the node. Does no I/O.
 
-Semantics: pkg/kubelet/preemption. Pods without requests go first, then those that request less than their limits. Of
-each class the smallest set goes that frees enough.
+Semantics: pkg/kubelet/preemption. BestEffort pods are preempted first, then Burstable pods. Within each QoS
+class, the smallest set that frees enough resources is chosen.
 """
 
 from collections.abc import Iterable
@@ -24,11 +24,11 @@ _CLASSES: Final = ("BestEffort", "Burstable", "Guaranteed")
 
 
 class NoVictimsError(Exception):
-    """Not even preempting all other pods would free enough."""
+    """Raised when preempting all other pods would still not free enough resources."""
 
 
 def victims(pod: Pod, others: Iterable[Pod], lacking: Amounts) -> list[Pod]:
-    """``lacking`` is what the node has too little of. Raises NoVictimsError."""
+    """Returns the pods to preempt in order to free the amounts in ``lacking``. Raises NoVictimsError."""
     classes: dict[str, list[Pod]] = {name: [] for name in _CLASSES}
     for other in others:
         if _is_preemptable(pod, other):
@@ -57,14 +57,16 @@ def _request(pod: Pod, name: str) -> int:
 
 
 def _without(lacking: Amounts, pods: Iterable[Pod]) -> Amounts:
-    """What is still lacking when these pods have ended."""
+    """Returns the resources that would still be lacking after ``pods`` have terminated."""
     gone = tuple(pods)
     left = {name: amount - sum(_request(pod, name) for pod in gone) for name, amount in lacking.items()}
     return {name: amount for name, amount in left.items() if amount > 0}
 
 
 def _nearest(pods: Iterable[Pod], lacking: Amounts) -> list[Pod]:
-    """Pods that free enough, each time the one that leaves least to be freed, and of equal ones the smallest."""
+    """Greedily selects pods until enough is freed. Each step picks the pod that leaves the least to free, and
+    the smallest pod on a tie.
+    """
     left, chosen = list(pods), []
 
     def key(pod: Pod) -> tuple[float, int, int]:

@@ -1,4 +1,6 @@
-"""The steps in a pod's life that depend on the kind of runtime. Upstream's name: pkg/kubelet/container/helpers.go."""
+"""The pod lifecycle steps that depend on the type of runtime. Named after
+pkg/kubelet/container/helpers.go.
+"""
 
 # ruff: noqa: ARG002  # the subclasses need the arguments
 
@@ -34,11 +36,11 @@ _UNMEASURED: Final = nullcontext()
 
 
 class RuntimeHelper:
-    """Serves simulated containers, which have no files, hooks or cgroups. ``kube.kubelet.runtimes`` has
-    the subclasses for the others.
+    """The implementation for simulated containers, which have no files, hooks or cgroups.
+    ``kube.kubelet.runtimes`` has subclasses for the other runtimes.
 
-    ``script`` returns the annotations that the runtime gets for a pod. Coroutines raise RuntimeServiceError, and in
-    subclasses also ApiError, OSError and ValueError.
+    ``script`` returns the annotations to pass to the runtime for a pod. Coroutines raise RuntimeServiceError;
+    in subclasses they may also raise ApiError, OSError and ValueError.
     """
 
     def __init__(
@@ -49,12 +51,14 @@ class RuntimeHelper:
         self._script = script
 
     def start(self, host: WorkerHost) -> None:
-        """Start the periodic work of a node."""
+        """Starts the node's periodic tasks."""
 
     # Pods
 
     async def run_sandbox(self, pod: Pod, attempt: int) -> str | None:
-        """Returns the id of the new sandbox, or None if containers have to wait for a status with its addresses."""
+        """Returns the ID of the new sandbox, or None if containers must wait for a pod status that has the
+        sandbox's IP addresses.
+        """
         return await self._runtime.run_pod_sandbox(self._sandbox_config(pod, attempt))
 
     def _sandbox_config(self, pod: Pod, attempt: int) -> PodSandboxConfig:
@@ -72,16 +76,20 @@ class RuntimeHelper:
         )
 
     def complete_status(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
-        """Add what the runtime does not know. ``hooked`` has the ids of containers whose postStart hook runs."""
+        """Adds information that the runtime lacks to the status. ``hooked`` holds the IDs of containers whose
+        postStart hook is running.
+        """
         return status
 
     def rescript(self, pod: Pod) -> bool:
-        """Pass new annotations to a runtime that reads them; returns whether they affect it. Raises ValueError."""
+        """Passes updated annotations to a runtime that reads them, and returns whether they affect the
+        runtime. Raises ValueError.
+        """
         rescript = getattr(self._runtime, "rescript", None)  # CRI has no such call
         return rescript is not None and rescript(pod.metadata.uid, self._script(pod), _names(pod))
 
     async def resize(self, pod: Pod, status: PodStatus, restarting: Collection[str]) -> None:
-        """Give running containers the pod's present limits, except those with the ids in ``restarting``."""
+        """Applies the pod's current limits to its running containers, except the IDs in ``restarting``."""
         for container in all_containers(pod.spec):
             known = status.find(container.name)
             if known is not None and known.state is ContainerState.RUNNING and known.id not in restarting:
@@ -90,13 +98,13 @@ class RuntimeHelper:
                 )
 
     async def restore_limits(self, pod: Pod, status: PodStatus) -> None:
-        """Finish a resize that an earlier process has begun."""
+        """Finishes a resize that a previous kubelet process started."""
 
     def ended(self, pod: Pod) -> None:
-        """All containers of the pod have exited for good."""
+        """Called when all of the pod's containers have exited and will not restart."""
 
     async def remove(self, pod: Pod) -> None:
-        """Remove what the pod has on the node besides its sandbox."""
+        """Removes the pod's resources on the node, other than its sandbox."""
 
     # Containers
 
@@ -109,7 +117,9 @@ class RuntimeHelper:
     async def complete_config(
         self, config: ContainerConfig, container: Container, pod: Pod, status: PodStatus
     ) -> ContainerConfig:
-        """Add variables, mounts and limits to a config that has the image and the command. Raises VolumeError."""
+        """Adds environment variables, mounts and limits to a config that has only the image and command.
+        Raises VolumeError.
+        """
         if not _is_special(container, self._script(pod)):
             return config
         return replace(
@@ -130,23 +140,29 @@ class RuntimeHelper:
     def post_start(
         self, pod: Pod, container: Container, container_id: str, status: PodStatus
     ) -> Callable[[], Awaitable[str]] | None:
-        """The container's postStart hook, if it has to run. The hook returns why it has failed, or ""."""
+        """Returns the container's postStart hook if it needs to run. The hook returns an error message, or an
+        empty string on success.
+        """
         return None
 
     async def pre_stop(self, pod: Pod, status: PodStatus, known: ContainerStatus, grace: float) -> float:
-        """Run the container's preStop hook; returns the seconds that it has taken."""
+        """Runs the container's preStop hook and returns its duration in seconds."""
         return 0.0
 
     async def probe(
         self, prober: Prober, run: Callable[[], Coroutine[Any, Any, bool]], background: Background
     ) -> None:
-        """Run a probe, now or in the background. ``run`` records the result, and returns whether it is a success."""
+        """Runs a probe, either inline or in the background. ``run`` records the result and returns whether
+        the probe succeeded.
+        """
         await run()
 
     # Files
 
     def has_files(self) -> bool:
-        """Whether containers may have volumes whose files show their pod's labels and annotations."""
+        """Returns whether containers can have volumes that expose their pod's labels and annotations as
+        files.
+        """
         return False
 
     def has_volumes(self, uid: str) -> bool:
@@ -154,8 +170,8 @@ class RuntimeHelper:
         return False
 
     async def refresh_volumes(self, pod: Pod, status: PodStatus, *, changed: bool) -> float | None:
-        """Rewrite the files of volumes if their objects have ``changed`` or a token expires soon. Returns the wall
-        time at which to call this again.
+        """Rewrites volume files if their source objects have ``changed`` or a token expires soon. Returns the
+        wall time of the next refresh.
         """
         return None
 
@@ -165,7 +181,7 @@ class RuntimeHelper:
         return _UNMEASURED
 
     def count_status(self, pod: Pod, old: ApiPodStatus, new: ApiPodStatus) -> None:
-        """The pod's worker writes another status."""
+        """Updates the metrics when the pod worker writes a new status."""
 
 
 def _names(pod: Pod) -> tuple[str, ...]:
@@ -173,7 +189,9 @@ def _names(pod: Pod) -> tuple[str, ...]:
 
 
 def _is_special(container: Container, script: Mapping[str, str]) -> bool:
-    """Whether a simulated container needs more than its image, its command and plain variables."""
+    """Returns whether a simulated container needs more than its image, command and literal environment
+    variables.
+    """
     return (
         (bool(script) and "memory" in container.resources.limits)
         or any(each.value_from is not None for each in container.env)
@@ -182,7 +200,7 @@ def _is_special(container: Container, script: Mapping[str, str]) -> bool:
 
 
 def simulated_variables(pod: Pod, container: Container) -> Iterator[tuple[str, str]]:
-    """Those with a value, and those from the pod's fields that are known."""
+    """Yields the environment variables that have a literal value or refer to a known pod field."""
     facts = PodFacts(pod, (), "", {})
     for each in container.env:
         if each.value_from is None:
@@ -193,7 +211,9 @@ def simulated_variables(pod: Pod, container: Container) -> Iterator[tuple[str, s
 
 
 def simulated_mounts(pod: Pod, container: Container) -> Iterator[Mount]:
-    """A folder of the host is the same for all pods of the node. Any other volume is the pod's own."""
+    """Yields the container's mounts. A hostPath volume is shared by all pods on the node; any other volume is
+    private to the pod.
+    """
     host_paths = {each.name: each.host_path.path for each in pod.spec.volumes if each.host_path is not None}
     for mount in container.volume_mounts:
         yield Mount(mount.mount_path, host_paths.get(mount.name, f"{pod.metadata.uid}/{mount.name}"))

@@ -1,4 +1,4 @@
-"""Counts the kubelet's calls of a real container runtime.
+"""Metrics for the kubelet's calls to a real container runtime.
 
 Names: pkg/kubelet/metrics, and pkg/kubelet/kuberuntime/instrumented_services.go.
 """
@@ -28,14 +28,16 @@ class RuntimeOperations:
 
     @contextmanager
     def worker_pass(self, kind: str) -> Iterator[None]:
-        """Measure a block as one pass of a pod's worker."""
+        """Times the enclosed block as one pod worker sync."""
         began = self._stopwatch()
         yield
         self.lifecycle.passes.child(kind).observe(self._stopwatch() - began)
 
     @contextmanager
     def measured(self, method: str) -> Iterator[None]:
-        """Count a block as a call of this method of ``RuntimeService`` or ``ImageService``."""
+        """Counts and times the enclosed block as a call to ``method`` of ``RuntimeService`` or
+        ``ImageService``.
+        """
         name = method.replace("pod_sandboxes", "podsandbox").replace("pod_sandbox", "podsandbox")
         name = _NAMES.get(method, name)
         began = self._stopwatch()

@@ -1,4 +1,4 @@
-"""What the pods of one node share: the runtime, the clock, the event recorder and the free resources."""
+"""The state shared by a node's pods: the runtime, the clock, the event recorder and resource accounting."""
 
 import asyncio
 from collections.abc import Callable, Mapping
@@ -24,11 +24,13 @@ from kube.kubelet.objects.manager import ObjectManager
 NO_NODE: Final = Node()
 NO_POD_CIDR: Final = "the node has no pod CIDR"
 Declare = Callable[[Pod, Node, str], Mapping[str, float]]
-"""Returns the use of a container by resource, in processors and bytes."""
+"""Returns a container's usage of each resource, in cores or bytes."""
 
 
 class DeclaredUsage(Struct):
-    """The resource usage that API objects declare for simulated containers. All simulated nodes share one."""
+    """The resource usage that API objects declare for simulated containers. All simulated nodes share one
+    instance.
+    """
 
     of: Declare | None = None
 
@@ -39,10 +41,12 @@ class Scripts(Protocol):
 
 
 class NodeState:
-    """Survives a restart of the kubelet, as a machine does."""
+    """The node's state, which survives a kubelet restart."""
 
     objects: ObjectManager
-    """Watches the objects that pods wait for. It has tasks, so each start of a kubelet makes a new one."""
+    """Watches the objects that pods are waiting for. It owns tasks, so it is recreated each time the kubelet
+    starts.
+    """
 
     def __init__(
         self,
@@ -59,8 +63,9 @@ class NodeState:
         declared: DeclaredUsage | None = None,
         first_range: str = "",
     ) -> None:
-        """``helper`` is needed if containers have files. ``registrar`` writes the Node in place of the kubelet, which
-        may not set every label. ``simulation`` adds scripts to simulated pods.
+        """``helper`` is required if containers have real files. ``registrar`` is the client that registers
+        the Node, because a kubelet is not allowed to set every label. ``simulation`` provides scripts for
+        simulated pods.
         """
         self.config = config
         self.runtime = runtime
@@ -71,31 +76,33 @@ class NodeState:
         self.registrar = registrar
         self.declared = declared
         self.first_range = first_range
-        """The pod CIDR for a new Node, if it is known before the controller assigns one. It is used only once, because
-        another node can get it after this one was deleted.
+        """The pod CIDR for a new Node, if it is known before the controller assigns one. It is used only
+        once, because it can be reassigned after this Node is deleted.
         """
         self._scripts = simulation
         self._last_script: tuple[Pod, Mapping[str, str]] | None = None
-        """A pod and its script. Each pass of a pod's worker needs the script several times."""
+        """Caches the most recent pod and its script, because each pod sync needs the script several times."""
         self.runtime_version = f"{runtime.name}://{runtime.version}"
         self.node = NO_NODE
         """The newest known version of the Node."""
         self.usage = Usage()
         self.deferred: dict[str, tuple[int, bool]] = {}
-        """By uid, the pods that get resources, or more of them, when the node has room, and their rank."""
+        """Maps the UID of each pod that is waiting for free node resources, to start or to grow, to its rank
+        in the queue.
+        """
         self.pressures: frozenset[str] = frozenset()
-        """The conditions that are true because memory or disk space runs out."""
+        """The node's active pressure conditions, such as MemoryPressure and DiskPressure."""
         self.runtime_error = ""
-        """Why the runtime can't run containers now, or ""."""
+        """The reason that the runtime can't run containers, or an empty string."""
         self.network_error = NO_POD_CIDR
-        """Why pods can't get an address yet, or ""."""
+        """The reason that pods can't get an IP address yet, or an empty string."""
         self._change: asyncio.Event | None = None
         self._container_backoffs: dict[str, Backoff] = {}
         self._image_backoffs: dict[str, Backoff] = {}
         self.helper = RuntimeHelper(runtime, images, self.script) if helper is None else helper(self)
 
     def begin(self, objects: ObjectManager) -> None:
-        """A kubelet starts. It counts the resources of the pods again."""
+        """Resets the resource accounting when a kubelet starts."""
         self.objects = objects
         self.usage = Usage()
 
@@ -106,9 +113,9 @@ class NodeState:
         self.recorder.event(about, WARNING, reason, message)
 
     def see(self, node: Node) -> bool:
-        """Store a version of the Node if it is newer than the known one; returns whether it is.
+        """Caches the Node if it is newer than the cached version, and returns whether it was newer.
 
-        Versions can arrive out of order, because a write returns one and the watch delivers the same one.
+        Versions can arrive out of order, because they come both from write responses and from the watch.
         """
         if _revision(node) <= _revision(self.node) and node.metadata.uid == self.node.metadata.uid:
             return False
@@ -126,7 +133,9 @@ class NodeState:
         await self._change.wait()
 
     def admit(self, pod: Pod, *, is_room_made: bool = False) -> Rejection | None:
-        """None if the pod may run here; then the caller adds it to the usage."""
+        """Returns a rejection, or None if the pod may run on this node; the caller then adds the pod to the
+        usage.
+        """
         refusal, context = None, pod.spec.security_context
         if self.pressures:
             refusal = refuse_under_pressure(pod, self.pressures)
@@ -143,12 +152,12 @@ class NodeState:
         return self._last_script[1]
 
     def pod_ip(self, status: PodStatus) -> str:
-        """The first address of a pod. Without one of its own, it has the node's."""
+        """Returns the pod's first IP address, or the node's address if the pod has no address of its own."""
         sandbox = status.sandbox
         return sandbox.ips[0] if sandbox is not None and sandbox.ips else self.config.node_ip
 
     def connect(self, pod_cidr: str) -> bool:
-        """Give the runtime the range of the pods' addresses. Returns whether this makes the network ready."""
+        """Passes the pod CIDR to the runtime, and returns whether the network became ready as a result."""
         if not pod_cidr or not self.network_error:
             return False
         try:
@@ -160,7 +169,7 @@ class NodeState:
         return True
 
     def container_backoff(self, uid: str) -> Backoff:
-        """The back-off of a pod's containers. Its keys consist of name and image."""
+        """Returns the restart back-off for a pod's containers, keyed by container name and image."""
         backoff = self._container_backoffs.get(uid)
         if backoff is None:
             backoff = self._container_backoffs[uid] = Backoff(
@@ -171,11 +180,11 @@ class NodeState:
         return backoff
 
     def image_backoff(self, uid: str) -> Backoff:
-        """The back-off of a pod's image pulls, by image."""
+        """Returns the back-off for a pod's image pulls, keyed by image."""
         return self._image_backoffs.setdefault(uid, Backoff())
 
     def held(self) -> set[str]:
-        """The uids of the pods that have a back-off."""
+        """Returns the UIDs of the pods that have back-off state."""
         return {*self._container_backoffs, *self._image_backoffs}
 
     def defer(self, pod: Pod) -> None:
@@ -184,17 +193,17 @@ class NodeState:
         self.deferred[pod.metadata.uid] = rank
 
     def next_for_room(self) -> list[str]:
-        """The uids of the pods that wait for room, in the order in which they may have it."""
+        """Returns the UIDs of the pods that are waiting for free resources, highest priority first."""
         return sorted(self.deferred, key=self.deferred.__getitem__)
 
     def release(self, uid: str) -> None:
-        """A pod has ended: free its resources, and stop waiting for objects on its behalf."""
+        """Frees the resources of a terminated pod and cancels its object watches."""
         self.usage.remove(uid)
         self.deferred.pop(uid, None)
         self.objects.forget(uid)
 
     def forget(self, uid: str) -> None:
-        """A pod has been deleted: forget everything about it."""
+        """Drops all state of a deleted pod."""
         self.release(uid)
         self._container_backoffs.pop(uid, None)
         self._image_backoffs.pop(uid, None)

@@ -1,4 +1,4 @@
-"""Makes the Node and the Lease that a kubelet writes. Pure; ``now`` is wall seconds.
+"""Builds the Node and the Lease that a kubelet writes. Does no I/O; ``now`` is the wall time in seconds.
 
 Semantics: pkg/kubelet/kubelet_node_status.go and nodestatus/setters.go; the API page "Node Status"; KEP-589
 (leases).
@@ -55,14 +55,16 @@ RUNTIME_NOT_READY: Final = (
 )
 MAX_NAMES_PER_IMAGE: Final = 5
 KERNEL: Final = "6.12.0-simulated"
-"""The kernel version of simulated machines, to which the architecture is added. Tools can compare it."""
+"""The kernel version of simulated nodes, without the architecture suffix. It looks like a real version so
+that tools can compare it.
+"""
 
 _ANNOTATIONS: Final[Mapping[str, str]] = {ATTACH_DETACH_ANNOTATION: "true"}
 _OF_NEW: Final[Mapping[str, str]] = {**_ANNOTATIONS, TTL_ANNOTATION: "0"}
-"""The annotations of a new node. The controller ``ttl`` would need another write for the last one."""
+"""The annotations of a new Node. Including the TTL annotation saves the ``ttl`` controller a write."""
 
 Verdict = tuple[str, str, str]
-"""Status, reason, message."""
+"""A condition's (status, reason, message)."""
 
 _WITHOUT_PRESSURE: Final[dict[str, Verdict]] = {
     MEMORY_PRESSURE: ("False", "KubeletHasSufficientMemory", "kubelet has sufficient memory available"),
@@ -121,8 +123,8 @@ def initial_node(
 
 
 def reconciled(node: Node, config: KubeletConfig) -> Node:
-    """An existing Node with the labels, annotations and pod CIDR that it needs. Returns ``node`` itself if it
-    has them.
+    """Returns the existing Node with the required labels, annotations and pod CIDR. Returns ``node`` itself
+    if nothing changes.
     """
     labels = {**node.metadata.labels, **default_labels(config)}
     annotations = {**node.metadata.annotations, **_annotations(config)}
@@ -148,8 +150,8 @@ def node_status(
 ) -> NodeStatus:
     """The status to write. Fields and conditions of other components are kept.
 
-    ``runtime_error`` and ``network_error`` are the reasons why pods can't run and can't get an address, or
-    "". ``pressures`` are conditions of the kubelet that are true.
+    ``runtime_error`` says why pods can't run and ``network_error`` why they can't get an IP address; both are
+    empty if there is no error. ``pressures`` holds the active pressure conditions.
     """
     capacity, allocatable = _resources(node.status.capacity, config)
     status = replace(
@@ -200,7 +202,9 @@ def _timeless(status: NodeStatus) -> NodeStatus:
 def _conditions(
     node: Node, now: float, errors: tuple[str, str], pressures: Collection[str]
 ) -> tuple[NodeCondition, ...]:
-    """The conditions of other components, then the kubelet's four, of which Ready is the last."""
+    """Returns the conditions set by other components, followed by the kubelet's four conditions with Ready
+    last.
+    """
     own = _WITHOUT_PRESSURE | {
         type_: verdict for type_, verdict in _UNDER_PRESSURE.items() if type_ in pressures
     }
@@ -238,10 +242,10 @@ def _parsed(items: tuple[tuple[str, str], ...]) -> Mapping[str, Quantity]:
 def _resources(
     current: Mapping[str, Quantity], config: KubeletConfig
 ) -> tuple[Mapping[str, Quantity], Mapping[str, Quantity]]:
-    """Capacity and allocatable: the machine's resources, and those that others have added to the Node's
+    """Returns capacity and allocatable, including resources that other components added to the Node's
     capacity.
 
-    Equal nodes share these objects.
+    Nodes with identical resources share the returned mappings.
     """
     own = {**DEFAULT_CAPACITY, **config.capacity}
     added = {name: amount for name, amount in current.items() if name not in own}
@@ -262,7 +266,7 @@ def _less(amount: Quantity, reserved: Quantity) -> Quantity:
 
 
 def _annotations(config: KubeletConfig, common: Mapping[str, str] = _ANNOTATIONS) -> Mapping[str, str]:
-    """Nodes without annotations of their own share one object."""
+    """Returns the Node's annotations. Nodes without configured annotations share one mapping."""
     return {**common, **config.annotations} if config.annotations else common
 
 
@@ -281,7 +285,9 @@ def _daemon_endpoints(port: int) -> NodeDaemonEndpoints:
 
 
 def _node_info(config: KubeletConfig, runtime_version: str) -> NodeSystemInfo:
-    """The ids are made from the node's name, so that they stay the same when the kubelet restarts."""
+    """Builds the system info. The IDs are derived from the node name, so they are stable across kubelet
+    restarts.
+    """
     digest = sha256(config.node_name.encode()).hexdigest()
     return NodeSystemInfo(
         machine_id=digest[:32],
@@ -301,7 +307,7 @@ def _uuid(digits: str) -> str:
 
 
 def _images(images: tuple[Image, ...], most: int) -> tuple[ContainerImage, ...]:
-    """The largest images first, at most ``most`` of them, or all for -1."""
+    """Returns up to ``most`` images, largest first. A value of -1 means no limit."""
     ordered = sorted(images, key=lambda image: -image.size)
     chosen = ordered if most < 0 else ordered[:most]
     return tuple(

@@ -1,4 +1,4 @@
-"""Finds pods that use more of the node's disk than they may. Pure.
+"""Finds pods that exceed their ephemeral storage limits. Does no I/O.
 
 Semantics: ``localStorageEviction`` of pkg/kubelet/eviction.
 """
@@ -17,20 +17,22 @@ _STORAGE: Final = "ephemeral-storage"
 
 
 class PodStorage(msgspec.Struct, frozen=True):
-    """In bytes by name. That of a container has its log, and what it has written outside of volumes."""
+    """A pod's disk usage in bytes, by volume and container name. A container's usage is its logs plus its
+    writable layer.
+    """
 
     volumes: Mapping[str, int]
     containers: Mapping[str, int]
 
 
 def has_storage_limits(pod: Pod) -> bool:
-    """Whether the use of the pod has to be measured at all."""
+    """Returns whether the pod has any storage limit, so that its disk usage must be measured."""
     sized = any(each.empty_dir is not None and each.empty_dir.size_limit for each in pod.spec.volumes)
     return sized or _STORAGE in container_limits(pod.spec)
 
 
 def storage_fault(pod: Pod, used: PodStorage) -> str:
-    """The message of the eviction, or ""."""
+    """Returns an eviction message if the pod exceeds a storage limit, or an empty string."""
     for volume in pod.spec.volumes:
         limit = None if volume.empty_dir is None else volume.empty_dir.size_limit
         if limit and used.volumes.get(volume.name, 0) > value(limit) > 0:

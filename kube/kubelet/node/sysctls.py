@@ -1,6 +1,6 @@
-"""Decides which kernel settings pods may have. Pure.
+"""Decides which sysctls pods may set. Does no I/O.
 
-Semantics: pkg/kubelet/sysctl. Settings are safe if they change nothing for other pods.
+Semantics: pkg/kubelet/sysctl. A sysctl is safe if it cannot affect other pods.
 """
 
 from collections.abc import Iterable
@@ -28,7 +28,9 @@ _SAFE: Final = (
 
 
 def refuse_sysctls(pod: Pod, unsafe: Iterable[str]) -> Rejection | None:
-    """``unsafe`` are the names that the owner of the node allows too. They may end with ``*``."""
+    """Returns a rejection if the pod sets a forbidden sysctl. ``unsafe`` lists the node's allowed unsafe
+    sysctls, which may end with ``*``.
+    """
     context = pod.spec.security_context
     for sysctl in () if context is None else context.sysctls:
         if fault := _fault(dotted(sysctl.name), pod.spec, (*_SAFE, *unsafe)):
@@ -37,7 +39,9 @@ def refuse_sysctls(pod: Pod, unsafe: Iterable[str]) -> Rejection | None:
 
 
 def dotted(name: str) -> str:
-    """The name with dots as separators. With slashes as separators, its parts may contain dots."""
+    """Converts a sysctl name to dot-separated form. In the slash-separated form, segments may contain
+    dots.
+    """
     has_slashes = "/" in name and "." not in name.partition("/")[0]
     return name.translate(str.maketrans("/.", "./")) if has_slashes else name
 

@@ -1,1 +1,1 @@
-"""The ConfigMaps, Secrets and claims that pods refer to."""
+"""The ConfigMaps, Secrets and PVCs that pods refer to."""

@@ -1,4 +1,4 @@
-"""The content of a ConfigMap or Secret, for variables and volumes."""
+"""Reads the data of a ConfigMap or Secret for environment variables and volumes."""
 
 from collections.abc import Mapping
 
@@ -10,7 +10,9 @@ from kube.kubelet.objects.references import Reference
 async def read_data(
     reader: ObjectReader, kind: type[ConfigMap | Secret], name: str, pod: Pod
 ) -> Mapping[str, bytes]:
-    """Returns no keys for a missing object, which may be optional. Raises ApiError."""
+    """Returns the object's data, or an empty mapping if the object is missing (it may be optional). Raises
+    ApiError.
+    """
     found = await reader.get(Reference(kind, name), pod.metadata.namespace)
     if isinstance(found, ConfigMap):
         return {**{key: value.encode() for key, value in found.data.items()}, **found.binary_data}
@@ -20,7 +22,9 @@ async def read_data(
 async def read_variables(
     reader: ObjectReader, kind: type[ConfigMap | Secret], name: str, pod: Pod
 ) -> Mapping[str, str]:
-    """As `read_data`, but as text, and without the binaryData of a ConfigMap."""
+    """Returns the object's data as strings, without a ConfigMap's binaryData. A missing object gives an empty
+    mapping. Raises ApiError.
+    """
     found = await reader.get(Reference(kind, name), pod.metadata.namespace)
     if isinstance(found, Secret):
         return {key: value.decode("utf-8", "surrogateescape") for key, value in found.data.items()}

@@ -1,4 +1,4 @@
-"""The ConfigMaps, Secrets and claims that the pods of a node refer to.
+"""Reads and watches the ConfigMaps, Secrets and PVCs that a node's pods refer to.
 
 Upstream's configmap and secret managers watch each object for as long as a pod refers to it. Here an object
 is read when a container starts, and watched only while it is missing or lacks a key. So most objects cost one
@@ -20,16 +20,16 @@ from kube.kubelet.objects.references import ROOT_CA, Referable, Reference
 from kube.kubelet.objects.watch import ObjectWatch
 
 ROOT_CA_SECONDS: Final = 60.0
-"""After a successful read, the CA's ConfigMap is assumed to exist for so long. Nearly every pod mounts it."""
+"""How long the root CA ConfigMap is assumed to exist after a successful read. Nearly every pod mounts it."""
 MAX_NAMESPACES: Final = 4096
 
 Key = tuple[type, str, str]
-"""Kind, namespace, name."""
+"""An object's (kind, namespace, name)."""
 
 
 class ObjectReader:
-    """Reads the objects that pods refer to. The readers of several kubelets may share ``root_cas``, the times until
-    which ROOT_CA needs no other read, by namespace.
+    """Reads the objects that pods refer to. ``root_cas`` maps each namespace to the time until which ROOT_CA
+    need not be read again; several kubelets may share it.
     """
 
     def __init__(
@@ -57,8 +57,8 @@ class ObjectReader:
 
 
 class _Wait(NamedTuple):
-    """The uids of the pods that wait for a change of one object, and the version that they have seen ("" if
-    it was missing). The value of a uid says whether a deletion counts as a change.
+    """The pods that are waiting for one object to change. ``seen`` is the resource version they saw, or empty
+    if the object was missing. ``pods`` maps each pod UID to whether a deletion counts as a change.
     """
 
     seen: str
@@ -67,8 +67,8 @@ class _Wait(NamedTuple):
 
 
 class ObjectManager:
-    """Watches for one kubelet the objects that its pods lack. Calls ``changed`` with a pod's uid when such an
-    object changes.
+    """Watches the objects that a kubelet's pods are waiting for. Calls ``changed`` with a pod's UID when such
+    an object changes.
     """
 
     def __init__(
@@ -95,8 +95,8 @@ class ObjectManager:
         *,
         deletion: bool = False,
     ) -> None:
-        """Call ``changed`` for this pod, once, when the object differs from the version that was seen, and with
-        ``deletion`` also when it is deleted.
+        """Calls ``changed`` once for this pod when the object differs from ``seen``. If ``deletion`` is true,
+        deleting the object also triggers the call.
         """
         if not reference.name:  # no such object can ever exist
             return
@@ -126,7 +126,7 @@ class ObjectManager:
                 self._on_change(uid)
 
     def forget(self, uid: str) -> None:
-        """End all waits of a pod."""
+        """Cancels all of a pod's waits."""
         for key, wait in tuple(self._waits.items()):
             if uid in wait.pods:
                 del wait.pods[uid]

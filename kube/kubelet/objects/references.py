@@ -1,7 +1,8 @@
-"""The objects that the containers and volumes of a pod refer to, and the messages when one is missing. Pure.
+"""Lists the objects that a pod's containers and volumes refer to, and formats the errors for missing objects.
+Does no I/O.
 
 Semantics: ``makeEnvironmentVariables`` of pkg/kubelet/kubelet_pods.go;
-pkg/volume/{configmap,secret,projected}; ``createVolumeSpec`` of the volume manager. Here a claim only has to
+pkg/volume/{configmap,secret,projected}; ``createVolumeSpec`` of the volume manager. Here a PVC only has to
 exist.
 """
 
@@ -20,10 +21,10 @@ Referable = ConfigMap | Secret | PersistentVolumeClaim
 
 
 class Reference(msgspec.Struct, frozen=True):
-    """An object of the pod's namespace, and the keys that it must have. If ``optional``, object and keys may
-    be missing.
+    """A reference to an object in the pod's namespace and its required keys. If ``optional`` is true, the
+    object and the keys may be missing.
 
-    ``kind`` is one of ``Referable``.
+    ``kind`` is one of the ``Referable`` types.
     """
 
     kind: type[Any]
@@ -33,7 +34,9 @@ class Reference(msgspec.Struct, frozen=True):
 
 
 def of_variables(container: Container) -> Iterator[Reference]:
-    """The references in the order in which they are resolved. The first missing one is reported."""
+    """Yields the objects that a container's environment refers to, in resolution order. The caller reports
+    the first that is missing.
+    """
     for source in container.env_from:
         if source.config_map_ref is not None:
             yield Reference(ConfigMap, source.config_map_ref.name, (), bool(source.config_map_ref.optional))
@@ -79,7 +82,9 @@ def is_mounted(pod: Pod, volume: str) -> bool:
 
 
 def missing_key(reference: Reference, found: Referable, *, binary: bool) -> str:
-    """The first required key that an object lacks, or "". ``binary``: keys in binaryData count too."""
+    """Returns the first required key that the object lacks, or an empty string. If ``binary`` is true, keys
+    in binaryData count too.
+    """
     if reference.optional or isinstance(found, PersistentVolumeClaim):
         return ""
     for key in reference.keys:
@@ -105,14 +110,14 @@ def no_key_for_volume(reference: Reference, key: str) -> str:
 
 
 def mount_failed(volume: str, faults: Sequence[str]) -> str:
-    """The message of the event FailedMount if sources of a volume are missing."""
+    """Returns the FailedMount event message for a volume with missing sources."""
     distinct = tuple(dict.fromkeys(faults))
     text = distinct[0] if len(distinct) == 1 else f"[{', '.join(distinct)}]"
     return f'MountVolume.SetUp failed for volume "{volume}" : {text}'
 
 
 def claim_failed(volume: str, namespace: str, claim: str) -> str:
-    """The message of the event FailedMount if the claim of a volume is missing."""
+    """Returns the FailedMount event message for a volume whose PVC is missing."""
     return (
         f"Unable to attach or mount volumes: unmounted volumes=[{volume}], unattached volumes=[], "
         f"failed to process volumes=[{volume}]: error processing PVC {namespace}/{claim}: "

@@ -1,6 +1,6 @@
-"""Follows one object of the API with its own watch. That needs no task, because the server calls back.
+"""Watches a single API object. The watch needs no task, because the server delivers events through callbacks.
 
-The API server finds such watches by the object's name, so thousands of them do not slow down changes of other
+The API server indexes these watches by object name, so thousands of them do not slow down writes to other
 objects.
 """
 
@@ -19,15 +19,15 @@ from kube.kubelet.host import Host
 T = TypeVar("T", bound=HasMetadata)
 
 RETRY: Final = Backoff(0.8, 30.0, factor=2.0, jitter=1.0)
-"""As client-go's reflectors."""
+"""The same back-off as client-go's reflector."""
 
 
 class ObjectWatch(Generic[T]):
     """Calls ``seen`` with each version of the object, beginning with the current one, and with None when it
     is deleted.
 
-    When the watch ends, another one begins. It may report the current version again, and misses a deletion in
-    between.
+    A watch that closes is restarted. The new watch may report the current version again, and misses a
+    deletion that happened in between.
     """
 
     def __init__(
@@ -55,7 +55,7 @@ class ObjectWatch(Generic[T]):
             self._host.start(self._open(), "watch object")
 
     def stop(self) -> None:
-        """End the watch and call ``seen`` no more. Idempotent."""
+        """Stops the watch, after which ``seen`` is never called. Idempotent."""
         self._stopped = True
         if self._handle is not None:
             self._handle.cancel()
@@ -69,10 +69,10 @@ class ObjectWatch(Generic[T]):
         except ApiError as error:
             self.closed(error)
         else:
-            if self._stopped:  # while the request was in flight
+            if self._stopped:  # stopped while the request was in flight
                 handle.cancel()
 
-    # The transport's side (``WatchSink``)
+    # ``WatchSink`` methods, called by the transport
 
     def deliver(self, events: Sequence[AnyWatchEvent]) -> bool:
         self._attempts = 0
@@ -82,7 +82,7 @@ class ObjectWatch(Generic[T]):
             self._seen(None if event.type == DELETED else event.object)
         return not self._stopped
 
-    def closed(self, error: ApiError | None) -> None:  # noqa: ARG002  # the watch begins again after any error
+    def closed(self, error: ApiError | None) -> None:  # noqa: ARG002  # the watch restarts after any error
         if self._stopped or self._host.stopping:
             return
         delay = RETRY.delay(self._attempts, self._chance)

@@ -1,1 +1,3 @@
-"""A pod on its node: the next step of its containers, their starts and stops, and the pod's status."""
+"""Runs a pod on its node: decides what its containers need, starts and stops them, and reports the pod's
+status.
+"""

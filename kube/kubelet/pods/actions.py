@@ -1,8 +1,8 @@
-"""Compares a pod's containers with its spec and computes the next step. Pure.
+"""Compares a pod's containers with its spec and computes the next actions. Does no I/O.
 
 Semantics: ``computePodActions`` of pkg/kubelet/kuberuntime. Init containers and sidecars (KEP-753) start in
-order, then all other containers together. Containers that have exited restart according to the restart
-policy. If none will run again, the pod is finished. Ephemeral containers start at any time, and only once.
+order, then all other containers together. Exited containers restart according to the restart policy. If no
+container will run again, the pod is finished. Ephemeral containers start at any time, and only once.
 """
 
 from collections.abc import Collection, Mapping
@@ -24,7 +24,7 @@ HEALTHY: Final = Health()
 
 
 class Start(Struct, frozen=True):
-    """Start a container. ``after`` is its previous run, which has exited."""
+    """An action that starts a container. ``after`` is the status of its previous, exited instance."""
 
     container: Container
     type: ContainerType
@@ -32,10 +32,11 @@ class Start(Struct, frozen=True):
 
 
 class Kill(Struct, frozen=True):
-    """Stop a running container; a later step starts it again if necessary. If ``grace`` is None, the pod's
-    grace period counts.
+    """An action that stops a running container; a later step restarts it if necessary. If ``grace`` is None,
+    the pod's grace period applies.
 
-    ``replaced``: the container starts again in any case, because its definition has changed.
+    If ``replaced`` is true, the container restarts regardless of its restart policy, because its spec
+    changed.
     """
 
     status: ContainerStatus
@@ -45,10 +46,10 @@ class Kill(Struct, frozen=True):
 
 
 class PodActions(Struct, frozen=True):
-    """``finished``: no container will run again, and sidecars that still run have to be stopped.
+    """The actions for one sync step. ``finished`` means that no container will run again, so any running
+    sidecars must be stopped.
 
-    ``reset``: all containers have to be removed in ``reset_order``, so that they start again in the same
-    sandbox.
+    ``reset`` means that all containers must be removed in ``reset_order`` and restarted in the same sandbox.
     """
 
     create_sandbox: bool = False
@@ -76,11 +77,11 @@ def compute_pod_actions(
     replaced: Mapping[str, str] = EMPTY_MAP,
     resized: Collection[str] = (),
 ) -> PodActions:
-    """The next step of a pod.
+    """Returns the next actions for a pod.
 
-    ``health`` has the results of probes by container id, ``under_way`` the ids of CREATED containers that
-    were started, and ``replaced`` the ids of containers that were killed because their definition has
-    changed, by name. ``resized`` are the ids of those that restart to get other resources. The caller applies back-off.
+    ``health`` maps container IDs to probe results. ``under_way`` holds the IDs of containers that were
+    started but are still CREATED. ``replaced`` maps container names to the IDs killed because their spec
+    changed. ``resized`` holds the IDs that must restart for a resize. The caller applies back-off.
     """
     sandbox = status.sandbox
     if sandbox is None or sandbox.state is not SandboxState.READY:
@@ -110,8 +111,8 @@ def _resets(container: Container, known: ContainerStatus | None) -> bool:
 
 
 def reset_order(spec: PodSpec, status: PodStatus) -> list[ContainerStatus]:
-    """All containers in the order in which a reset removes them. Those that have caused the reset come last:
-    if the kubelet restarts during the reset, it finds them and continues.
+    """Returns all containers in the order in which RestartAllContainers removes them. The containers that
+    triggered the restart come last, so a kubelet that restarts midway still finds them and continues.
     """
     causes: list[ContainerStatus] = []
     others: list[ContainerStatus] = []
@@ -123,8 +124,8 @@ def reset_order(spec: PodSpec, status: PodStatus) -> list[ContainerStatus]:
 
 
 def _first(spec: PodSpec, status: PodStatus) -> tuple[Start, ...]:
-    """The containers that start together with a new sandbox. A pod with earlier containers continues in the
-    next step.
+    """Returns the containers to start along with a new sandbox. If the pod already has containers, they are
+    handled in the next step.
     """
     if status.containers:
         return ()
@@ -135,7 +136,7 @@ def _first(spec: PodSpec, status: PodStatus) -> tuple[Start, ...]:
 
 
 def _anything_left(spec: PodSpec, status: PodStatus) -> bool:
-    """Whether a container has to run in the next sandbox."""
+    """Returns whether any container still needs to run in a new sandbox."""
     for container in spec.containers:
         known = status.find(container.name)
         if known is None or known.state is not ContainerState.EXITED:
@@ -169,7 +170,7 @@ class _Steps(Struct):
                 self.start.append(Start(container, "ephemeral"))
 
     def init(self, *, initialized: bool) -> bool:
-        """Check the init containers in order; returns whether the regular ones may run."""
+        """Plans the init containers in order, and returns whether the regular containers may run."""
         for container in self.spec.init_containers:
             sidecar = is_sidecar(container)
             if initialized and not sidecar:
@@ -183,7 +184,7 @@ class _Steps(Struct):
         return True
 
     def _sidecar(self, container: Container, known: ContainerStatus | None) -> bool:
-        """Whether the containers after this sidecar may start."""
+        """Plans a sidecar, and returns whether the containers after it may start."""
         if known is not None and known.state is ContainerState.RUNNING:
             return self._check(container, known).started
         if known is None or known.id not in self.under_way:
@@ -191,7 +192,7 @@ class _Steps(Struct):
         return False
 
     def _ordinary(self, container: Container, known: ContainerStatus | None) -> bool:
-        """Whether this init container has succeeded."""
+        """Plans an ordinary init container, and returns whether it has succeeded."""
         if known is not None and known.state is ContainerState.EXITED:
             if known.exit_code == 0:
                 return True
@@ -238,7 +239,7 @@ class _Steps(Struct):
 
 
 def is_changed(container: Container, known: ContainerStatus) -> bool:
-    """Whether the image has changed. It is the only field whose update needs a restart of the container."""
+    """Returns whether the container's image changed. No other field update requires a restart."""
     return known.user_specified_image not in ("", container.image)
 
 

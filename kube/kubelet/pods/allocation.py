@@ -1,4 +1,4 @@
-"""Grants one pod the resources that its spec asks for while it runs, if its node has room for them.
+"""Allocates resources for an in-place resize of a running pod, if they fit on the node.
 
 Semantics: ``handlePodResourcesResize`` of pkg/kubelet/allocation, and ``doPodResizeAction`` of pkg/kubelet/kuberuntime.
 """
@@ -13,12 +13,14 @@ from kube.kubelet.pods.container_start import RETRY_SECONDS
 from kube.kubelet.pods.resize import DEFERRED, Resize, event_message, granted_before, sized, sizes
 
 PENDING_SECONDS: Final = 180.0
-"""A node with too little room retries a pod's resize after this time, and when another pod has ended."""
+"""The retry interval for a resize that does not fit on the node. The resize is also retried when another pod
+terminates.
+"""
 
 
 class Allocation:
-    """``resize`` is the change of the pod's resources that is not finished. ``status`` is always that of the
-    runtime.
+    """The resources allocated to one pod. ``resize`` is the unfinished resize, if any. The ``status``
+    arguments are the runtime's pod status.
     """
 
     __slots__ = ("_node", "resize")
@@ -29,18 +31,18 @@ class Allocation:
         self._node = node
 
     def as_granted(self, pod: Pod) -> Pod:
-        """The pod with the resources that the node has granted."""
+        """Returns the pod with its resources replaced by the allocated resources."""
         return pod if self.resize is None else sized(pod, self.resize.granted)
 
     def follow(self, old: Pod, new: Pod) -> None:
-        """Start a resize if the spec of a running pod asks for other resources now."""
+        """Starts a resize if the resources in a running pod's spec changed."""
         if self.resize is None and new.metadata.generation != old.metadata.generation:
             granted = sizes(old)
             if granted != sizes(new):
                 self.resize = Resize(granted)
 
     def grant(self, pod: Pod, status: PodStatus) -> Pod:
-        """Returns the pod with the resources that its containers can have now."""
+        """Tries to admit a pending resize, and returns the pod with the resources that are now allocated."""
         resize, node = self.resize, self._node
         if resize is None:
             return pod
@@ -66,12 +68,12 @@ class Allocation:
         return granted
 
     def restarting(self, pod: Pod, status: PodStatus) -> frozenset[str]:
-        """The ids of the containers that get their new resources by a restart."""
+        """Returns the IDs of the containers that must restart to get their new resources."""
         return frozenset() if self.resize is None else self.resize.restarting(pod, status)
 
     async def actuate(self, pod: Pod, status: PodStatus) -> float | None:
-        """Give the containers the resources that the pod has now, also after a restart of the kubelet. Returns the wall
-        time at which this has to be called again.
+        """Applies the pod's allocated resources to its containers, including after a kubelet restart. Returns
+        the wall time at which to call this again, if any.
         """
         resize, node = self.resize, self._node
         try:

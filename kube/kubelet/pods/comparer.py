@@ -1,4 +1,4 @@
-"""Compares a kubelet's data with the pods of the API server. Every difference is a bug."""
+"""Compares a kubelet's state with the pods in the API server. Any difference is a bug."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
@@ -16,9 +16,9 @@ def differences(
     pods: Iterable[Pod],
     static: Iterable[str],
 ) -> Iterator[str]:
-    """One line for each difference. Pods that are changing now are skipped.
+    """Yields a description of each difference. Pods that are being synced are skipped.
 
-    ``workers``, ``sandboxes`` and ``static`` pods are given by uid.
+    ``workers``, ``sandboxes`` and ``static`` identify pods by UID.
     """
     busy = {uid for uid, worker in workers.items() if worker.busy}
     usage, wanted = Usage(), set(busy)

@@ -1,4 +1,4 @@
-"""The conditions of a pod that its kubelet sets. Pure.
+"""Computes the pod conditions that the kubelet owns. Does no I/O.
 
 Semantics: pkg/kubelet/status/generate.go, KEP-580 (readiness gates), KEP-3085 (PodReadyToStartContainers),
 KEP-5067 (observedGeneration).
@@ -42,12 +42,13 @@ OWNED: Final = (
     RESIZE_PENDING,
     RESIZE_IN_PROGRESS,
 )
-"""The conditions that a kubelet writes. AllContainersRestarting is only for pods with a rule that restarts all
-containers, and the last two come first while a pod is resized. Any other condition belongs to another component.
+"""The conditions that the kubelet owns; all others belong to other components. AllContainersRestarting is set
+only on pods with a RestartAllContainers rule. During a resize, the two resize conditions come first in the
+status.
 """
 
 Verdict = tuple[bool, str, str]
-"""Status, reason, message."""
+"""A condition's (status, reason, message)."""
 
 TRUE: Final[Verdict] = (True, "", "")
 NO_SANDBOX: Final[Verdict] = (False, "PodSandboxNotReady", "no pod sandbox exists")
@@ -66,7 +67,7 @@ def pod_conditions(
     resetting: bool = False,
     resizing: tuple[PodCondition, ...] = (),
 ) -> tuple[PodCondition, ...]:
-    """The conditions of other components as the pod has them, followed by the kubelet's own."""
+    """Returns the pod's existing conditions from other components, followed by the kubelet's conditions."""
     foreign = tuple(each for each in pod.status.conditions if each.type not in OWNED)
     containers_ready = _containers_ready(pod.spec, statuses, phase)
     verdicts: tuple[Verdict, ...] = (
@@ -87,7 +88,7 @@ def pod_conditions(
 def _own_conditions(
     verdicts: tuple[Verdict, ...], old: tuple[PodCondition, ...], generation: int, now: Time
 ) -> tuple[PodCondition, ...]:
-    """Cached, so that pods that start together share their conditions."""
+    """Builds the kubelet's conditions. The result is cached so that pods that start together share it."""
     before = {each.type: each for each in old}
     return tuple(
         _condition(type_, verdict, before.get(type_), generation, now)

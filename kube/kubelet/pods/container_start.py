@@ -1,4 +1,4 @@
-"""Starts the containers of one pod, and keeps the reasons why containers are not started.
+"""Starts a pod's containers, and records why any of them are still waiting.
 
 Semantics: ``startContainer`` and ``doBackOff`` of pkg/kubelet/kuberuntime. Images are pulled in the
 background, and the pod is synced again after a pull.
@@ -29,20 +29,22 @@ from kube.kubelet.pods.images import ImagePulls
 from kube.kubelet.pods.prerequisites import variable_fault
 
 RETRY_SECONDS: Final = 10.0
-"""The wait after a failed operation of the runtime (upstream's backOffPeriod)."""
+"""The delay before a failed runtime operation is retried (upstream's backOffPeriod)."""
 CREATE_CONTAINER_CONFIG_ERROR: Final = "CreateContainerConfigError"
 
 
 class ContainerStarter:
     def __init__(self, node: NodeState) -> None:
         self.waiting: dict[str, tuple[str, str]] = {}
-        """By container name: the reason and message why it is not started."""
+        """Maps each waiting container's name to the reason and message."""
         self.under_way: dict[str, ObjectReference | None] = {}
-        """By id: containers that were started but do not run yet, each with the subject of its event Started."""
+        """Maps the ID of each container that was started but is not yet running to the object reference for
+        its Started event.
+        """
         self.hooked: dict[str, None] = {}
-        """By id: containers whose postStart hook has not ended."""
+        """The IDs of containers whose postStart hook is still running."""
         self.removed: dict[str, int] = {}
-        """By container name: the last attempt of containers that were removed because all containers restart."""
+        """Maps the name of each container that RestartAllContainers removed to its last attempt number."""
         self._due: float | None = None
         self._node = node
         self._held: dict[str, float] = {}
@@ -50,16 +52,16 @@ class ContainerStarter:
 
     @property
     def is_idle(self) -> bool:
-        """Whether this object holds nothing that is still needed."""
+        """Whether the starter has no state left and can be discarded."""
         state = self.waiting, self.under_way, self.hooked, self.removed, self._held
         return not any(state) and self._due is None and self._images is None
 
     def release(self) -> None:
-        """Retry waiting containers at once, because a missing object may exist now."""
+        """Lets waiting containers retry immediately, because a missing object may now exist."""
         self._held.clear()
 
     def take_due(self) -> float | None:
-        """The earliest wall time since the last call at which a waiting container can be retried."""
+        """Returns and clears the earliest wall time at which a waiting container can be retried."""
         due, self._due = self._due, None
         return due
 
@@ -76,7 +78,7 @@ class ContainerStarter:
     async def start(
         self, pod: Pod, start: Start, status: PodStatus, sandbox_id: str, background: Background
     ) -> bool:
-        """Start a container; returns False if it has to wait. Raises ApiError, RuntimeServiceError."""
+        """Starts a container, or returns False if it has to wait. Raises ApiError or RuntimeServiceError."""
         container = start.container
         reference = events.reference(pod, events.field_path(pod.spec, container.name))
         if self._is_held(pod, start, reference):
@@ -166,7 +168,9 @@ class ContainerStarter:
     async def _all_images(
         self, pod: Pod, container: Container, reference: ObjectReference, background: Background
     ) -> str | None:
-        """The id of the container's image if the node has it, and also the images of its volumes."""
+        """Returns the ID of the container's image once it and the images of its volumes are on the node, or
+        None until then.
+        """
         volumes = _image_volumes(pod, container)
         for source in volumes:
             wanted = Container(
@@ -205,8 +209,8 @@ class ContainerStarter:
         container_id: str,
         reference: ObjectReference,
     ) -> None:
-        """Run the postStart hook of a container, which counts as started after that. If it fails, the container is
-        killed.
+        """Runs a container's postStart hook, after which the container counts as started. Kills the container
+        if the hook fails.
         """
         try:
             if fault := await hook():
@@ -219,7 +223,9 @@ class ContainerStarter:
             self.hooked.pop(container_id, None)
 
     def _attempt(self, pod: Pod, container: Container, status: PodStatus) -> int:
-        """The number of the next run, from 0. After a power failure only the pod's status has the previous one."""
+        """Returns the container's next attempt number, counting from 0. After a power failure, only the pod's
+        API status has the previous number.
+        """
         known = status.find(container.name)
         if known is not None:
             return known.attempt + 1
@@ -232,7 +238,7 @@ class ContainerStarter:
         return 0 if before is None else before.restart_count + bool(before.container_id)
 
     async def _collect(self, start: Start, status: PodStatus) -> None:
-        """Remove the earlier runs of a container except the last one, whose log may be read."""
+        """Removes a container's earlier instances, except the most recent, whose log may still be read."""
         for known in status.containers:
             if known.name == start.container.name and known is not start.after:
                 await self._node.runtime.remove_container(known.id)
@@ -271,5 +277,7 @@ def _annotations(type_: str, restart_policy: str) -> Mapping[str, str]:
 
 
 def _key(container: Container) -> str:
-    """The key of a container's back-off, which starts over when the image changes."""
+    """Returns the container's back-off key. It includes the image, so that changing the image resets the
+    back-off.
+    """
     return f"{container.name}/{container.image}"

@@ -1,4 +1,4 @@
-"""Makes the status of a container for the API from the one that the runtime reports. Pure.
+"""Converts a runtime container status to an API container status. Does no I/O.
 
 Semantics: ``convertToAPIContainerStatuses`` of pkg/kubelet/kubelet_pods.go.
 """
@@ -60,12 +60,12 @@ _RESET: Final = ApiState(
 _NO_STATE: Final = ApiState()
 
 Waiting = Mapping[str, tuple[str, str]]
-"""By container name: the reason and message why it is not started (upstream's reason cache)."""
+"""Maps each waiting container's name to the reason and message (upstream's reason cache)."""
 
 
 class Facts(Struct, frozen=True):
-    """The inputs of a status besides the pod. ``ended`` is a phase, reason and message that the kubelet has
-    decided on, for a pod past its deadline.
+    """The inputs, other than the pod, from which a pod status is computed. ``ended`` is the phase, reason and
+    message that the kubelet imposes, for example on a pod past its deadline.
     """
 
     runtime: RuntimeStatus
@@ -74,18 +74,18 @@ class Facts(Struct, frozen=True):
     waiting: Waiting
     probes: Mapping[str, ContainerProbes]
     recursive_read_only: bool = True
-    """Whether the runtime can make everything below a mount read-only."""
+    """Whether the runtime supports recursive read-only mounts."""
     terminal: bool = False
-    """No container of the pod will be started again."""
+    """Whether the pod's containers will never be started again."""
     ended: tuple[str, str, str] | None = None
     resetting: bool = False
-    """All containers are being removed, because they restart together."""
+    """Whether all containers are being removed for RestartAllContainers."""
     removed: Mapping[str, int] = EMPTY_MAP
-    """The last attempt of each container that was removed for such a restart, by name."""
+    """Maps the name of each container that RestartAllContainers removed to its last attempt number."""
     replaced: Mapping[str, str] = EMPTY_MAP
-    """The ids of the containers that were killed because their image has changed, by name."""
+    """Maps container names to the IDs of instances that were killed because their image changed."""
     resize: Resize | None = None
-    """The resize of the pod that is not finished."""
+    """The pod's unfinished resize, if any."""
 
 
 def container_status(
@@ -97,7 +97,9 @@ def container_status(
     *,
     ends: bool = False,
 ) -> ApiStatus:
-    """``ends``: an ordinary init container, which is ready when it has exited with 0."""
+    """Builds a container's API status. ``ends`` is true for an ordinary init container, which is ready once
+    it exits with code 0.
+    """
     known = facts.runtime.find(container.name)
     before = next((status for status in old if status.name == container.name), None)
     waiting = facts.waiting.get(container.name)
@@ -105,7 +107,7 @@ def container_status(
         return _missing(pod, container, before, waiting, facts, initial=initial)
     replaced = facts.replaced and facts.replaced.get(known.name) == known.id
     if replaced and waiting is None and before is not None and not facts.terminal:
-        return before  # until the new container has started or failed to
+        return before  # until the new container starts or fails to start
     return _of_known(container, known, before, waiting, facts, initial=initial, ends=ends)
 
 
@@ -118,8 +120,8 @@ def _missing(
     *,
     initial: ApiState,
 ) -> ApiStatus:
-    """The status of a container that the runtime does not have: it was never created, or the runtime has lost
-    it, or it was removed.
+    """Builds the status of a container that the runtime doesn't know: it was never created, was lost, or was
+    removed.
     """
     state, last, restarts = initial, _NO_STATE, 0
     removed = facts.removed.get(container.name)
@@ -203,7 +205,7 @@ def _state(known: ContainerStatus, container_id: str, initial: ApiState) -> ApiS
 
 @memoize(1024)
 def _running(since: Time) -> ApiState:
-    """Cached, so that containers that start together share their state."""
+    """Returns a running state. The result is cached so that containers that start together share it."""
     return ApiState(running=ContainerStateRunning(started_at=since))
 
 
@@ -219,14 +221,17 @@ def _terminated(known: ContainerStatus, container_id: str) -> ContainerStateTerm
 
 
 def _last_state(known: ContainerStatus, before: ApiStatus | None, facts: Facts) -> ApiState:
-    """How the previous run ended. This comes from the earlier status if the runtime has removed the container."""
+    """Returns the container's last termination state. If the runtime has removed the previous instance, the
+    state comes from the old API status.
+    """
     if known.attempt and (previous := _previous(facts.runtime, known)) is not None:
         return ApiState(terminated=_terminated(previous, f"{facts.runtime_name}://{previous.id}"))
     if facts.removed.get(known.name) == known.attempt - 1:
         return _RESET
     if before is None:
         return _NO_STATE
-    if before.container_id and not before.container_id.endswith(known.id):  # a copy has another runtime
+    # A copied cluster has a different runtime.
+    if before.container_id and not before.container_id.endswith(known.id):
         if before.state.terminated is not None:
             return before.state
         if before.state.running is not None:
@@ -247,7 +252,7 @@ def _waiting(waiting: tuple[str, str]) -> ApiState:
 
 @once_for_equals
 def _mounts(mounts: tuple[VolumeMount, ...], recursive_read_only: bool) -> tuple[VolumeMountStatus, ...]:
-    """The pods of one template share them."""
+    """Builds the volume mount statuses. Pods from the same template share the result."""
     enabled = RECURSIVE if recursive_read_only else ()
     return tuple(
         VolumeMountStatus(

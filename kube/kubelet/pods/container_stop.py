@@ -1,4 +1,4 @@
-"""Stops the containers of one pod, after their preStop hooks.
+"""Stops a pod's containers, running their preStop hooks first.
 
 Semantics: ``killContainer`` and ``killContainersWithSyncResult`` of pkg/kubelet/kuberuntime.
 """
@@ -18,21 +18,23 @@ MIN_GRACE: Final = 1.0
 
 
 class ContainerStopper:
-    """``status`` is that of the whole pod. The coroutines raise RuntimeServiceError."""
+    """Stops a pod's containers. The ``status`` arguments are the pod's runtime status. The coroutines raise
+    RuntimeServiceError.
+    """
 
     def __init__(self, node: NodeState) -> None:
         self._node = node
         self._killing: dict[str, None] = {}
-        """By id: containers whose stop has begun and has its event."""
+        """The IDs of containers that are being stopped and already have a Killing event."""
 
     @property
     def is_idle(self) -> bool:
-        """Whether this object holds nothing that is still needed."""
+        """Whether the stopper has no state left and can be discarded."""
         return not self._killing
 
     def kill(self, pod: Pod, status: PodStatus, kill: Kill, background: Background) -> bool:
-        """Stop a container after a failed probe or a change of its image. Returns False if it is being
-        stopped already.
+        """Stops a container after a failed probe or an image change. Returns False if it is already being
+        stopped.
         """
         container = kill.status
         if not self._announce(pod, container, kill.message):
@@ -48,14 +50,16 @@ class ContainerStopper:
             self._killing.pop(container.id, None)
 
     async def remove(self, pod: Pod, status: PodStatus, container: ContainerStatus) -> None:
-        """Stop a container with the least grace period if it has not exited, and remove it."""
+        """Removes a container, first stopping it with the minimum grace period if it has not exited."""
         if container.state is not ContainerState.EXITED:
             self._note(pod, container, "killing")
             await self._stop(pod, status, container, MIN_GRACE)
         await self._node.runtime.remove_container(container.id)
 
     async def stop_all(self, pod: Pod, status: PodStatus, grace: float) -> None:
-        """Stop all containers, and then the sidecars, in reverse order. ``grace`` is in seconds, for all together."""
+        """Stops all containers, then the sidecars in reverse order. ``grace`` is the total grace period in
+        seconds.
+        """
         clock = self._node.clock
         grace = max(grace, MIN_GRACE)
         end = clock.monotonic() + grace
@@ -67,7 +71,7 @@ class ContainerStopper:
         elif running:
             stops = [self._stop(pod, status, each, grace) for each in running]
             for result in await asyncio.gather(*stops, return_exceptions=True):
-                if isinstance(result, BaseException):  # raised only after all stops have ended
+                if isinstance(result, BaseException):  # raised only after all stops have finished
                     raise result
         for each in sidecars:
             await self._stop(pod, status, each, max(end - clock.monotonic(), MIN_GRACE))
@@ -77,7 +81,7 @@ class ContainerStopper:
         await self._node.runtime.stop_container(container.id, max(grace, MIN_GRACE))
 
     def _announce(self, pod: Pod, container: ContainerStatus, message: str) -> bool:
-        """Record an event, unless the container is being stopped already."""
+        """Records a Killing event and returns True, unless the container is already being stopped."""
         if container.id in self._killing:
             return False
         self._killing[container.id] = None
@@ -90,7 +94,7 @@ class ContainerStopper:
 
 
 def _running(pod: Pod, status: PodStatus) -> tuple[list[ContainerStatus], list[ContainerStatus]]:
-    """The containers to stop together, and the sidecars to stop after them, one by one."""
+    """Returns the containers to stop concurrently, and the sidecars to stop one by one afterwards."""
     order = {each.name: i for i, each in enumerate(pod.spec.init_containers) if is_sidecar(each)}
     live = [each for each in status.containers if each.state is not ContainerState.EXITED]
     sidecars = [each for each in live if each.name in order]

@@ -19,15 +19,15 @@ from kube.kubelet.host import Background
 from kube.kubelet.node.state import NodeState
 
 AFTER_FAILURE: Final = 1.0
-"""Seconds for which the status shows ErrImagePull before it shows ImagePullBackOff."""
+"""How many seconds the status shows ErrImagePull before it changes to ImagePullBackOff."""
 RETRY_SECONDS: Final = 10.0
 _IDENTIFIER: Final = re.compile("[a-f0-9]{64}")
 
 
 class ImagePulls:
-    """The pulls of one pod, by image: containers with the same image share a pull.
+    """Tracks one pod's image pulls. Containers with the same image share a pull.
 
-    ``waiting`` belongs to the pod and has the reasons why containers are not started.
+    ``waiting`` is the pod's map from container name to waiting reason and message.
     """
 
     def __init__(self, node: NodeState, waiting: dict[str, tuple[str, str]]) -> None:
@@ -39,16 +39,16 @@ class ImagePulls:
 
     @property
     def is_idle(self) -> bool:
-        """Whether this object holds nothing that is still needed."""
+        """Whether no pull state is left, so that this object can be discarded."""
         return not (self._pulling or self._pulled or self._errors)
 
     async def ensure(
         self, pod: Pod, container: Container, reference: ObjectReference, background: Background
     ) -> tuple[str | None, float | None]:
-        """Returns the id of the image if the node has it, else None and the time to ask again (None while it
-        is pulled).
+        """Returns (image ID, None) if the node has the image. Otherwise returns (None, retry time), where the
+        time is None while a pull is in progress.
 
-        With the policy Always, an image is pulled again after ``use``. Raises RuntimeServiceError.
+        With the Always pull policy, an image is pulled again after ``use``. Raises RuntimeServiceError.
         """
         if container.image in self._pulling:
             return None, None
@@ -71,7 +71,7 @@ class ImagePulls:
                 return image.id, None
             if policy == "Never":
                 return None, self._never(container, reference)
-        if self._node.helper.pulls_instantly(spec):  # so the pod needs no status for the wait
+        if self._node.helper.pulls_instantly(spec):  # pull inline, which saves a status update for the wait
             await self._begin_pull(pod, container.name, spec, reference)
             return self._pulled[container.image], None
         return None, self._pull_or_wait(pod, container, spec, reference, background)
@@ -80,7 +80,7 @@ class ImagePulls:
         return self._node.runtime.name == PROCESS and is_reference(image)
 
     def use(self, images: Iterable[str]) -> None:
-        """A container starts with these images."""
+        """Discards the pull results for these images, because a container is starting with them."""
         for image in images:
             self._pulled.pop(image, None)
 
@@ -162,7 +162,7 @@ class ImagePulls:
 
 
 def name_fault(image: str) -> str:
-    """Why the name of an image cannot be parsed, in the words of github.com/distribution/reference."""
+    """Returns the reason that an image name is invalid, worded as in github.com/distribution/reference."""
     if _IDENTIFIER.fullmatch(image):
         return f"invalid repository name ({image}), cannot specify 64-byte hexadecimal strings"
     domain, slash, rest = image.partition("/")

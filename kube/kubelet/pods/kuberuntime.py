@@ -1,7 +1,7 @@
 """Starts and stops the sandbox and the containers of one pod in the node's runtime.
 
-Semantics: ``SyncPod`` and ``killPod`` of pkg/kubelet/kuberuntime. Pulls and stops, which take time, are coroutines that
-the pod's worker runs in the background.
+Semantics: ``SyncPod`` and ``killPod`` of pkg/kubelet/kuberuntime. Slow operations, such as pulls and stops,
+are coroutines that the pod's worker runs in the background.
 """
 
 from collections.abc import Mapping
@@ -25,9 +25,13 @@ from kube.kubelet.pods.prerequisites import VolumeCheck
 from kube.kubelet.pods.probe_manager import ProbeManager
 
 MAX_STEPS: Final = 64
-"""The limit for the steps of one sync; a pod has fewer containers that start one after the other."""
+"""The maximum number of steps in one sync. It exceeds the number of containers that a pod starts
+sequentially.
+"""
 RESET_SECONDS: Final = 1.0
-"""The least time between two restarts of all containers. Upstream checks for exited containers once a second."""
+"""The minimum interval between two RestartAllContainers actions. Upstream checks for exited containers once a
+second.
+"""
 DEADLINE_EXCEEDED: Final = "DeadlineExceeded"
 DEADLINE_MESSAGE: Final = "Pod was active on the node longer than the specified deadline"
 
@@ -43,15 +47,17 @@ class PodRuntime:
         self.pod = self.allocation.as_granted(pod)
         self.status: PodStatus = NO_STATUS
         self.finished = False
-        """No container will be started again, so the pod has to be killed."""
+        """Whether no container will be started again, so that the pod must be killed."""
         self.ended: tuple[str, str, str] | None = None
         """The phase, reason and message of a pod past its deadline."""
         self.resetting = False
-        """All containers are being removed, because they restart together."""
+        """Whether all containers are being removed for RestartAllContainers."""
         self.replaced: Mapping[str, str] = EMPTY_MAP
-        """By name: the id of the container that was last killed because its image has changed."""
+        """Maps each container name to the ID of the last instance that was killed because its image
+        changed.
+        """
         self.wake_at: float | None = None
-        """The wall time of the next sync, according to the last one."""
+        """The wall time at which the last sync asked to be run again."""
         self._node = node
         self._starter: ContainerStarter | None = None
         self.probes = ProbeManager(node)
@@ -60,7 +66,9 @@ class PodRuntime:
         self._sandbox_id: str | None = ""
         self._reset_due = 0.0
         self._has_changes = node.helper.has_volumes(pod.metadata.uid)
-        """Whether an object may have changed whose content is in files, for example before a kubelet's restart."""
+        """Whether an object that backs a volume may have changed, for example while the kubelet was
+        restarting.
+        """
 
     @property
     def starter(self) -> ContainerStarter:
@@ -75,7 +83,7 @@ class PodRuntime:
         return self._own_stopper
 
     def rest(self) -> None:
-        """Free what a running pod does not need until its next change."""
+        """Discards the starter and stopper if they are idle, to save memory."""
         if self._starter is not None and self._starter.is_idle:
             self._starter = None
         if self._own_stopper is not None and self._own_stopper.is_idle:
@@ -84,10 +92,10 @@ class PodRuntime:
     # Syncing
 
     async def sync(self, started_at: float, background: Background) -> None:
-        """Do all that can be done now to make the pod run. ``started_at`` is its status.startTime, in wall
-        seconds.
+        """Takes every step that is currently possible to make the pod run. ``started_at`` is the pod's
+        status.startTime in wall-clock seconds.
 
-        Raises RuntimeServiceError when the runtime cannot be asked, ApiError when the API server cannot.
+        Raises RuntimeServiceError if a runtime call fails, or ApiError if an API request fails.
         """
         self.wake_at = None
         if self._is_past_deadline(started_at):
@@ -121,12 +129,14 @@ class PodRuntime:
         self._due(await self.allocation.actuate(self.pod, self.status))
 
     def evict(self, reason: str, message: str) -> None:
-        """End the pod at the next sync."""
+        """Marks the pod as failed, so that the next sync terminates it."""
         self.finished = True
         self.ended = "Failed", reason, message
 
     def _runs(self) -> bool:
-        """Whether all containers run. This is a quick check for the usual case after a start."""
+        """Returns whether all containers are running. This is a fast path for the common case after a
+        start.
+        """
         spec, containers = self.pod.spec, self.status.containers
         if spec.init_containers or len(containers) != len(spec.containers):
             return False
@@ -155,7 +165,7 @@ class PodRuntime:
             self.starter.note_started(status)
 
     async def _execute(self, actions: PodActions, background: Background) -> bool:
-        """Whether something was done, so that another step may follow."""
+        """Executes the actions, and returns whether they made progress so that another step should follow."""
         if actions.reset:
             self._reset(background)
             return False
@@ -174,7 +184,7 @@ class PodRuntime:
                 self.replaced = {**self.replaced, kill.status.name: kill.status.id}
         for start in actions.start:
             if self.starter.hooked:
-                break  # the next container starts after the postStart hook of the last one
+                break  # the next container waits for the previous container's postStart hook
             done |= await self.starter.start(self.pod, start, self.status, self._sandbox_id or "", background)
         return done
 
@@ -202,7 +212,9 @@ class PodRuntime:
         return False
 
     def release(self) -> None:
-        """Retry at once, because an object that the pod refers to has changed or exists now."""
+        """Lets the next sync retry immediately, because an object that the pod refers to was created or
+        changed.
+        """
         self._has_changes = True
         self._volumes.release()
         self.starter.release()
@@ -231,8 +243,8 @@ class PodRuntime:
     async def kill_pod(self, grace: float) -> None:
         """Stop all containers, then the sandbox. Sidecars stop last, in reverse order.
 
-        ``grace`` is in seconds, for all containers together. To change it, cancel this call and make another.
-        Raises RuntimeServiceError.
+        ``grace`` is the total grace period in seconds. To change it, cancel this call and call again. Raises
+        RuntimeServiceError.
         """
         await self._stopper.stop_all(self.pod, self.status, grace)
         sandbox = self.status.sandbox
@@ -249,7 +261,9 @@ class PodRuntime:
         await self._node.helper.remove(self.pod)
 
     def facts(self, *, terminal: bool) -> Facts:
-        """The inputs of the pod's status. ``terminal``: no container will be started again."""
+        """Returns the inputs for the pod's status. ``terminal`` means that no container will be started
+        again.
+        """
         return Facts(
             runtime=self.status,
             runtime_name=self._node.runtime.name,
@@ -266,7 +280,7 @@ class PodRuntime:
         )
 
     def _due(self, at: float | None) -> None:
-        """Schedule a sync for this time, or earlier. None changes nothing."""
+        """Schedules a sync no later than ``at``. Does nothing if ``at`` is None."""
         if at is not None and (self.wake_at is None or at < self.wake_at):
             self.wake_at = at
 

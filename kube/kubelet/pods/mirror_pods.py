@@ -1,4 +1,4 @@
-"""Shows a static pod in the API: creates its mirror pod, and writes the status there.
+"""Creates the mirror pod of a static pod and writes the status to it.
 
 Semantics: pkg/kubelet/pod/mirror_client.go, and ``tryReconcileMirrorPods`` of pkg/kubelet/kubelet.go.
 """
@@ -17,17 +17,21 @@ from kube.kubelet.pods.status_manager import StatusManager
 
 
 class MirrorPod(StatusManager):
-    """For one static pod. ``node_uid`` returns the uid of the Node, which owns the mirror pod."""
+    """The status manager for one static pod. ``node_uid`` returns the UID of the Node, which owns the mirror
+    pod.
+    """
 
     def __init__(self, client: TypedClient, node_uid: Callable[[], str], log: Logger) -> None:
         super().__init__(client)
         self._node_uid = node_uid
         self._log = log
         self.mirror: Pod | None = None
-        """The newest known version."""
+        """The latest known version of the mirror pod."""
 
     async def write(self, pod: Pod, status: PodStatus) -> Pod | None:
-        """Returns the static pod. It runs on if the API server refuses its mirror pod. Raises ApiError."""
+        """Writes the status to the mirror pod and returns the static pod, which keeps running even if the API
+        server rejects its mirror. Raises ApiError.
+        """
         try:
             self.mirror = await super().write(await self._reconcile(pod), status)
         except ApiError as error:
@@ -37,7 +41,9 @@ class MirrorPod(StatusManager):
         return replace(pod, status=status)
 
     async def _reconcile(self, pod: Pod) -> Pod:
-        """A mirror of this version of the pod. Another one is replaced."""
+        """Returns a mirror pod for this version of the static pod, replacing an outdated mirror if
+        necessary.
+        """
         mirror = self.mirror or await self._get(pod)
         if mirror is not None and not is_mirror_of(mirror, pod):
             await self.delete(mirror)

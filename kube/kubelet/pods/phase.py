@@ -1,4 +1,4 @@
-"""The phase of a pod, from the statuses of its containers. Pure.
+"""Computes a pod's phase from its container statuses. Does no I/O.
 
 Semantics: ``getPhase`` of pkg/kubelet/kubelet_pods.go.
 """
@@ -14,7 +14,9 @@ from kube.kubelet.container import RESTARTING_ALL_CONTAINERS, is_sidecar
 def pod_phase(
     spec: PodSpec, statuses: Mapping[str, ContainerStatus], *, terminal: bool, initialized: bool
 ) -> str:
-    """``terminal``: no container will restart; ``initialized``: a regular container has started."""
+    """Returns the pod's phase. ``terminal`` means that no container will restart, and ``initialized`` that a
+    regular container has started.
+    """
     pending_init = False
     for container in spec.init_containers:
         status = statuses.get(container.name)

@@ -10,7 +10,7 @@ from kube.kubelet.node.state import NodeState
 
 
 class Preemptor:
-    """For one pod that its node has rejected."""
+    """Preempts other pods on behalf of one pod that failed admission."""
 
     def __init__(self, node: NodeState, host: WorkerHost) -> None:
         self._node = node
@@ -18,7 +18,9 @@ class Preemptor:
         self._victims: list[Pod] = []
 
     def make_room(self, pod: Pod, rejection: Rejection) -> Rejection | None:
-        """Returns why the pod stays rejected, or None if it waits for other pods to end and is checked again then."""
+        """Evicts pods so that a critical pod fits. Returns a rejection if the pod cannot be admitted, or None
+        if it will be checked again after the victims terminate.
+        """
         node = self._node
         if not is_critical(pod):
             return rejection

@@ -1,4 +1,5 @@
-"""Checks before a pod's containers are created: the sources of its volumes and variables.
+"""Checks that the objects behind a pod's volumes and environment variables exist before its containers are
+created.
 
 Semantics: ``WaitForAttachAndMount`` of the volume manager, and ``generateContainerConfig`` of pkg/kubelet/kuberuntime.
 """
@@ -18,7 +19,7 @@ MOUNT_RETRY: Final = Backoff(0.5, 122.0)
 
 
 class VolumeCheck:
-    """Whether the volumes of one pod can be set up."""
+    """Checks whether a pod's volumes can be set up, with back-off between attempts."""
 
     __slots__ = ("_attempts", "_due", "_node")
 
@@ -28,12 +29,12 @@ class VolumeCheck:
         self._due = 0.0
 
     def release(self) -> None:
-        """Check again at once, because a missing object may exist now."""
+        """Allows an immediate recheck, because a missing object may now exist."""
         self._due = 0.0
 
     async def retry_at(self, pod: Pod) -> float | None:
-        """None if the volumes can be set up, else the wall time of the next check. Each check records an
-        event for every volume that can't. Raises ApiError.
+        """Returns None if the volumes can be set up, or else the wall time of the next check. Each check
+        records an event for every failing volume. Raises ApiError.
         """
         node = self._node
         volumes = _unsettled_volumes(pod, node.objects) if pod.spec.volumes else None
@@ -55,7 +56,9 @@ class VolumeCheck:
 
 
 def _unsettled_volumes(pod: Pod, objects: ObjectManager) -> list[Volume]:
-    """The volumes whose sources have to be read. Most pods only have the service account's, which needs no request."""
+    """Returns the volumes whose sources must be fetched. Most pods have only the service account volume,
+    which needs no request.
+    """
     return [
         volume
         for volume in pod.spec.volumes
@@ -95,7 +98,9 @@ async def _volume_faults(pod: Pod, volumes: list[Volume], objects: ObjectManager
 
 
 async def variable_fault(pod: Pod, container: Container, objects: ObjectManager) -> str:
-    """Why the container's variables can't be resolved, or "". Raises ApiError."""
+    """Returns the reason that the container's environment variables can't be resolved, or an empty string.
+    Raises ApiError.
+    """
     for reference in references.of_variables(container):
         if fault := await _fault(pod, reference, objects, variable=True):
             return fault
@@ -103,7 +108,9 @@ async def variable_fault(pod: Pod, container: Container, objects: ObjectManager)
 
 
 async def _fault(pod: Pod, reference: Reference, objects: ObjectManager, *, variable: bool) -> str:
-    """Why an object can't be used, or "". If there is a reason, the pod waits for the object to change."""
+    """Returns the reason that a referenced object can't be used, or an empty string. If it can't be used, the
+    pod waits for the object to change.
+    """
     metadata = pod.metadata
     found = await objects.reader.get(reference, metadata.namespace)
     if found is None:

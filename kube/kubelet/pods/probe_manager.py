@@ -18,7 +18,7 @@ _NO_HEALTH: Final[Mapping[str, Health]] = {}
 
 
 class _Target(NamedTuple):
-    """``id`` is the container's, ``ip`` the pod's address."""
+    """The container to probe. ``id`` is the container ID and ``ip`` is the pod's IP address."""
 
     pod: Pod
     container: Container
@@ -27,7 +27,7 @@ class _Target(NamedTuple):
 
 
 class ProbeManager:
-    """``probes`` has the probes of the running containers, by container id."""
+    """Runs one pod's probes. ``probes`` maps the ID of each running container to its probes."""
 
     __slots__ = ("_generation", "_is_ending", "_needed", "_node", "probes")
 
@@ -35,13 +35,13 @@ class ProbeManager:
         self._node = node
         self._generation = -1
         self._needed = False
-        """The result of ``is_needed`` for that generation of the pod."""
+        """The cached result of ``is_needed`` for the pod generation in ``_generation``."""
         self.probes: dict[str, ContainerProbes] = {}
         self._is_ending = False
 
     def end(self) -> None:
-        """The containers are being stopped. Only their readiness probes continue, so that Services stop
-        using them in time.
+        """Stops all but the readiness probes when the pod begins terminating. Readiness probes continue so
+        that Services stop routing to the pod in time.
         """
         if not self._is_ending:
             self._is_ending = True
@@ -49,7 +49,7 @@ class ProbeManager:
                 probes.end()
 
     def reset(self) -> None:
-        """Forget all probes, because annotations that imply probes have changed."""
+        """Discards all probe state, because annotations that imply probes have changed."""
         self._generation = -1
         self.probes.clear()
 
@@ -77,7 +77,9 @@ class ProbeManager:
         return next_due
 
     def _may_rest(self, pod: Pod, probes: ContainerProbes) -> bool:
-        """In a scenario, probes that have succeeded and can't fail any more would take most of the time."""
+        """Returns whether to skip probes that have succeeded and can never fail. In a scenario, they would
+        take most of the run time.
+        """
         return (
             isinstance(self._node.config, SteadyNodeConfig)
             and not self._is_ending
@@ -86,7 +88,7 @@ class ProbeManager:
         )
 
     def is_needed(self, pod: Pod) -> bool:
-        """Whether any container has probes. Most pods have none."""
+        """Returns whether any container has probes. Most pods have no probes."""
         if self._generation != pod.metadata.generation:
             self._generation = pod.metadata.generation
             self._needed = self._has_probes(pod)
@@ -121,7 +123,7 @@ class ProbeManager:
     async def _run_due(
         self, target: _Target, probes: ContainerProbes, now: float, background: Background
     ) -> None:
-        for _ in range(2):  # when startup succeeds, the others run at once
+        for _ in range(2):  # once the startup probe succeeds, the other probes run immediately
             started = probes.started
             for prober in probes.active():
                 if prober.due <= now and not prober.running:
@@ -130,7 +132,9 @@ class ProbeManager:
                 break
 
     async def _probe(self, target: _Target, prober: Prober) -> bool:
-        """Returns whether a success was recorded. An error is no result: it says nothing about the container."""
+        """Runs a probe and returns whether a success was recorded. A probe error is not recorded as a result,
+        because it says nothing about the container.
+        """
         kind, clock = prober.kind, self._node.clock
         try:
             success, output = await self._node.probes.probe(kind, target.id, target.ip, prober.probe)
@@ -149,7 +153,9 @@ class ProbeManager:
         return False
 
     def _counts(self, prober: Prober) -> bool:
-        """Whether the result still matters. It may arrive after the pod has begun to stop."""
+        """Returns whether the probe's result still matters. A result may arrive after the pod has begun
+        terminating.
+        """
         return not self._is_ending or prober.kind == "Readiness"
 
     def _complain(self, target: _Target, message: str) -> None:

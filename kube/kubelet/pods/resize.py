@@ -1,7 +1,7 @@
-"""Changes the resources of a pod that runs (in-place resize, KEP-1287). Pure.
+"""Tracks the in-place resize of a running pod (KEP-1287). Does no I/O.
 
-Semantics: pkg/kubelet/allocation, the resize conditions of pkg/kubelet/status, and the messages of pkg/kubelet/events.
-A pod keeps its former resources until its node has room for the new ones.
+Semantics: pkg/kubelet/allocation, the resize conditions of pkg/kubelet/status, and the messages of
+pkg/kubelet/events. A pod keeps its old resources until the new resources fit on its node.
 """
 
 from collections.abc import Collection, Mapping
@@ -20,7 +20,7 @@ DEFERRED: Final = "Deferred"
 _POD: Final = ""
 
 Sizes = Mapping[str, ResourceRequirements | None]
-"""Resources by the name of the container. Those of the whole pod have the name ""."""
+"""Maps each container name to its resources. Pod-level resources are stored under the empty string."""
 
 
 def sizes(pod: Pod) -> Sizes:
@@ -29,7 +29,7 @@ def sizes(pod: Pod) -> Sizes:
 
 
 def sized(pod: Pod, wanted: Sizes) -> Pod:
-    """The pod with these resources in place of its own."""
+    """Returns a copy of the pod with the resources in ``wanted``."""
 
     def of(containers: Collection[Container]) -> tuple[Container, ...]:
         return tuple(replace(each, resources=wanted.get(each.name) or each.resources) for each in containers)
@@ -45,7 +45,9 @@ def sized(pod: Pod, wanted: Sizes) -> Pod:
 
 
 def granted_before(pod: Pod) -> Sizes | None:
-    """The resources that an earlier kubelet has granted to a pod whose resize was pending."""
+    """Returns the resources that a previous kubelet allocated to a pod with a pending resize, or None if no
+    resize is pending.
+    """
     if find_condition(pod.status.conditions, RESIZE_PENDING) is None:
         return None
     status = pod.status
@@ -59,14 +61,12 @@ def granted_before(pod: Pod) -> Sizes | None:
 
 
 class Resize:
-    """The changes of one pod's resources that are not finished. ``granted`` are the resources that the node
-    has granted.
-    """
+    """One pod's unfinished resize. ``granted`` holds the resources that the node has allocated."""
 
     def __init__(self, granted: Sizes) -> None:
         self.granted = granted
         self.former: dict[str, ResourceRequirements] = {}
-        """By id: the resources of running containers that have not been changed yet."""
+        """Maps the ID of each running container that has not been resized yet to its old resources."""
         self._conditions: dict[str, PodCondition] = {}
 
     @property
@@ -78,13 +78,17 @@ class Resize:
         return RESIZE_PENDING in self._conditions
 
     def defer(self, pod: Pod, why: str, now: float) -> bool:
-        """The node has too little room. Returns whether the pod needs an event about it."""
+        """Marks the resize as deferred because it does not fit on the node. Returns whether an event should
+        be recorded.
+        """
         old = self._conditions.get(RESIZE_PENDING)
         self._set(RESIZE_PENDING, pod.metadata.generation, DEFERRED, why, now)
         return old is None or old.observed_generation != pod.metadata.generation
 
     def grant(self, pod: Pod, status: PodStatus, now: float) -> None:
-        """The node has room. ``status`` shows which containers run with their former resources."""
+        """Marks the resize as in progress once it fits on the node. ``status`` shows which containers still
+        run with their old resources.
+        """
         for container in _resizable(pod):
             known, before = status.find(container.name), self.granted.get(container.name)
             if known is None or known.state is not ContainerState.RUNNING or before is None:
@@ -96,18 +100,20 @@ class Resize:
         self._set(RESIZE_IN_PROGRESS, pod.metadata.generation, "", "", now)
 
     def withdraw(self) -> None:
-        """The spec has the granted resources again."""
+        """Clears the pending condition, because the spec was reverted to the allocated resources."""
         self._conditions.pop(RESIZE_PENDING, None)
 
     def fail(self, why: str, now: float) -> bool:
-        """As ``defer``, for an error of the runtime."""
+        """Records a runtime error in the in-progress condition. Returns whether an event should be
+        recorded.
+        """
         old = self._conditions.get(RESIZE_IN_PROGRESS)
         generation = 0 if old is None else old.observed_generation
         self._set(RESIZE_IN_PROGRESS, generation, "Error", why, now)
         return old is None or old.message != why
 
     def restarting(self, pod: Pod, status: PodStatus) -> frozenset[str]:
-        """The ids of the containers that get their new resources by a restart, because their resizePolicy says so."""
+        """Returns the IDs of the containers whose resizePolicy requires a restart for this resize."""
         found = []
         for container in _resizable(pod):
             known = status.find(container.name)
@@ -121,7 +127,9 @@ class Resize:
         return frozenset(found)
 
     def settle(self, left: Collection[str]) -> int | None:
-        """All containers but those in ``left`` have their resources. At the end of a resize, returns its generation."""
+        """Marks all containers as resized, except the IDs in ``left``. Returns the resize's generation if
+        that completes it, or else None.
+        """
         self.former = {key: value for key, value in self.former.items() if key in left}
         if self.former or RESIZE_IN_PROGRESS not in self._conditions:
             return None
@@ -141,7 +149,7 @@ class Resize:
 
 
 def event_message(what: str, pod: Pod, generation: int, error: str = "") -> str:
-    """``what``, and the resources of the containers in JSON."""
+    """Returns ``what`` followed by the containers' resources as JSON."""
 
     def of(containers: Collection[Container]) -> list[object]:
         return [{"name": each.name, "resources": each.resources} for each in containers]

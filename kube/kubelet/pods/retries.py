@@ -12,7 +12,7 @@ from kube.kubelet.node.state import NodeState
 
 RETRY_SECONDS: Final = 1.0
 MAX_RETRY_SECONDS: Final = 10.0
-"""Upstream's backOffPeriod, which upstream waits from the first failure on."""
+"""Upstream's backOffPeriod. Upstream waits this long even after the first failure."""
 
 
 class Retries:
@@ -23,7 +23,9 @@ class Retries:
         self._last_error = ""
 
     def failed(self, pod: Pod, reason: str, what: str, error: Exception) -> float:
-        """Returns the seconds until the next attempt. An error that repeats gets only one log line and one event."""
+        """Reports a failure and returns the seconds until the next attempt. A repeated error gets only one
+        log line and one event.
+        """
         now = self._node.clock.now()
         self._backoff.next("", now, now)
         delay = self._backoff.get("")

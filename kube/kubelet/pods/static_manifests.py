@@ -1,7 +1,7 @@
-"""Makes pods from the manifests in a folder of the node. Pure.
+"""Builds static pods from manifest files. Does no I/O.
 
-Semantics: pkg/kubelet/config. Such a pod runs without the API server's decision. Its uid changes with its
-manifest, so a changed file replaces the pod.
+Semantics: pkg/kubelet/config. A static pod runs independently of the API server. Its UID is a hash of its
+manifest, so changing the file replaces the pod.
 """
 
 from hashlib import sha256
@@ -26,7 +26,7 @@ MAX_SIZE: Final = 10 << 20
 
 
 def read_static_pod(content: bytes, path: str, node: str) -> Pod:
-    """Raises ValueError with the reason why the manifest is wrong."""
+    """Parses and validates a static pod manifest. Raises ValueError if it is invalid."""
     try:
         found = parse(content, builtin_table(), source=path)
     except ApiError as error:
@@ -75,6 +75,6 @@ def mirror_of(pod: Pod, node_uid: str) -> Pod:
 
 
 def is_mirror_of(mirror: Pod, pod: Pod) -> bool:
-    """Whether the mirror shows this version of the static pod, and is not being deleted."""
+    """Returns whether the mirror pod matches this version of the static pod and is not being deleted."""
     shown = mirror.metadata.annotations.get(MIRROR_POD_ANNOTATION)
     return shown == pod.metadata.annotations[HASH] and mirror.metadata.deletion_timestamp is None

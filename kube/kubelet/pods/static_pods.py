@@ -1,6 +1,7 @@
-"""Runs the pods whose manifests are in a folder of the node, and follows their mirror pods.
+"""Runs the static pods in a node's manifest directory, and tracks their mirror pods.
 
-Semantics: pkg/kubelet/config/file.go, and the mirror pods of pkg/kubelet/pod. The folder is polled every second.
+Semantics: pkg/kubelet/config/file.go, and the mirror pods of pkg/kubelet/pod. The directory is polled every
+second.
 """
 
 from collections.abc import Collection, Iterator
@@ -21,17 +22,17 @@ from kube.kubelet.pods.status_manager import StatusManager
 PERIOD: Final = 1.0
 
 Name = tuple[str, str]
-"""Namespace and name."""
+"""A pod's (namespace, name)."""
 
 
 class StaticHost(Host, Protocol):
-    """The kubelet's functions for its static pods."""
+    """The kubelet operations that ``StaticPods`` can call."""
 
     def run_static(self, pod: Pod, manager: StatusManager) -> None:
-        """Run a pod whose status ``manager`` writes."""
+        """Runs a static pod, using ``manager`` to write its status."""
 
     def end_static(self, uid: str) -> None:
-        """Stop a pod. ``StaticPods.ended`` is called when it is gone."""
+        """Stops a static pod. ``StaticPods.ended`` is called once it has been removed."""
 
     def wake(self, uid: str) -> None:
         """Sync a pod soon."""
@@ -44,7 +45,9 @@ class _Running(Struct):
 
 
 class StaticPods:
-    """The pods of the manifests in ``static_pod_path``. If that is empty, the node has no static pods."""
+    """Manages the pods whose manifests are in ``static_pod_path``. If that path is empty, the node has no
+    static pods.
+    """
 
     def __init__(self, state: NodeState, client: TypedClient, host: StaticHost) -> None:
         self._state = state
@@ -52,24 +55,26 @@ class StaticPods:
         self._host = host
         self._folder = Path(state.config.static_pod_path) if state.config.static_pod_path else None
         self._files: dict[Path, tuple[tuple[int, int], Pod | None]] = {}
-        """By path: the time and size of the file, and its pod if the manifest is valid."""
+        """Maps each manifest path to the file's (mtime, size) and its pod, which is None if the manifest is
+        invalid.
+        """
         self._running: dict[Name, _Running] = {}
         self._complaint = ""
-        """Why the folder could not be read the last time."""
+        """The last error from reading the manifest directory."""
 
     @property
     def uids(self) -> Collection[str]:
         return {each.pod.metadata.uid for each in self._running.values()}
 
     def start(self) -> None:
-        """Poll the folder now, and then periodically."""
+        """Polls the manifest directory now and then periodically."""
         if self._folder is None:
             return
         self._host.after(PERIOD, self.start)
         try:
             wanted = self._wanted()
             self._complaint = ""
-        except OSError as error:  # the pods run on, because their manifests may still be there
+        except OSError as error:  # keep the pods running, because their manifests may still exist
             if str(error) != self._complaint:
                 self._complaint = str(error)
                 self._host.log.warning("unable to read config path", error=self._complaint)
@@ -95,7 +100,9 @@ class StaticPods:
         return {_name(pod): pod for _, pod in found.values() if pod is not None}
 
     def _paths(self) -> Iterator[Path]:
-        """A manifest, or a folder of them. Hidden files are ignored, so editors can leave some there."""
+        """Yields the manifest file, or the files in the manifest directory. Hidden files, such as editor swap
+        files, are ignored.
+        """
         assert self._folder is not None
         if self._folder.is_file():
             yield self._folder
@@ -105,7 +112,7 @@ class StaticPods:
             )
 
     def _read(self, path: Path) -> tuple[tuple[int, int], Pod | None]:
-        """A file is read again only after a change, and an error is reported once."""
+        """Reads a manifest. An unchanged file is not parsed again, so each error is reported once."""
         try:
             status = path.stat()
             seen = status.st_mtime_ns, status.st_size
@@ -118,11 +125,11 @@ class StaticPods:
             self._host.log.warning("could not process manifest file", path=str(path), error=str(error))
             return (0, 0) if isinstance(error, OSError) else seen, None
 
-    # What the kubelet reports
+    # Notifications from the kubelet
 
     def see(self, mirror: Pod, *, gone: bool) -> None:
-        """A mirror pod has changed in the API. One whose static pod does not exist is deleted, except on the copy of a
-        real node, which lacks the manifests.
+        """Handles a change to a mirror pod. A mirror without a static pod is deleted, except on a simulated
+        copy of a real node, which lacks the manifests.
         """
         running = self._running.get(_name(mirror))
         if running is None:
@@ -131,13 +138,15 @@ class StaticPods:
             return
         known = running.mirror.mirror
         if gone and (known is None or known.metadata.uid != mirror.metadata.uid):
-            return  # it has been replaced meanwhile
+            return  # the mirror has already been replaced
         running.mirror.mirror = None if gone else mirror
         if gone or mirror.metadata.deletion_timestamp is not None:
             self._host.wake(running.pod.metadata.uid)
 
     def ended(self, uid: str) -> None:
-        """A pod is gone from the node. Its manifest may have been changed or removed."""
+        """Deletes the mirror of a static pod that was removed from the node, for example because its manifest
+        was changed or deleted.
+        """
         for name, running in tuple(self._running.items()):
             if running.pod.metadata.uid == uid:
                 del self._running[name]

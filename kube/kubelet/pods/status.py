@@ -1,4 +1,4 @@
-"""Makes the status of a pod for the API from the status that the runtime reports. Pure.
+"""Converts a pod's runtime status to its API status. Does no I/O.
 
 Semantics: ``generateAPIPodStatus`` of pkg/kubelet/kubelet_pods.go, ``TerminatePod`` of
 pkg/kubelet/status/status_manager.go.
@@ -37,7 +37,9 @@ _NO_RESOURCES: Final = ResourceRequirements()
 
 
 def generate_pod_status(pod: Pod, old: PodStatus, facts: Facts, now: float) -> PodStatus:
-    """``old`` is the last status that the kubelet wrote, or the API's. Fields of other components come from the pod."""
+    """Builds the pod's API status. ``old`` is the status that the kubelet last wrote, or else the pod's
+    current status. Fields owned by other components are copied from the pod.
+    """
     moment = from_seconds(now)
     spec = pod.spec
     initial = INITIALIZING if spec.init_containers else CREATING
@@ -94,7 +96,9 @@ def generate_pod_status(pod: Pod, old: PodStatus, facts: Facts, now: float) -> P
 
 
 def _pod_resources(pod: Pod) -> ResourceRequirements:
-    """What the whole pod has (KEP-5419). It is limited only if each of its containers is."""
+    """Returns the pod-level resources for the status (KEP-5419). The pod has a limit only if every container
+    has that limit.
+    """
     spec, claims = pod.spec, pod.status.node_allocatable_resource_claim_statuses
     return _resources_of(spec.containers, spec.init_containers, spec.resources, spec.overhead, claims)
 
@@ -107,7 +111,7 @@ def _resources_of(
     overhead: Mapping[str, Quantity],
     claims: tuple[NodeAllocatableResourceClaimStatus, ...],
 ) -> ResourceRequirements:
-    """The memoized part of ``_pod_resources``. The pods of one template have equal arguments."""
+    """The memoized part of ``_pod_resources``. Pods from the same template pass equal arguments."""
     spec = PodSpec(
         containers=containers, init_containers=init_containers, resources=resources, overhead=overhead
     )
@@ -126,7 +130,7 @@ def _resources_of(
 def _shared(
     requests: tuple[tuple[str, int], ...], limits: tuple[tuple[str, int], ...]
 ) -> ResourceRequirements:
-    """Cached, so that equal pods share it."""
+    """Builds the resource requirements. The result is cached so that identical pods share it."""
     return ResourceRequirements(requests=quantities(dict(requests)), limits=quantities(dict(limits)))
 
 
@@ -164,8 +168,8 @@ def rejected_status(pod: Pod, reason: str, message: str, now: float) -> PodStatu
 
 
 def terminated_status(status: PodStatus) -> PodStatus:
-    """The last status of a pod whose containers have stopped. Its phase is terminal, and each container is
-    terminated, with an unknown result if the runtime has not reported one.
+    """Returns the final status of a pod whose containers have stopped. The phase is terminal and the
+    containers are terminated, with ContainerStatusUnknown if the runtime reported no result.
     """
     containers, init = status.container_statuses, status.init_container_statuses
     if _any_started(containers):
@@ -203,8 +207,8 @@ def _sandbox_verdict(facts: Facts) -> Verdict:
 
 
 def _phase(pod: Pod, old: PodStatus, facts: Facts, computed: str) -> tuple[str, str, str]:
-    """The phase, reason and message. A terminal phase never changes, and reason and message last as long as
-    the phase.
+    """Returns the phase, reason and message. A terminal phase never changes, and the reason and message are
+    kept until the phase changes.
     """
     if facts.ended is not None:
         return facts.ended

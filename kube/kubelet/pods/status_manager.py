@@ -1,8 +1,8 @@
-"""Writes the statuses of pods, and deletes pods that have ended after a deletion request.
+"""Writes pod statuses, and completes the deletion of pods that have terminated.
 
-Semantics: pkg/kubelet/status/status_manager.go. Only changes are written, and fields and conditions that
-others have written stay. A pod is deleted with grace 0 and its uid as precondition after its terminal status
-has been written.
+Semantics: pkg/kubelet/status/status_manager.go. Only changes are written, and fields and conditions from
+other components are preserved. After a pod's terminal status is written, the pod is deleted with a zero grace
+period and a UID precondition.
 """
 
 from typing import Final
@@ -41,8 +41,8 @@ _OF_PHASE: Final = ("phase", "message", "reason")
 
 
 def merge_status(current: PodStatus, ours: PodStatus) -> PodStatus:
-    """Our status, applied to the one that the API has now. Conditions and fields of others stay, and so does
-    a terminal phase.
+    """Merges the kubelet's status into the current API status. Preserves other components' fields and
+    conditions, and a terminal phase.
     """
     foreign = [each for each in current.conditions if each.type not in OWNED]
     own = [each for each in ours.conditions if each.type in OWNED]
@@ -52,13 +52,15 @@ def merge_status(current: PodStatus, ours: PodStatus) -> PodStatus:
 
 
 def own_part(status: PodStatus) -> tuple[object, ...]:
-    """What a kubelet writes. Others add conditions, for example the scheduler to a pod that it preempts."""
+    """Returns the parts of a status that the kubelet owns. Other components add conditions too, as the
+    scheduler does when it preempts a pod.
+    """
     own = [each for each in status.conditions if each.type in OWNED]
     return own, *(getattr(status, name) for name in _OWNED_FIELDS)
 
 
 class StatusManager:
-    """Stateless: callers keep the pod that they get back."""
+    """Writes pod statuses. It is stateless, so callers must keep the pod that is returned."""
 
     __slots__ = ("_client",)
 
@@ -84,7 +86,9 @@ class StatusManager:
         return pod
 
     async def read(self, pod: Pod) -> Pod | None:
-        """The current pod, or None if it no longer exists or another one has its name. Raises ApiError."""
+        """Returns the current pod, or None if it was deleted or replaced by another pod of the same name.
+        Raises ApiError.
+        """
         current = await self._get(pod)
         return current if current is not None and current.metadata.uid == pod.metadata.uid else None
 

@@ -1,4 +1,4 @@
-"""The workers of a node's pods, as the kubelet's server reads them."""
+"""The table of a node's pod workers, which the kubelet's server reads."""
 
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
@@ -12,13 +12,15 @@ if TYPE_CHECKING:
 
 
 class PodTable(dict[str, "PodWorker"]):
-    """By the pod's uid. Pods are returned with their newest status."""
+    """Maps each pod UID to its worker. The methods return pods with their latest status."""
 
     def pods(self) -> list[Pod]:
         return [worker.reported for worker in self.values()]
 
     def find(self, namespace: str, name: str) -> Pod | None:
-        """A removed pod is found only if it is static, because its mirror pod exists until it has stopped."""
+        """Finds a pod by name. A removed pod is found only if it is static, because its mirror pod exists
+        until it has stopped.
+        """
         for worker in reversed(self.values()):
             metadata = worker.pod.metadata
             if metadata.name == name and metadata.namespace == namespace:

@@ -28,7 +28,7 @@ from kube.kubelet.pods.status import generate_pod_status, rejected_status, termi
 from kube.kubelet.pods.status_manager import StatusManager, own_part
 
 EVICTION_GRACE: Final = 1.0
-"""Seconds that an evicted pod has to stop."""
+"""The grace period of an evicted pod, in seconds."""
 
 
 class Stage(Enum):
@@ -39,14 +39,16 @@ class Stage(Enum):
 
 
 class PodWorker:
-    """Has a task only while there is something to do. A failure affects only this pod, and is retried with back-off."""
+    """Syncs one pod. The worker has a task only while there is work to do. A failure affects only this pod,
+    and is retried with back-off.
+    """
 
     def __init__(self, pod: Pod, node: NodeState, manager: StatusManager, host: WorkerHost) -> None:
         self.pod = pod
-        """The newest known version, from the watch or from the answer to a write."""
+        """The latest known version of the pod, from the watch or from a write response."""
         self.stage = Stage.ADMISSION
         self.removed = False
-        """The pod no longer exists in the API."""
+        """Whether the pod has been deleted from the API."""
         self._node = node
         self._manager = manager
         self._host = host
@@ -54,7 +56,7 @@ class PodWorker:
         self._written: PodStatus | None = None
         """The status that was last written, or is being written."""
         self._dirty = False
-        """Another pass has to follow."""
+        """Whether another sync is needed."""
         self._running = False
         self._timer: Timer | None = None
         self._retries: Retries | None = None
@@ -63,14 +65,14 @@ class PodWorker:
         self._kill: asyncio.Task[None] | None = None
         self._grace = float("inf")
         self._is_deleted = False
-        """The worker has sent the final delete."""
+        """Whether the worker has sent the final delete request."""
         self._disruption = ""
         """The message of the condition DisruptionTarget, if the kubelet has evicted the pod."""
 
     # The pod's lifecycle
 
     def wake(self) -> None:
-        """Schedule a pass. Passes run one at a time."""
+        """Schedules a sync. Syncs never run concurrently."""
         self._dirty = True
         if not self._running and not self._host.stopping:
             self._running = True
@@ -89,7 +91,7 @@ class PodWorker:
         self._running = False
 
     async def _pass(self) -> None:
-        """Do all that can be done now."""
+        """Advances the pod through its lifecycle stages as far as is currently possible."""
         if self.stage is Stage.ADMISSION:
             await self._admit()
         if self.stage is Stage.SYNC:
@@ -101,7 +103,9 @@ class PodWorker:
             await self._finish()
 
     async def _admit(self) -> None:
-        """Decide once whether the pod may run here. One with a start time was admitted by an earlier kubelet."""
+        """Decides once whether the pod may run on this node. A pod that has a start time was already admitted
+        by a previous kubelet.
+        """
         node = self._node
         if self._rejection is None and self.pod.status.start_time is None and not self._is_over():
             rejection = node.admit(self.pod)
@@ -127,7 +131,7 @@ class PodWorker:
         self.stage = Stage.TERMINATED
 
     def _is_over(self) -> bool:
-        """Whether the pod has ended or was deleted, so that its containers must not run."""
+        """Returns whether the pod has terminated or been deleted, so that its containers must not run."""
         pod = self.pod
         return (
             self.removed or pod.metadata.deletion_timestamp is not None or is_phase_terminal(pod.status.phase)
@@ -160,14 +164,16 @@ class PodWorker:
             self._sleep(self._runtime.wake_at - node.clock.now())
 
     async def _is_lost(self) -> bool:
-        """Whether the containers of an earlier kubelet have vanished and the restart policy forbids to start
-        them again.
+        """Returns whether the containers that a previous kubelet started have disappeared and the restart
+        policy forbids restarting them.
         """
         await self._runtime.read()
         return is_phase_terminal(self._status(terminal=False).phase)
 
     def _terminate(self) -> None:
-        """Stop all containers within the pod's present grace period. A shorter one restarts the stop."""
+        """Stops all containers within the pod's current grace period. If the grace period was shortened, the
+        stop is restarted.
+        """
         grace = self._wanted_grace()
         if self._kill is not None:
             if grace >= self._grace:
@@ -184,13 +190,14 @@ class PodWorker:
             return
         await runtime.read()
         due = await runtime.probes.run(runtime.pod, runtime.status, self._background)
-        if due is None:  # nothing with a probe runs any more, or a result will follow
+        if due is None:  # no probed container is running, or a probe is still in flight
             return
         status, old = self._status(terminal=False), self.reported.status
         if _readiness(status) != _readiness(old):
-            # The resources of a pod count as free once its phase is terminal, so that has to wait for all containers.
+            # Keep the old phase until all containers have stopped, because a terminal pod's resources count
+            # as free.
             await self._write(replace(status, phase=old.phase, reason=old.reason, message=old.message))
-        if self._kill is not None:  # else the stop has failed, and a retry is scheduled
+        if self._kill is not None:  # otherwise the stop failed and a retry is already scheduled
             self._sleep(due - self._node.clock.now())
 
     def _wanted_grace(self) -> float:
@@ -206,7 +213,7 @@ class PodWorker:
         try:
             await self._runtime.read()
             await self._runtime.kill_pod(grace)
-        except Exception as error:  # noqa: BLE001  # as in _run
+        except Exception as error:  # noqa: BLE001  # any failure affects only this pod
             self._kill = None
             self._grace = float("inf")
             self._failed(events.FAILED_KILL_POD, "error killing pod", error)
@@ -215,7 +222,9 @@ class PodWorker:
         self.wake()
 
     async def _finish(self) -> None:
-        """All containers have ended: write the last status, and delete the pod if that was requested."""
+        """Writes the final status after all containers have exited, and deletes the pod if deletion was
+        requested.
+        """
         uid = self.pod.metadata.uid
         self._node.release(uid)
         self._node.helper.ended(self.pod)
@@ -236,7 +245,9 @@ class PodWorker:
         self._host.gone(uid)
 
     async def _write_terminal_status(self) -> None:
-        """Write the terminal status, unless the pod was rejected or had ended before this kubelet saw it."""
+        """Writes the terminal status, unless the pod was rejected or had terminated before this kubelet saw
+        it.
+        """
         known = self._runtime.status.sandbox is not None
         if self._kill is not None and (known or not is_phase_terminal(self.pod.status.phase)):
             await self._write(terminated_status(self._status(terminal=True)))
@@ -265,19 +276,19 @@ class PodWorker:
             self._dirty = True
             return
         version = written.metadata.resource_version
-        if version and version == self.pod.metadata.resource_version:  # static pods have none
-            written = self.pod  # the watch was faster
+        if version and version == self.pod.metadata.resource_version:  # static pods have no resource version
+            written = self.pod  # the watch already delivered this version
         self._written = written.status
         if self.pod is pod or _revision(written) > _revision(self.pod):
             before = self.pod
             self._take_over(written)
             if _needs_sync(written, before) or written.status.phase != status.phase:
-                self._dirty = True  # the watch will deliver this version too late to be noticed
+                self._dirty = True  # ``update`` will ignore this version when the watch delivers it
 
-    # Changes that the kubelet reports
+    # Notifications from the kubelet
 
     def update(self, pod: Pod) -> None:
-        """Handle a new version of the pod. The worker's own writes need no reaction."""
+        """Handles a new version of the pod. The worker's own writes do not trigger a sync."""
         old = self.pod
         if pod.metadata.resource_version == old.metadata.resource_version:
             self._share(pod)
@@ -292,7 +303,9 @@ class PodWorker:
             self.wake()
 
     def _follow_metadata(self) -> None:
-        """Annotations control simulated containers, and volumes can show labels and annotations."""
+        """Handles changed labels or annotations. Annotations control simulated containers, and downward API
+        volumes can expose both.
+        """
         helper = self._node.helper
         try:
             if helper.rescript(self.pod):
@@ -304,14 +317,18 @@ class PodWorker:
             self.release()
 
     def _take_over(self, pod: Pod) -> None:
-        """Set the newest version. Containers keep their resources until the node has granted others."""
+        """Stores the latest version of the pod. Containers keep their old resources until the node admits the
+        resize.
+        """
         if self.stage is Stage.SYNC:
             self._runtime.allocation.follow(self.pod, pod)
         self.pod = pod
         self._runtime.pod = self.as_granted(pod)
 
     def _share(self, same: Pod) -> None:
-        """Over HTTP, the answer to a write and the watch are two copies of one version. Keep only that of the watch."""
+        """Keeps only the watch's copy of a pod version. Over HTTP, the write response and the watch event are
+        separate copies of the same version.
+        """
         old, self.pod = self.pod, same
         if self._written is old.status:
             self._written = same.status
@@ -319,8 +336,8 @@ class PodWorker:
             self._runtime.pod = same
 
     def remove(self, pod: Pod) -> None:
-        """The pod was deleted; ``pod`` is its last version. Its resources are free now, because the scheduler
-        counts them so.
+        """Handles the pod's deletion; ``pod`` is its final version. Its resources are freed immediately,
+        because the scheduler considers them free.
         """
         self._take_over(pod)
         self.removed = True
@@ -328,7 +345,7 @@ class PodWorker:
         self.wake()
 
     def release(self) -> None:
-        """An object that the pod waits for has changed."""
+        """Syncs the pod again because an object that it is waiting for has changed."""
         self._runtime.release()
         self.wake()
 
@@ -338,11 +355,11 @@ class PodWorker:
         self._runtime.evict(reason, message)
         self.wake()
 
-    # What others read
+    # Read-only accessors
 
     @property
     def busy(self) -> bool:
-        """Whether the worker is changing the pod, so that its data may differ from the API for now."""
+        """Whether the worker is changing the pod, so that its state may temporarily differ from the API."""
         return self._dirty or self._running or (self.stage is Stage.TERMINATING)
 
     @property
@@ -351,17 +368,17 @@ class PodWorker:
         return self.pod if self._written is None else replace(self.pod, status=self._written)
 
     def probers(self) -> Iterator[tuple[Pod, str, Prober]]:
-        """The probes that run, with the ids of their containers."""
+        """Yields (pod, container ID, prober) for each of the pod's probes."""
         for container_id, probes in self._runtime.probes.probes.items():
             for each in probes.probers:
                 yield self.reported, container_id, each
 
     def as_granted(self, pod: Pod) -> Pod:
-        """A version of the pod with the resources that the node has granted."""
+        """Returns ``pod`` with its resources replaced by the allocated resources."""
         return self._runtime.allocation.as_granted(pod)
 
     def differences(self, pod: Pod) -> list[str]:
-        """How the worker's data differs from the pod in the API."""
+        """Describes how the worker's state differs from the pod in the API."""
         uid = pod.metadata.uid
         if _revision(self.pod) < _revision(pod):
             mine, newest = self.pod.metadata.resource_version, pod.metadata.resource_version
@@ -373,14 +390,14 @@ class PodWorker:
     # Background work, retries and timers
 
     def _background(self, work: Coroutine[Any, Any, None], name: str) -> None:
-        """Run work in the background, and another pass when it is done."""
+        """Runs ``work`` in the background, and syncs the pod again when it finishes."""
         task = self._host.start(self._then_wake(work), name)
         task.add_done_callback(lambda _: work.close())  # the kubelet may stop before the task's first step
 
     async def _then_wake(self, work: Coroutine[Any, Any, None]) -> None:
         try:
             await work
-        except Exception as error:  # noqa: BLE001  # as in _run
+        except Exception as error:  # noqa: BLE001  # any failure affects only this pod
             self._failed(events.FAILED_SYNC, "error syncing pod", error)
         else:
             self.wake()
@@ -411,7 +428,7 @@ def _revision(pod: Pod) -> int:
 
 
 def _needs_sync(new: Pod, old: Pod) -> bool:
-    """Whether the spec has changed, or the pod has to stop, or to stop earlier."""
+    """Returns whether the spec, the deletion timestamp or the deletion grace period changed."""
     after, before = new.metadata, old.metadata
     return (
         after.generation != before.generation

@@ -1,1 +1,1 @@
-"""The subclasses of ``RuntimeHelper`` for containers that have files: programs of the host, and real containers."""
+"""The ``RuntimeHelper`` subclasses for containers that have files: host programs and real containers."""

@@ -1,4 +1,5 @@
-"""What programs of the host and real containers have in common: variables and volumes with the content of objects.
+"""The logic shared by host programs and real containers: environment variables and volumes that are filled
+from API objects.
 
 Semantics: ``generateContainerConfig`` of pkg/kubelet/kuberuntime.
 """
@@ -49,7 +50,9 @@ class FilesHelper(RuntimeHelper, Generic[V]):
         defaults: Mapping[str, str],
         services: Mapping[str, str],
     ) -> ContainerConfig:
-        """The container's own variables override ``defaults`` and those of ``services``, and may refer to the latter."""
+        """Resolves the container's environment, command and mounts. Its own environment variables override
+        ``defaults`` and ``services``, and may refer to ``services``.
+        """
         objects = self._node.objects
         from_file = partial(self._volumes.variable, facts, objects)
         own = await variables_of(container, facts, objects.reader, from_file, services)
@@ -64,7 +67,7 @@ class FilesHelper(RuntimeHelper, Generic[V]):
         )
 
     def _facts(self, pod: Pod, status: PodStatus) -> PodFacts:
-        """A pod in the node's network has the node's address."""
+        """Returns the pod's downward API inputs. A hostNetwork pod gets the node's IP address."""
         node, host_ip = self._node, self._node.config.node_ip
         ips = status.sandbox.ips if status.sandbox is not None else ()
         return PodFacts(

@@ -13,7 +13,9 @@ from kube.kubelet.objects.references import Reference
 
 
 async def pull_with_secrets(node: NodeState, pod: Pod, spec: ImageSpec) -> Image:
-    """Try each credential until one works. Raises RuntimeServiceError, ApiError."""
+    """Pulls an image, trying each of the pod's credentials until one works. Raises RuntimeServiceError or
+    ApiError.
+    """
     found, missing = [], []
     for wanted in pod.spec.image_pull_secrets:
         secret = await node.objects.reader.get(Reference(Secret, wanted.name), pod.metadata.namespace)

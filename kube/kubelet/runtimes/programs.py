@@ -1,4 +1,4 @@
-"""Simulated containers, some of which run a program of the host."""
+"""The runtime helper for simulated containers, some of which run a host program."""
 
 from kube.api.types.core_v1 import Container, Pod
 from kube.client.typed import TypedClient

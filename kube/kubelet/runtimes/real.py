@@ -1,4 +1,4 @@
-"""Real containers, with their cgroups, hooks, pull secrets and metrics.
+"""The runtime helper for real containers, with their cgroups, hooks, pull secrets and metrics.
 
 Semantics: pkg/kubelet/kuberuntime.
 """
@@ -64,8 +64,8 @@ class RealHelper(FilesHelper[MountedVolumes]):
     # Pods
 
     async def run_sandbox(self, pod: Pod, attempt: int) -> None:
-        """Returns when the pod's NetworkPolicies are in force, so that no container starts before. Also raises
-        ClaimError and VolumeError.
+        """Starts the sandbox and waits until the pod's NetworkPolicies are enforced, so that no container
+        starts without them. Also raises ClaimError and VolumeError.
         """
         config, manager, runtime = self._sandbox_config(pod, attempt), self._manager, self._runtime
         await manager.check_devices(pod)
@@ -119,7 +119,7 @@ class RealHelper(FilesHelper[MountedVolumes]):
         facts, services = self._facts(pod, status), await self._manager.service_variables(pod)
         config = await self._resolved(config, container, facts, defaults={}, services=services)
         for name, value in config.envs:
-            if "\0" in value:  # runc would refuse it, and crun would cut it off
+            if "\0" in value:  # runc would reject the value, and crun would truncate it
                 raise ValueError(
                     f"the variable {name} contains a null byte: mount its value as a file instead"
                 )
@@ -186,7 +186,9 @@ class RealHelper(FilesHelper[MountedVolumes]):
 
 
 def _target_id(pod: Pod, container: Container, status: PodStatus) -> str:
-    """The id of the container whose processes an ephemeral container sees, or "". Raises ValueError."""
+    """Returns the ID of the container that an ephemeral container targets, or an empty string. Raises
+    ValueError.
+    """
     for each in pod.spec.ephemeral_containers:
         if each.name == container.name and each.target_container_name:
             target = status.find(each.target_container_name)

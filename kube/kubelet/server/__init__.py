@@ -1,1 +1,1 @@
-"""What a kubelet serves to the API server: logs, commands and ports of its pods."""
+"""The kubelet endpoints that the API server calls: logs, exec and port forwarding."""

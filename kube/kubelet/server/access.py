@@ -1,4 +1,4 @@
-"""Checks the clients of a kubelet's own API. The API server knows the users of tokens, and decides what each may do.
+"""Authenticates and authorizes clients of the kubelet API, by delegating both decisions to the API server.
 
 Source of the semantics: pkg/kubelet/server/auth.go.
 """
@@ -24,8 +24,8 @@ _SUBRESOURCES: Final = {
     "logs": ("log",),
     "checkpoint": ("checkpoint",),
 }
-"""The subresources of the Node that stand for a page, by the first part of its path. The right to one of them is
-enough. Other paths are ``proxy``.
+"""Maps the first path segment to the Node subresources that authorize it; permission for any one of them is
+enough. Other paths map to ``proxy``.
 """
 
 
@@ -34,14 +34,18 @@ def subresources(path: str) -> tuple[str, ...]:
 
 
 class Access(Reviews):
-    """Every node has the right to create the two kinds of reviews."""
+    """Authorizes kubelet API requests. Every node is allowed to create the TokenReviews and
+    SubjectAccessReviews that this needs.
+    """
 
     def __init__(self, client: TypedClient, node: str, clock: Clock) -> None:
         super().__init__(client, clock)
         self._node = node
 
     async def refusal(self, user: UserInfo, method: str, path: str) -> str:
-        """The text for a user who may not make the request, or "". Raises ApiError."""
+        """Returns the Forbidden message if the user may not make the request, or an empty string. Raises
+        ApiError.
+        """
         verb, wanted = _VERBS.get(method, ""), subresources(path)
         for subresource in wanted:
             what = ResourceAttributes(

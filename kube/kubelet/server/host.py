@@ -1,4 +1,4 @@
-"""The server of a real node, which has log files and the statistics of this host."""
+"""The kubelet server of a real node, which also serves log files and host statistics."""
 
 import asyncio
 from pathlib import Path

@@ -1,6 +1,6 @@
-"""The files below `/logs/` of a kubelet's server: the logs of the node's containers.
+"""Serves the node's container logs under the kubelet's `/logs/` path.
 
-Upstream serves /var/log of the node with Go's file server, whose pages tools read.
+Upstream serves the node's /var/log with Go's file server, and tools parse its directory listings.
 """
 
 from collections.abc import Iterable
@@ -15,8 +15,8 @@ _HTML: Final = "text/html; charset=utf-8"
 
 
 def log_file(root: Path, path: str) -> tuple[str, bytes] | None:
-    """The type and the content of a file, or a list of links for a folder. None if it doesn't exist."""
-    with suppress(OSError, ValueError):  # a name that no file can have, or the file has just been removed
+    """Returns the content type and body of a file or directory listing, or None if the path doesn't exist."""
+    with suppress(OSError, ValueError):  # an invalid file name, or a file that was just removed
         place = (root / path).resolve()
         if not place.is_relative_to(root.resolve()):
             return None

@@ -1,7 +1,7 @@
-"""Opens logs, commands and ports of the pods on a node for the API server.
+"""Serves logs, exec, attach and port forwarding for a node's pods to the API server.
 
-Semantics: pkg/kubelet/server, and the checks in pkg/kubelet/kubelet_pods.go. The API server in the same process
-calls these methods. Errors are those that users see.
+Semantics: pkg/kubelet/server, and the checks in pkg/kubelet/kubelet_pods.go. The in-process API server calls
+these methods, and their errors are shown to users.
 """
 
 import asyncio
@@ -41,11 +41,11 @@ class Pods(Protocol):
     def find(self, namespace: str, name: str) -> Pod | None: ...
 
     def probers(self) -> Iterable[tuple[Pod, str, Prober]]:
-        """The probes that run, each with its pod and the id of its container."""
+        """Returns (pod, container ID, prober) for each active probe."""
 
 
 class KubeletServer:
-    """The server of a simulated node. ``HostServer`` adds the files and statistics of a real one."""
+    """The kubelet server of a simulated node. ``HostServer`` adds log files and statistics for real nodes."""
 
     def __init__(self, node: NodeState, pods: Pods, streaming: StreamingService) -> None:
         self._node = node
@@ -56,7 +56,7 @@ class KubeletServer:
     def container_logs(
         self, namespace: str, name: str, container: str, options: PodLogOptions
     ) -> AsyncGenerator[bytes, None]:
-        """The log in pieces. Raises ApiError 400 if there is none."""
+        """Returns the container's log as a stream of chunks. Raises a 400 ApiError if there is no log."""
         pod = self._pods.find(namespace, name)
         if pod is None:
             raise bad_request(f"pod {quote(name)} does not exist")
@@ -68,12 +68,14 @@ class KubeletServer:
         return logs.read_log(log, options, self._node.clock.now())
 
     def exec(self, namespace: str, name: str, container: str, command: Sequence[str]) -> Run:
-        """Returns a function that runs the command with its client. Raises LookupError."""
+        """Returns a function that runs the command on a client's terminal. Raises LookupError."""
         container_id = self._running(namespace, name, container)
         return lambda terminal: self._streaming.exec(container_id, command, terminal)
 
     def attach(self, namespace: str, name: str, container: str) -> Run:
-        """As `exec`, for the container's own process."""
+        """Returns a function that attaches a client's terminal to the container's main process. Raises
+        LookupError.
+        """
         container_id = self._running(namespace, name, container)
 
         async def run(terminal: Terminal) -> int:
@@ -83,7 +85,9 @@ class KubeletServer:
         return run
 
     async def page(self, path: str, query: Mapping[str, Sequence[str]]) -> tuple[str, bytes] | None:
-        """A page that the kubelet's own HTTP server would have, or None. Raises RuntimeServiceError."""
+        """Returns the content type and body of a kubelet HTTP endpoint, or None for an unknown path. Raises
+        RuntimeServiceError.
+        """
         if path in ("/healthz", "/healthz/ping", "/healthz/syncloop"):
             return "text/plain; charset=utf-8", b"ok"
         if path.rstrip("/") in ("/pods", "/runningpods"):
@@ -106,15 +110,17 @@ class KubeletServer:
     async def connect(
         self, namespace: str, name: str, port: int
     ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        """Connect to a port of a pod. Raises OSError, and RuntimeServiceError if nothing answers there."""
+        """Connects to a pod's port. Raises OSError, or RuntimeServiceError if nothing is listening."""
         return await self._streaming.connect(self._uid(namespace, name), port)
 
     async def port_address(self, namespace: str, name: str, port: int) -> tuple[str, int]:
-        """Where a port of a pod can be reached from this host. Raises RuntimeServiceError if nothing answers there."""
+        """Returns the address at which this host can reach a pod's port. Raises RuntimeServiceError if
+        nothing is listening.
+        """
         return await self._streaming.port_address(self._uid(namespace, name), port)
 
     def _uid(self, namespace: str, name: str) -> str:
-        """Raises RuntimeServiceError."""
+        """Returns the pod's UID. Raises RuntimeServiceError if the pod does not exist."""
         pod = self._pods.find(namespace, name)
         if pod is None:
             raise RuntimeServiceError("pod does not exist")
@@ -132,7 +138,9 @@ class KubeletServer:
 
 
 def log_container(pod: Pod, name: str, *, previous: bool) -> str:
-    """The id of the run whose log is meant, with its scheme (``validateContainerLogStatus``). Raises ApiError 400."""
+    """Returns the ID, including the scheme, of the container instance whose log was requested
+    (``validateContainerLogStatus``). Raises a 400 ApiError.
+    """
     who = f"container {quote(name)} in pod {quote(pod.metadata.name)}"
     status = _status(pod, name)
     if status is None:
@@ -167,5 +175,5 @@ def _why(status: ContainerStatus) -> str:
 
 
 def _without_scheme(container_id: str) -> str:
-    """The id that the runtime uses: ``1a2b`` for ``simulated://1a2b``."""
+    """Returns the runtime's container ID, such as ``1a2b`` for ``simulated://1a2b``."""
     return container_id.partition("://")[2]

@@ -1,3 +1,3 @@
-"""Simulated nodes: their groups, their failures, and the rules for their pods. Their containers are in
+"""Simulated nodes: node groups, injected failures and pod rules. Simulated containers are in
 ``kube.cri.simulated``.
 """

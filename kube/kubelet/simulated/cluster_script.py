@@ -19,20 +19,22 @@ from kube.kubelet.simulated.pod_rules import PodRule, scripted, unscripted
 
 
 class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Raises FieldError."""
+    """Describes a cluster's simulated nodes, pods, images and failures. Raises FieldError if a value is
+    invalid.
+    """
 
     seed: int | None = None
-    """Makes the random values repeatable. By default they depend on the cluster's seed."""
+    """The seed for random values. By default, they depend on the cluster's seed."""
     nodes: tuple[NodeGroup, ...] = ()
-    """They replace the usual nodes of the cluster."""
+    """The node groups, which replace the cluster's default nodes."""
     failures: tuple[NodeFailure, ...] = ()
     pods: tuple[PodRule, ...] = ()
-    """Scripts for pods without annotations of their own."""
+    """Rules that provide scripts for pods without their own script annotations."""
     strict: bool = False
-    """Whether a container fails at once if it has neither a script, nor a rule in ``pods``, nor a program."""
+    """Whether a container fails immediately if it has no script, no rule in ``pods`` and no program."""
     images: tuple[ImageScript, ...] = ()
     autoscaler: AutoscalerOptions = AutoscalerOptions()
-    """For the groups that have ``max``."""
+    """The autoscaler options for node groups that set ``max``."""
 
     def __post_init__(self) -> None:
         names = [group.name for group in self.nodes]
@@ -47,11 +49,13 @@ class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
 
     @classmethod
     def read(cls, path: Path | str) -> Self:
-        """Raises ``kube.apimachinery.config_files.ConfigFileError`` for a mistake in the file, and OSError."""
+        """Reads a script file. Raises ``kube.apimachinery.config_files.ConfigFileError`` if the file is
+        invalid, or OSError if it can't be read.
+        """
         return config_files.read(Path(path).read_bytes(), str(path), cls)
 
     def script(self, pod: Pod) -> Mapping[str, str]:
-        """The annotations that control a pod."""
+        """Returns the annotations that control a pod's simulated containers."""
         found = scripted(pod, self.pods, self.seed)
         if self.strict and (refused := unscripted(pod, self.pods)):
             return {**found, UNSCRIPTED: ",".join(each.name for each in refused)}
@@ -61,7 +65,9 @@ class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
         return tuple(each for each in self.images if fits(each.node, node))
 
     def node_configs(self, make: Callable[[int], KubeletConfig]) -> tuple[KubeletConfig, ...]:
-        """``make`` returns the configuration of a usual node by its number."""
+        """Returns the kubelet configurations for all groups. ``make`` returns the default configuration for a
+        node number.
+        """
         found: list[KubeletConfig] = []
         for group in self.nodes:
             found += group.configs(len(found), make)

@@ -1,4 +1,4 @@
-"""A node's connection to the API, which can be cut or slow on request."""
+"""A node's connection to the API server, which can be cut or delayed to inject faults."""
 
 import asyncio
 from collections.abc import Callable, Coroutine
@@ -9,11 +9,13 @@ from kube.client.errors import ConnectionFailedError
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
 
 TIMEOUT: Final = 10.0
-"""Seconds after which a kubelet gives up waiting for an answer."""
+"""The kubelet's request timeout in seconds."""
 
 
 class NodeConnection:
-    """Implements ``kube.client.interface.Transport``. While nothing disturbs it, it only passes requests on."""
+    """Implements ``kube.client.interface.Transport``. Forwards requests unchanged unless a fault is
+    injected.
+    """
 
     def __init__(self, name: str, make: Callable[[str], Transport], clock: Clock) -> None:
         """``make`` returns a new transport for a node's name."""
@@ -22,15 +24,17 @@ class NodeConnection:
         self._clock = unguarded(clock)
         self._inner = make(name)
         self._changed: asyncio.Event | None = None
-        """Set while something disturbs the connection, and triggered when that changes."""
+        """None unless a fault is injected. The event fires when the injected faults change."""
         self.is_cut = False
         self.is_mute = False
-        """Heartbeats are lost."""
+        """Whether heartbeats are dropped."""
         self.delay = 0.0
-        """The seconds that each request takes longer."""
+        """The latency added to each request, in seconds."""
 
     async def disturb(self, *, is_cut: bool, is_mute: bool, delay: float) -> None:
-        """Change what disturbs the connection. If it is cut, its watches end, and begin again afterwards."""
+        """Sets the injected faults. Cutting the connection closes its watches, which restart once it is
+        restored.
+        """
         was_cut, changed = self.is_cut, self._changed
         self.is_cut, self.is_mute, self.delay = is_cut, is_mute, delay
         self._changed = asyncio.Event() if is_cut or is_mute or delay else None
@@ -56,7 +60,9 @@ class NodeConnection:
         await self._inner.aclose()
 
     async def _pass(self, request: Request) -> None:
-        """Wait until the connection lets the request pass. Raises ConnectionFailedError."""
+        """Delays or blocks the request according to the injected faults. Raises ConnectionFailedError on
+        timeout.
+        """
         if self.delay:
             await self._clock.sleep(self.delay)
         try:

@@ -1,4 +1,4 @@
-"""When simulated nodes fail, and for how long. Pure."""
+"""Describes when simulated nodes fail, and for how long. Does no I/O."""
 
 import random
 from collections.abc import Iterator, Mapping
@@ -22,11 +22,13 @@ else:
 FailureKind = Literal["power", "partition", "heartbeats", "slow"]
 
 SHORTEST: Final = 0.001
-"""Seconds between the beginnings of two failures of a node, so that they can't keep the process busy."""
+"""The minimum time in seconds between the starts of two failures of a node, so that failures can't keep the
+process busy.
+"""
 
 
 def read_time(name: str, given: Any) -> float | Distribution:
-    """The seconds of a field with a time in any form. Raises FieldError."""
+    """Parses a time field into seconds or a distribution. Raises FieldError."""
     try:
         return time(given)
     except ValueError as error:
@@ -34,27 +36,31 @@ def read_time(name: str, given: Any) -> float | Distribution:
 
 
 class NodeFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Happens to all nodes that fit. If its times are random, each node has its own. Raises FieldError.
+    """A failure that is injected into all matching nodes. Random times are drawn separately for each node.
+    Raises FieldError if a value is invalid.
 
-    ``power``: the machine is off, its containers are gone, and after ``duration`` it starts again. ``partition``: no
-    request or watch passes between the node and the API server, and its containers run on. ``heartbeats``: only the
-    Lease and the status of the Node are not written. ``slow``: containers start later, and requests take longer.
+    ``power``: the machine turns off, loses its containers, and restarts after ``duration``. ``partition``: no
+    request or watch passes between the node and the API server, but its containers keep running.
+    ``heartbeats``: only the writes of the Lease and the Node status are blocked. ``slow``: containers start
+    later, and requests take longer.
     """
 
     kind: FailureKind = "power"
     node: str = "*"
-    """The name, in which ``*`` stands for any text."""
+    """The node name pattern, in which ``*`` matches any string."""
     zone: str = ""
     labels: Mapping[str, str] = EMPTY_MAP
     at: AnyTime | None = None
-    """From the start of the cluster, or of the node if that is later, until the first failure."""
+    """The time until the first failure, measured from the start of the cluster, or of the node if that is
+    later.
+    """
     every: AnyTime | None = None
-    """From one failure to the next. Without ``at``, the first one comes after this time too."""
+    """The interval between failures. Without ``at``, it is also the time until the first failure."""
     duration: AnyTime = field(name="for", default=inf)
     probability: float = 1.0
-    """How likely the failure is for each node, at each of its times."""
+    """The probability that each scheduled failure occurs on a given node."""
     delay: AnyTime = 1.0
-    """How much longer everything takes on a slow node."""
+    """The delay that a ``slow`` failure adds to container starts and requests."""
 
     def __post_init__(self) -> None:
         if self.at is None and self.every is None:
@@ -72,7 +78,9 @@ class NodeFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
         return fits(self.node, name) and wanted.items() <= labels.items()
 
     def times(self, chance: random.Random) -> Iterator[tuple[float, float]]:
-        """The beginning and the end of each failure of one node, which do not overlap. It can be endless."""
+        """Yields the (start, end) of each failure of one node. The intervals don't overlap, and the sequence
+        may be infinite.
+        """
         begin: float = drawn(self.every if self.at is None else self.at, chance)
         while begin < inf:
             end = begin + drawn(self.duration, chance)

@@ -1,4 +1,6 @@
-"""Groups of equal simulated nodes, as the file of ``kube up --simulation`` and programs describe them. Pure."""
+"""Groups of identical simulated nodes, as described in a ``kube up --simulation`` file or in Python. Does no
+I/O.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -27,44 +29,46 @@ else:
     AnyTaint = Any
 
 MOST_NODES: Final = 100_000
-"""A larger number is probably a typing mistake, and would fill the memory."""
+"""The maximum group size. A larger number is probably a typo and would exhaust memory."""
 MAX_BOOT: Final = 900.0
-"""The autoscaler deletes a machine that is not Ready after so many seconds (--max-node-provision-time)."""
+"""The autoscaler deletes a machine that is not Ready after this many seconds (--max-node-provision-time)."""
 EXPANDERS: Final = ("least-waste", "least-nodes", "most-pods", "price", "priority", "random")
 _PODS: Final = "pods"
-"""The only resource of nodes that pods don't request."""
+"""The only node resource that pods don't request explicitly."""
 _EFFECTS: Final = (NO_SCHEDULE, PREFER_NO_SCHEDULE, NO_EXECUTE)
 
 
 class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The names of the nodes are the group's with a number: ``web-0``. Raises FieldError."""
+    """A group of identical nodes, named after the group with a number, such as ``web-0``. Raises FieldError
+    if a value is invalid.
+    """
 
     name: str = "node"
     count: Annotated[int, Meta(ge=0, le=MOST_NODES)] = 1
     """The number of nodes at the start, unless ``min`` is higher."""
     capacity: Amounts = EMPTY_MAP
-    """Additions to the 32 processors, 256Gi of memory and 110 pods that a simulated node has, and amounts that replace
-    these.
+    """Resources that add to or override a simulated node's default capacity of 32 CPUs, 256Gi of memory and
+    110 pods.
     """
     reserved: Amounts = EMPTY_MAP
     """Resources that pods can't use."""
     labels: Mapping[str, str] = EMPTY_MAP
     annotations: Mapping[str, str] = EMPTY_MAP
     taints: tuple[AnyTaint, ...] = ()
-    """As ``kubectl taint`` takes them: ``key=value:NoSchedule``."""
+    """Taints in ``kubectl taint`` syntax: ``key=value:NoSchedule``."""
     zones: tuple[str, ...] = ()
-    """The nodes are spread over these in turn."""
+    """The zones over which the nodes are distributed round-robin."""
     min: Annotated[int, Meta(ge=0)] = 0
     max: Annotated[int, Meta(ge=1, le=MOST_NODES)] | None = None
-    """With a maximum, the autoscaler adds and removes nodes."""
+    """The maximum number of nodes. Setting it enables autoscaling for the group."""
     price: Annotated[float, Meta(ge=0)] | None = None
-    """Of one node for an hour."""
+    """The hourly price of one node."""
     boot: AnyTime = 0.0
-    """From the autoscaler's request until the Node is registered."""
+    """The time from the autoscaler's request until the Node is registered."""
     priority: int = 0
-    """The expander ``priority`` prefers the group with the highest."""
+    """The ``priority`` expander prefers the group with the highest value."""
     adopt: Mapping[str, str] = EMPTY_MAP
-    """Nodes with these labels belong to the group too, such as those of a dump."""
+    """Existing nodes with these labels, such as nodes from a dump, also belong to the group."""
 
     def __post_init__(self) -> None:
         self._check_scaling()
@@ -96,7 +100,9 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
                 raise FieldError(name, f"{getattr(self, name)} is above max, which is {self.max}")
 
     def configs(self, first: int, make: Callable[[int], KubeletConfig]) -> Iterator[KubeletConfig]:
-        """``make`` returns the configuration of a usual node by its number, and ``first`` is that of the first node."""
+        """Yields the kubelet configurations of the initial nodes. ``make`` returns the default configuration
+        for a node number, starting at ``first``.
+        """
         for number in range(self.count if self.adopt else max(self.count, self.min)):
             zone = self.zones[number % len(self.zones)] if self.zones else ""
             yield self.config(f"{self.name}-{number}", zone, make(first + number))
@@ -113,12 +119,14 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         )
 
     def emptiest_zones(self, nodes: Counter[str]) -> list[str]:
-        """The zones for a new node, by the number of nodes that they have. "" stands for no zone."""
+        """Returns the group's zones, sorted by fewest nodes first. A group without zones returns one empty
+        string.
+        """
         return sorted(self.zones or ("",), key=nodes.__getitem__)
 
 
 def group_of(groups: Iterable[NodeGroup], name: str, labels: Mapping[str, str]) -> NodeGroup | None:
-    """The group of the node with this name and these labels."""
+    """Returns the group that a node with this name and these labels belongs to, if any."""
     prefix, _, number = name.rpartition("-")
     adopter = None
     for group in groups:
@@ -130,10 +138,12 @@ def group_of(groups: Iterable[NodeGroup], name: str, labels: Mapping[str, str]) 
 
 
 class AutoscalerOptions(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, rename="kebab"):
-    """The flags of cluster-autoscaler with these names. Raises FieldError."""
+    """Autoscaler options, named after the cluster-autoscaler flags. Raises FieldError if a value is
+    invalid.
+    """
 
     expander: str = "least-waste"
-    """Several are separated by commas. Each decides the ties of the one before."""
+    """A comma-separated list of expanders. Each expander breaks the ties of the previous one."""
     scale_down_utilization_threshold: Annotated[float, Meta(ge=0, le=1)] = 0.5
     scale_down_unneeded_time: AnyTime = 600.0
     scale_down_delay_after_add: AnyTime = 600.0
@@ -177,7 +187,7 @@ def _amount(field: str, resource: str, given: object) -> str:
 
 
 def _try(field: str, *, node_name: str = "node", **settings: Any) -> None:
-    """Raises FieldError for values that no node can have."""
+    """Raises FieldError if the settings are invalid for a node."""
     try:
         KubeletConfig(node_name=node_name, **settings)
     except ValueError as error:

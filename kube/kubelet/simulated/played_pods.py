@@ -1,6 +1,6 @@
-"""The pods that KWOK's Stages play, as the runtime of their node would know them.
+"""A runtime view of the pods that KWOK Stages drive.
 
-Their state is that of the API, and their annotations say what their logs and commands print and what they use.
+Their state comes from the API. Their annotations define their log output, command output and resource usage.
 """
 
 import random
@@ -37,15 +37,17 @@ _POLL_SECONDS: Final = 1.0
 
 
 class PlayedPods(SimulatedRuntime):
-    """The id of a container consists of the pod's uid and the container's name."""
+    """A runtime for pods driven by KWOK Stages. A container ID consists of the pod UID and the container
+    name.
+    """
 
     def __init__(self, clock: Clock, after: After, chance: Chance, pods: Callable[[], Iterable[Pod]]) -> None:
-        """``pods`` returns those of the node."""
+        """``pods`` returns the pods on the node."""
         super().__init__(clock, after, chance)
         self._of_node = pods
 
     def pods(self) -> Iterable[Pod]:
-        """With a status and an id for each container."""
+        """Returns the node's pods, with missing container statuses and IDs filled in."""
         return [_complete(pod) for pod in self._of_node()]
 
     def find(self, namespace: str, name: str) -> Pod | None:
@@ -86,7 +88,7 @@ class PlayedPods(SimulatedRuntime):
 
 
 def _complete(pod: Pod) -> Pod:
-    """Templates may leave out the statuses of running containers, and every id."""
+    """Fills in container IDs and the statuses of running containers, which Stage templates may omit."""
     known, since = pod.status, pod.status.start_time or pod.metadata.creation_timestamp
     statuses = []
     for container in pod.spec.containers:
@@ -109,7 +111,7 @@ def _identified(status: ApiStatus, uid: str) -> ApiStatus:
 
 
 def _containers(pod: Pod) -> Iterator[tuple[Container, ContainerStatus]]:
-    """Those that run or have ended."""
+    """Yields the running and exited containers with their runtime statuses."""
     since = pod.status.start_time or pod.metadata.creation_timestamp
     known = (*pod.status.init_container_statuses, *pod.status.container_statuses)
     for container in (*pod.spec.init_containers, *pod.spec.containers):
@@ -145,14 +147,16 @@ def _sandbox(pod: Pod) -> SimulatedPod:
 
 
 def _measured(pod: Pod, container: Container, status: ContainerStatus) -> Behaviour | None:
-    """None for an annotation with a mistake."""
+    """Returns the container's scripted behaviour, or None if an annotation is invalid."""
     with suppress(RuntimeServiceError):
         return _behaviour(pod, container, status)
     return None
 
 
 def _behaviour(pod: Pod, container: Container, status: ContainerStatus) -> Behaviour:
-    """The same each time. Raises RuntimeServiceError for an annotation with a mistake."""
+    """Returns the container's scripted behaviour, which is the same on every call. Raises RuntimeServiceError
+    if an annotation is invalid.
+    """
     kind = "init" if container in pod.spec.init_containers else ""
     variables = tuple((each.name, each.value) for each in container.env)
     command = (*container.command, *container.args)

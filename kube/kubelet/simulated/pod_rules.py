@@ -1,4 +1,4 @@
-"""Gives scripts to simulated pods by their namespace, labels, image or owner. Pure."""
+"""Assigns scripts to simulated pods by namespace, labels, image or owner. Does no I/O."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -23,26 +23,28 @@ else:
     Labels = Any
 
 _RUN_OF_CRONJOB: Final = re.compile(r"(.+)-[0-9]{6,}")
-"""The name of a Job that a CronJob has made."""
+"""Matches the name of a Job that a CronJob created."""
 _HASH: Final = "pod-template-hash"
 
 
 class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Concerns the pods for which everything fits that it names. In names, ``*`` stands for any text. Raises FieldError."""
+    """A rule that applies a script to the pods that match all of its fields. In names, ``*`` matches any
+    string. Raises FieldError if a value is invalid.
+    """
 
     namespace: str = "*"
     name: str = "*"
     node: str = "*"
     labels: Labels = EMPTY_MAP
-    """Labels with their values, or a selector such as ``app=web,tier!=cache``."""
+    """A mapping of labels, or a selector such as ``app=web,tier!=cache``."""
     owner: str = ""
     """``KIND/NAME``, such as ``Deployment/web`` or ``Job/*``."""
     image: str = ""
     """Only the containers with this image get the script."""
     script: Script = Script()
-    """For all containers of a pod."""
+    """The script for all containers of a pod."""
     containers: Mapping[str, Script] = EMPTY_MAP
-    """For single containers, by name."""
+    """Scripts for individual containers, by container name."""
 
     def __post_init__(self) -> None:
         given = self.labels
@@ -73,13 +75,17 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return any(fits(self.image, name) for name in image_names(container.image))
 
     def covers(self, container: Container) -> bool:
-        """Whether the rule is for this container of a pod that it concerns. An empty script accepts the defaults."""
+        """Returns whether the rule applies to this container of a matching pod. An empty script counts as
+        accepting the defaults.
+        """
         if self.containers and not self.script.texts:
             return container.name in self.containers
         return container.name in self.containers or not self.image or self._has_image(container)
 
     def texts(self, pod: Pod) -> Iterator[tuple[str, str, str]]:
-        """The key, the container or "" for all of them, and the value. Those for one container come first."""
+        """Yields (key, container name, value) for each script entry, container-specific entries first. An
+        empty container name means all containers.
+        """
         containers = all_containers(pod.spec)
         for each in containers:
             if each.name in self.containers:
@@ -92,7 +98,7 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 def _owners(pod: Pod) -> Iterator[str]:
-    """The pod's owners, and the Deployment or CronJob that has made one of them."""
+    """Yields the pod's owners as ``KIND/NAME``, including the Deployment or CronJob that created an owner."""
     hashed = f"-{pod.metadata.labels.get(_HASH, '')}"
     for owner in pod.metadata.owner_references:
         yield f"{owner.kind}/{owner.name}"
@@ -103,7 +109,7 @@ def _owners(pod: Pod) -> Iterator[str]:
 
 
 def unscripted(pod: Pod, rules: Sequence[PodRule]) -> list[Container]:
-    """The containers that have neither annotations nor a rule."""
+    """Returns the containers that have neither script annotations nor a matching rule."""
     own = [rule for rule in rules if rule.concerns(pod)]
     return [
         each
@@ -113,8 +119,8 @@ def unscripted(pod: Pod, rules: Sequence[PodRule]) -> list[Container]:
 
 
 def scripted(pod: Pod, rules: Sequence[PodRule], seed: int | None) -> Mapping[str, str]:
-    """The pod's own annotations, and those that rules add. A key that the pod has itself is not changed, and of two rules
-    with the same key the first one counts.
+    """Returns the pod's annotations plus the script annotations from matching rules. The pod's own keys take
+    precedence, then the first rule that sets a key.
     """
     own = pod.metadata.annotations
     usage = {f"{key.removeprefix(USAGE)}-usage": text for key, text in own.items() if key.startswith(USAGE)}
@@ -125,7 +131,7 @@ def scripted(pod: Pod, rules: Sequence[PodRule], seed: int | None) -> Mapping[st
     for rule in rules:
         if rule.concerns(pod):
             for key, container, text in rule.texts(pod):
-                if key not in found:  # else a value for all containers is there already
+                if key not in found:  # otherwise a value for all containers is already set
                     found.setdefault(f"{key}.{container}" if container else key, text)
     if seed is not None:
         found.setdefault(SEED, str(seed))

@@ -1,4 +1,4 @@
-"""The containers that a pod's status describes, for the simulated runtime of a copy of its cluster. Pure."""
+"""Recreates a pod's containers from its status in the simulated runtime of a copied cluster. Does no I/O."""
 
 from collections.abc import Iterator, Mapping
 
@@ -26,7 +26,7 @@ from kube.kubelet.node.runtime_helper import simulated_mounts, simulated_variabl
 
 
 def resume(runtime: SimulatedRuntime, pod: Pod, script: Mapping[str, str]) -> None:
-    """Give the runtime the pod's sandbox and containers, unless the pod has not begun to start."""
+    """Restores the pod's sandbox and containers in the runtime, unless the pod has not started yet."""
     metadata, has_ended = pod.metadata, is_phase_terminal(pod.status.phase)
     containers = [
         (_config(pod, container, type_, script), run)
@@ -46,7 +46,9 @@ def resume(runtime: SimulatedRuntime, pod: Pod, script: Mapping[str, str]) -> No
 
 
 def containers_of(pod: Pod) -> Iterator[tuple[Container, str, ApiStatus]]:
-    """The containers that have a status, each with its type as CONTAINER_TYPE names it."""
+    """Yields (container, type, status) for each container that has a status. The type is a CONTAINER_TYPE
+    value.
+    """
     spec, status = pod.spec, pod.status
     for containers, type_, statuses in (
         (spec.init_containers, "init", status.init_container_statuses),
@@ -73,7 +75,9 @@ def _config(pod: Pod, container: Container, type_: str, script: Mapping[str, str
 
 
 def _runs(uid: str, container: Container, status: ApiStatus) -> Iterator[ContainerStatus]:
-    """The last run, and the one before it. While a container waits for a restart, its last run is in ``lastState``."""
+    """Yields the container's latest instance and the previous one. While a container waits to restart, its
+    latest instance is in ``lastState``.
+    """
     attempt = status.restart_count
     for state in (status.state, status.last_state):
         own = status.container_id or f"{uid}-{container.name}"  # KWOK's pods have no ids

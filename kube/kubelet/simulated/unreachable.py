@@ -1,4 +1,4 @@
-"""The kubelet of a simulated machine that is switched off or cut off, as the API server sees it."""
+"""Stands in for the kubelet of a simulated node that is powered off or partitioned."""
 
 from asyncio import StreamReader, StreamWriter
 from collections.abc import AsyncGenerator, Mapping, Sequence
@@ -13,8 +13,8 @@ from kube.kubelet.config import KubeletConfig
 
 
 class UnreachableKubelet:
-    """Answers with the errors that a kubelet in another process would cause. The address of a simulated machine may
-    belong to a real one, so no connection is tried.
+    """Raises the errors that an unreachable remote kubelet would cause. It never connects, because a
+    simulated node's address may belong to a real machine.
     """
 
     def __init__(self, config: KubeletConfig) -> None:
@@ -29,25 +29,25 @@ class UnreachableKubelet:
         namespace: str,
         name: str,
         container: str,
-        options: PodLogOptions,  # noqa: ARG002  # a kubelet's parameters
+        options: PodLogOptions,  # noqa: ARG002  # required by the interface
     ) -> AsyncGenerator[bytes, None]:
         url = f"https://{self._address}/containerLogs/{namespace}/{name}/{container}"
         raise ApiError(500, "", f'Get "{url}": {self._why}')
 
-    def exec(self, namespace: str, name: str, container: str, command: Sequence[str]) -> Run:  # noqa: ARG002  # as above
+    def exec(self, namespace: str, name: str, container: str, command: Sequence[str]) -> Run:  # noqa: ARG002  # required by the interface
         self._refuse()
 
-    def attach(self, namespace: str, name: str, container: str) -> Run:  # noqa: ARG002  # as above
+    def attach(self, namespace: str, name: str, container: str) -> Run:  # noqa: ARG002  # required by the interface
         self._refuse()
 
     def _refuse(self) -> NoReturn:
         raise ApiError(500, "", f"error dialing backend: {self._why}")
 
-    async def page(self, path: str, query: Mapping[str, Sequence[str]]) -> tuple[str, bytes] | None:  # noqa: ARG002  # as above
+    async def page(self, path: str, query: Mapping[str, Sequence[str]]) -> tuple[str, bytes] | None:  # noqa: ARG002  # required by the interface
         raise service_unavailable(f"error trying to reach service: {self._why}")
 
-    async def connect(self, namespace: str, name: str, port: int) -> tuple[StreamReader, StreamWriter]:  # noqa: ARG002  # as above
+    async def connect(self, namespace: str, name: str, port: int) -> tuple[StreamReader, StreamWriter]:  # noqa: ARG002  # required by the interface
         raise OSError(self._why)
 
-    async def port_address(self, namespace: str, name: str, port: int) -> tuple[str, int]:  # noqa: ARG002  # as above
+    async def port_address(self, namespace: str, name: str, port: int) -> tuple[str, int]:  # noqa: ARG002  # required by the interface
         raise RuntimeServiceError(self._why)

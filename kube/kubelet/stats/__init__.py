@@ -1,4 +1,4 @@
-"""The use of resources by a node and its pods: the summary for clients, and the pages that Prometheus scrapes.
+"""Resource usage of a node and its pods: the Summary API and the Prometheus endpoints.
 
-These modules are imported when a client asks for one of them. Nothing is measured in the meantime.
+These modules are imported on the first request. Nothing is measured between requests.
 """

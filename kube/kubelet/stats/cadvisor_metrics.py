@@ -1,4 +1,4 @@
-"""The page ``/metrics/cadvisor``, which dashboards read: what each container uses, under the names of cadvisor.
+"""The ``/metrics/cadvisor`` endpoint, which reports container usage under cAdvisor's metric names.
 
 Names and labels: cadvisor's metrics/prometheus.go, and ``containerPrometheusLabelsFunc`` of pkg/kubelet/server.
 """
@@ -54,13 +54,13 @@ _METRICS: Final[dict[str, tuple[str, Labels]]] = {
         for how, who in (("stalled", "all processes waited"), ("waiting", "a process waited"))
     },
 }
-"""The description, and the labels after those of the owner."""
+"""Maps each metric name to its help string and the labels that follow the ``_OWNER`` labels."""
 _MACHINE: Final = ("boot_id", "machine_id", "system_uuid")
 
 
 class _Group(Struct, frozen=True):
-    """A control group: that of the node, of a pod or of a container. ``owner`` has the values of ``_OWNER``, of which a
-    pod lacks the container's, and a node all but the id.
+    """The usage of a node, pod or container cgroup. ``owner`` holds the values of the ``_OWNER`` labels; a
+    pod leaves the container labels empty, and a node sets only ``id``.
     """
 
     owner: Labels
@@ -90,7 +90,7 @@ def cadvisor_metrics(node: Node, usage: NodeUsage) -> bytes:
         ("machine_cpu_cores", "Processors.", "cpu"),
         ("machine_memory_bytes", "Memory.", "memory"),
     ):
-        if resource in capacity:  # a Stage of KWOK may leave it out
+        if resource in capacity:  # a KWOK Stage may omit the resource
             page.gauge(name, description, _MACHINE).child(*ids).set(parse_quantity(capacity[resource]) / 1e9)
     return page.render()
 
@@ -116,7 +116,7 @@ def _images(pod: Pod) -> dict[str, str]:
 
 
 def _measures(group: _Group) -> Iterator[tuple[str, Labels, float | None, float]]:
-    """The name of each metric, its further label values, the value if it is known, and the time of the measurement."""
+    """Yields (metric name, extra label values, value or None, timestamp) for each of a cgroup's metrics."""
     cpu, memory, disk, network = group.cpu, group.memory, group.disk, group.network
     if cpu is not None:
         used = cpu.usage_core_nano_seconds

@@ -1,4 +1,6 @@
-"""Replaces the scripted usage of simulated containers with the usage that API objects declare. Pure."""
+"""Replaces the scripted usage of simulated containers with the usage that API objects declare. Does no
+I/O.
+"""
 
 from collections.abc import Callable, Mapping
 from typing import Final
@@ -16,7 +18,9 @@ def declared(
     before: Mapping[str, CpuUsage],
     now: float,
 ) -> PodSandboxStats:
-    """``usage`` is that of a container, by name. ``before`` has the last sample of each one, by id."""
+    """Applies the declared usage to a pod's stats. ``usage`` returns a container's usage by name, and
+    ``before`` maps each container ID to its last CPU sample.
+    """
     containers = [_with(each, usage(each.name), before.get(each.id), now) for each in stats.containers]
     return replace(stats, containers=tuple(containers))
 

@@ -1,4 +1,4 @@
-"""The statistics of a real node: those of this host, of the pods' files, and of the runtime's calls."""
+"""The stats endpoints of a real node, covering the host, pod disk usage and runtime calls."""
 
 from collections.abc import Callable, Iterable
 

@@ -1,4 +1,4 @@
-"""The page ``/metrics``: the pods of the node, and the figures of the kubelet's process.
+"""The kubelet's ``/metrics`` endpoint, with pod counts and process metrics.
 
 Names and labels: pkg/kubelet/metrics/metrics.go.
 """
@@ -48,7 +48,7 @@ def kubelet_metrics(node_name: str, pods: Iterable[Pod]) -> bytes:
 
 
 def volume_metrics(pods: Iterable[PodStats]) -> bytes:
-    """The use of persistent volumes, by their claims."""
+    """Renders the usage of persistent volumes, labelled by PVC."""
     page = Metrics()
     families = {
         field: page.gauge(
@@ -78,6 +78,6 @@ def _container_states(pod: Pod) -> Iterator[str]:
 
 
 def _by_source(pods: Iterable[Pod]) -> list[Sample]:
-    """The number of ordinary pods, and of static ones, which come from files of the node."""
+    """Returns the number of regular pods and of static pods as samples."""
     static = [is_mirror_pod(pod) for pod in pods]
     return [(("",), static.count(False)), (("true",), static.count(True))]

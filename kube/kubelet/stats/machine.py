@@ -1,6 +1,6 @@
-"""Reads what the kernel counts for this host, which is the machine of real nodes.
+"""Reads the kernel's usage statistics for the host that real nodes run on.
 
-Semantics: cadvisor's figures of the root control group, and pkg/kubelet/stats/host_stats_provider.go.
+Semantics: cAdvisor's statistics for the root cgroup, and pkg/kubelet/stats/host_stats_provider.go.
 """
 
 import os
@@ -22,7 +22,9 @@ _PROC: Final = Path("/proc")
 
 
 def memory_usage(now: float) -> MemoryUsage:
-    """The root of cgroup v2 has no such files, so this is what cadvisor takes there."""
+    """Reads the host's memory usage from /proc, as cAdvisor does, because the root cgroup in cgroup v2 has no
+    memory usage files.
+    """
     amounts, events = memory(), _numbers(_PROC / "vmstat")
     used = amounts["MemTotal"] - amounts["MemFree"]
     working_set = max(used - amounts.get("Inactive(file)", 0), 0)
@@ -55,7 +57,7 @@ def process_usage(now: float) -> tuple[CpuUsage, MemoryUsage]:
 def node_stats(
     name: str, root: Path, images: FilesystemUsage | None, network: NetworkStats | None, now: float
 ) -> NodeStats:
-    """What is known about the machine besides processors and memory. ``root`` is the node's folder."""
+    """Returns the machine's statistics other than CPU and memory. ``root`` is the node's directory."""
     image_fs = None
     if images is not None:
         image_fs = replace(
@@ -90,6 +92,6 @@ def _processes(now: float) -> RlimitStats:
 
 
 def _numbers(path: Path) -> dict[str, int]:
-    """The numbers of a file with a name and a number in each line. Other lines are ignored."""
+    """Parses a file of ``name number`` lines. Other lines are ignored."""
     lines = [line.split() for line in path.read_text().splitlines()]
     return {words[0]: int(words[1]) for words in lines if len(words) == 2}

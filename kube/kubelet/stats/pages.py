@@ -1,4 +1,4 @@
-"""The pages of a kubelet about the use of resources.
+"""The kubelet's stats and metrics endpoints.
 
 Source of the paths: pkg/kubelet/server/server.go.
 """
@@ -24,7 +24,7 @@ METRICS: Final = "text/plain; version=0.0.4; charset=utf-8"
 
 
 class StatsPages:
-    """The pages of a simulated node. ``HostPages`` measures a real one."""
+    """Serves the stats endpoints of a simulated node. ``HostPages`` serves them for a real node."""
 
     _collector_type = Collector
 
@@ -35,7 +35,9 @@ class StatsPages:
         self._collector = self._collector_type(node)
 
     async def page(self, path: str, query: Mapping[str, Sequence[str]]) -> tuple[str, bytes] | None:
-        """The type and the content, or None if there is no such page. Raises RuntimeServiceError."""
+        """Returns the content type and body for a path, or None for an unknown path. Raises
+        RuntimeServiceError.
+        """
         match path.rstrip("/"):
             case "/stats/summary":
                 short = list(query.get("only_cpu_and_memory", ())) == ["true"]

@@ -1,4 +1,4 @@
-"""Adds to the statistics of real pods what they have on the disk of their node: volumes and logs.
+"""Adds the disk usage of volumes and logs to the statistics of real pods.
 
 Semantics: ``makePodStorageStats`` of pkg/kubelet/stats/helper.go, and
 pkg/kubelet/server/stats/volume_stat_calculator.go.
@@ -19,22 +19,24 @@ from kube.kubelet.stats.types import FsStats, PVCReference, Summary, VolumeStats
 from kube.kubelet.volumes.manager import has_secrets
 
 _SECONDS: Final = 60.0
-"""The period of the kubelet's volumeStatsAggPeriod."""
+"""How long a measurement is cached (the kubelet's volumeStatsAggPeriod)."""
 
 Sizes = dict[Path, tuple[float, int, int]]
 
 
 class PodDisks:
-    """``place`` is that of the node's VolumeManager."""
+    """Measures the disk usage of pods. ``place`` returns a volume's path, given the pod UID and volume
+    name.
+    """
 
     def __init__(self, containers: ContainerManager, place: Callable[[str, str], Path | None]) -> None:
         self._containers = containers
         self._place = place
         self._sizes: Sizes = {}
-        """By folder: when it was measured, its bytes and its inodes."""
+        """Maps each directory to (time of measurement, bytes, inodes)."""
 
     async def complete(self, found: Summary, pods: Iterable[Pod], now: float) -> Summary:
-        """Raises OSError."""
+        """Returns the summary with volume, log and ephemeral storage usage added. Raises OSError."""
         by_uid = {pod.metadata.uid: pod for pod in pods}
         return await asyncio.to_thread(self._complete, found, by_uid, now)
 
@@ -73,7 +75,9 @@ class PodDisks:
         return replace(found, pods=tuple(completed))
 
     def _volumes(self, pod: Pod) -> Iterator[tuple[Volume, Path]]:
-        """The claims, and the volumes that live as long as the pod. Those in memory are mounted only on the node."""
+        """Yields the pod's PVC volumes and ephemeral volumes with their paths. In-memory volumes are mounted
+        only inside the node.
+        """
         containers, uid = self._containers, pod.metadata.uid
         for volume in pod.spec.volumes:
             folder = containers.memory_folder(uid) if has_secrets(volume) else containers.pod_folder(uid)
@@ -85,7 +89,7 @@ class PodDisks:
 
 
 def _claim(pod: Pod, volume: Volume) -> str:
-    """The name of the volume's claim, or ""."""
+    """Returns the name of the volume's PVC, or an empty string."""
     if volume.ephemeral is not None:
         return f"{pod.metadata.name}-{volume.name}"
     return "" if volume.persistent_volume_claim is None else volume.persistent_volume_claim.claim_name

@@ -1,7 +1,6 @@
-"""The page ``/metrics/probes``: how often the probes of each container have succeeded and failed, and how long the
-successful ones have taken.
+"""The ``/metrics/probes`` endpoint: probe results per container, and the duration of successful probes.
 
-Names and labels: pkg/kubelet/prober. The numbers of a container start at zero when it restarts.
+Names and labels: pkg/kubelet/prober. A container's counters reset when it restarts.
 """
 
 from collections.abc import Iterable, Iterator
@@ -15,7 +14,7 @@ _LABELS: Final = ("probe_type", "result", "container", "pod", "namespace", "pod_
 
 
 def probe_metrics(probers: Iterable[tuple[Pod, str, Prober]]) -> bytes:
-    """Each probe comes with its pod and the id of its container."""
+    """Renders the probe metrics from (pod, container ID, prober) tuples."""
     page, probers = Metrics(), tuple(probers)
     durations = page.histogram(
         "prober_probe_duration_seconds",
@@ -42,6 +41,8 @@ def _results(probers: Iterable[tuple[Pod, str, Prober]]) -> Iterator[Sample]:
 
 
 def _container(pod: Pod, container_id: str) -> str:
-    """The name of a container, or "" if the pod's status does not have this run yet."""
+    """Returns the container's name, or an empty string if the pod's status does not have this container ID
+    yet.
+    """
     statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
     return next((each.name for each in statuses if each.container_id.endswith(container_id)), "")

@@ -1,4 +1,4 @@
-"""The page ``/metrics/resource``, from which metrics-server learns what nodes and pods use.
+"""The ``/metrics/resource`` endpoint, from which metrics-server scrapes node and pod usage.
 
 Names, labels and semantics: pkg/kubelet/metrics/collectors/resource_metrics.go.
 """
@@ -17,7 +17,7 @@ _POD: Final = ("pod", "namespace")
 _CONTAINER: Final = ("container", "pod", "namespace")
 
 Owner = tuple[tuple[str, ...], NodeUsage | PodSandboxStats | ContainerStats]
-"""The label values of a node, pod or container, and what it uses."""
+"""The label values and the usage of a node, pod or container."""
 
 
 def resource_metrics(usage: NodeUsage | None) -> bytes:
@@ -45,7 +45,9 @@ def resource_metrics(usage: NodeUsage | None) -> bytes:
 
 
 def _add(page: Metrics, what: str, labels: tuple[str, ...], owners: Iterable[Owner]) -> None:
-    """Add the processor time, memory and swap of nodes, pods or containers. Each value has the time of its sample."""
+    """Adds the CPU, memory and swap metrics of nodes, pods or containers. Each value carries its sample's
+    timestamp.
+    """
     seconds: list[Sample] = []
     memory: list[Sample] = []
     swap: list[Sample] = []

@@ -1,4 +1,4 @@
-"""Makes the summary of a node from what the node and its pods use. Pure.
+"""Builds a node's stats summary from the usage of the node and its pods. Does no I/O.
 
 Semantics: pkg/kubelet/server/stats/summary.go.
 """
@@ -46,14 +46,14 @@ P = TypeVar("P", ContainerStats, PodStats, NodeStats)
 
 
 def summary(node: NodeStats, usage: NodeUsage) -> Summary:
-    """``node`` has what is known about the machine besides processors and memory."""
+    """Builds the summary. ``node`` holds the machine's statistics other than CPU and memory."""
     node = replace(node, cpu=_stats(CPUStats, usage.cpu), memory=_stats(MemoryStats, usage.memory))
     node = with_waits(node, usage.swap, usage.pressure, usage.cpu.timestamp)
     return Summary(node, tuple(_pod(pod, stats) for pod, stats in usage.pods))
 
 
 def with_waits(stats: P, swap: SwapUsage | None, pressure: Mapping[str, PsiStats], now: float) -> P:
-    """Add the use of swap, and how long processes have waited for resources."""
+    """Adds swap usage and pressure stall information (PSI)."""
     time = from_seconds(now)
     if swap is not None:
         stats = replace(stats, swap=SwapStats(time, swap.swap_available_bytes, swap.swap_usage_bytes))
@@ -67,7 +67,7 @@ def with_waits(stats: P, swap: SwapUsage | None, pressure: Mapping[str, PsiStats
 def simulated_machine(
     config: KubeletConfig, since: Time | None, images: Iterable[Image], now: float
 ) -> NodeStats:
-    """A simulated machine has only images on its disk."""
+    """Returns the node stats of a simulated machine, whose disk holds only images."""
     capacity = value(Quantity({**DEFAULT_CAPACITY, **config.capacity}["ephemeral-storage"]))
     used = sum(image.size for image in images)
     disk = FsStats(from_seconds(now), max(capacity - used, 0), capacity, used)
@@ -75,7 +75,7 @@ def simulated_machine(
 
 
 def only_cpu_and_memory(whole: Summary) -> Summary:
-    """The short form for clients that ask for it often."""
+    """Reduces a summary to CPU and memory, for clients that poll frequently."""
     node, pods = whole.node, whole.pods
     return Summary(
         NodeStats(node.node_name, node.start_time, node.system_containers, node.cpu, node.memory),
@@ -129,7 +129,9 @@ def _stats(kind: type[S], usage: CpuUsage | MemoryUsage | None) -> S | None:
 
 
 def _shown(kind: type[Struct], measured: Struct) -> dict[str, Any]:
-    """The measured values that this kind has. The pages of metrics have more."""
+    """Returns the measured values for which ``kind`` has a field. The other values appear only in the metrics
+    endpoints.
+    """
     return {name: value for name, value in asdict(measured).items() if name in kind.__struct_fields__}
 
 

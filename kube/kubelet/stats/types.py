@@ -1,4 +1,4 @@
-"""The kubelet's summary of its node, for ``/stats/summary``.
+"""The types of the kubelet's Summary API (``/stats/summary``).
 
 Names and semantics: k8s.io/kubelet/pkg/apis/stats/v1alpha1. A value that the runtime can't measure is
 None here, and is left out of the JSON.
@@ -48,7 +48,7 @@ class InterfaceStats(Struct, frozen=True, rename="camel", omit_defaults=True):
 
 
 class NetworkStats(Struct, frozen=True, rename="camel", omit_defaults=True):
-    """Has the figures of the default interface, and those of all interfaces."""
+    """The statistics of the default interface, plus a list of all interfaces."""
 
     time: Time
     name: str
@@ -120,7 +120,7 @@ class RuntimeStats(Struct, frozen=True, rename="camel", omit_defaults=True):
 
 
 class RlimitStats(Struct, frozen=True):
-    """The most processes that the machine can have, and those that it has."""
+    """The machine's maximum and current number of processes."""
 
     time: Time
     maxpid: int
@@ -131,7 +131,7 @@ class NodeStats(Struct, frozen=True, rename="camel", omit_defaults=True):
     node_name: str
     start_time: Time | None
     system_containers: tuple[ContainerStats, ...] = ()
-    """The kubelet's process, and all pods together."""
+    """The stats of the kubelet process and of all pods combined."""
     cpu: CPUStats | None = None
     memory: MemoryStats | None = None
     network: NetworkStats | None = None

@@ -1,4 +1,4 @@
-"""Collects what a node and its pods use at one moment, from the container runtime and the machine.
+"""Collects the current usage of a node and its pods from the container runtime and the machine.
 
 Semantics: pkg/kubelet/stats/cri_stats_provider.go.
 """
@@ -24,16 +24,16 @@ U = TypeVar("U", CpuUsage, MemoryUsage)
 Samples = dict[str, tuple[CpuUsage, int | None]]
 
 _RATE_SECONDS: Final = 1.0
-"""The shortest time over which the present use of a processor is measured."""
+"""The minimum window over which the CPU usage rate is computed."""
 
 
 _IDLE_CORES: Final = 10_000_000
 _IDLE_MEMORY: Final = MemoryUsage(0, 100 << 20, usage_bytes=100 << 20, rss_bytes=100 << 20)
-"""What a simulated machine uses without pods. metrics-server ignores nodes that use nothing."""
+"""The usage of an idle simulated machine. metrics-server ignores nodes with zero usage."""
 
 
 class NodeUsage(Struct, frozen=True):
-    """``pods`` are those that run, each with its use."""
+    """A node's resource usage. ``pods`` pairs each running pod with its stats."""
 
     cpu: CpuUsage
     memory: MemoryUsage
@@ -43,18 +43,24 @@ class NodeUsage(Struct, frozen=True):
 
 
 class Collector:
-    """Remembers the last sample of each container, because many runtimes report only the sum of processor time."""
+    """Collects usage. It keeps each container's last sample to compute rates, because many runtimes report
+    only cumulative CPU time.
+    """
 
     def __init__(self, node: NodeState) -> None:
         self._node = node
         self._samples: Samples = {}
-        """By the id of a container or sandbox, or "" for the node: a sample, and the use before it."""
+        """Maps each container or sandbox ID (an empty string for the node) to its last CPU sample and the
+        rate up to that sample.
+        """
         self._simulated: CpuUsage | None = None
         self._declared: dict[str, CpuUsage] = {}
-        """The last samples of containers whose use objects of the cluster declare, by id."""
+        """The last CPU sample of each container whose usage API objects declare, by container ID."""
 
     async def collect(self, pods: Iterable[Pod]) -> NodeUsage:
-        """Raises RuntimeServiceError, OSError."""
+        """Returns the current usage of the node and its running pods. Raises RuntimeServiceError or
+        OSError.
+        """
         node = self._node
         found = {each.uid: each for each in await node.runtime.list_pod_sandbox_stats()}
         now, samples = node.clock.now(), Samples()
@@ -74,15 +80,15 @@ class Collector:
     def _of_machine(
         self, pods: tuple[tuple[Pod, PodSandboxStats], ...], now: float, _samples: Samples, /
     ) -> NodeUsage:
-        """A simulated machine uses what its pods use, and a little more."""
+        """Returns a simulated machine's usage: the sum of its pods plus a small idle overhead."""
         memory = total([_IDLE_MEMORY, *[stats.memory for _, stats in pods]]) or _IDLE_MEMORY
         return NodeUsage(
             self._simulated_cpu([stats.cpu for _, stats in pods], now), replace(memory, timestamp=now), pods
         )
 
     def _simulated_cpu(self, pods: Iterable[CpuUsage | None], now: float) -> CpuUsage:
-        """The use of a simulated machine. Its sum never gets smaller, as it would if it were that of the
-        present pods.
+        """Returns a simulated machine's CPU usage. The total is accumulated separately, so that it does not
+        decrease when a pod is removed.
         """
         since = self._node.node.metadata.creation_timestamp
         last = self._simulated or CpuUsage(now if since is None else to_seconds(since), 0)
@@ -92,7 +98,7 @@ class Collector:
         return self._simulated
 
     def _complete(self, stats: PodSandboxStats, samples: Samples) -> PodSandboxStats:
-        """Add the present use, and the sums if the runtime has measured only the containers."""
+        """Adds CPU rates, and pod totals if the runtime measured only the containers."""
         containers = [
             replace(each, cpu=self._with_rate(each.id, each.cpu, samples)) if each.cpu else each
             for each in stats.containers
@@ -119,7 +125,7 @@ class Collector:
 
 
 class HostCollector(Collector):
-    """For a real node, whose machine is this host."""
+    """The usage collector for a real node, which measures this host."""
 
     def _of_machine(
         self, pods: tuple[tuple[Pod, PodSandboxStats], ...], now: float, samples: Samples, /

@@ -1,1 +1,1 @@
-"""The volumes of containers that have files. Each type of volume has a module in ``plugins``."""
+"""Volumes for containers that have real files. Each volume type has a module in ``plugins``."""

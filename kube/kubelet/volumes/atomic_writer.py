@@ -1,7 +1,8 @@
-"""Writes the files of a volume so that a container sees either all old or all new ones.
+"""Writes a volume's files atomically, so that a container sees either all old files or all new files.
 
-Semantics: ``AtomicWriter`` of pkg/volume/util. The files are in a folder with a time as its name, to which the link
-``..data`` leads. The names that containers use are links into ``..data``, so replacing this one link changes all files.
+Semantics: ``AtomicWriter`` of pkg/volume/util. The files are in a timestamped directory that the ``..data``
+symlink points to. The names that containers use are symlinks into ``..data``, so replacing that one symlink
+changes all files.
 """
 
 import os
@@ -25,7 +26,7 @@ _MAX_NAME: Final = 255
 
 
 class File(msgspec.Struct, frozen=True):
-    """``owner`` is the user who owns it, or None for the kubelet's own."""
+    """A file to write. ``owner`` is its UID, or None for the kubelet's user."""
 
     data: bytes
     mode: int
@@ -33,12 +34,13 @@ class File(msgspec.Struct, frozen=True):
 
 
 Files = dict[str, File]
-"""The files by their paths in the volume."""
+"""Maps each path in the volume to its file."""
 
 
 def write(target: Path, files: Files, now: float, finish: Callable[[Path], None] = lambda _: None) -> bool:
-    """Returns whether anything has changed. ``finish`` sets owners and modes before containers see the new
-    files. Raises OSError, and ValueError for a path that leads out of the volume or is too long.
+    """Writes the files and returns whether anything changed. ``finish`` sets owners and modes before
+    containers see the new files. Raises OSError, or ValueError for a path that escapes the volume or is too
+    long.
     """
     files = {_cleaned(path): file for path, file in files.items()}
     link = target / DATA
@@ -48,7 +50,8 @@ def write(target: Path, files: Files, now: float, finish: Callable[[Path], None]
     is_changed = old is None or _present(old) != {path: file.data for path, file in files.items()}
     if is_changed:
         _replace_data(target, files, now, finish)
-    # Also without a change, because the last process may have ended before it had made the links.
+    # Create the symlinks even if nothing changed, because the previous process may have exited before
+    # creating them.
     names = {path.partition("/")[0] for path in files}
     for name in names:
         if not os.path.lexists(target / name):
@@ -62,7 +65,9 @@ def write(target: Path, files: Files, now: float, finish: Callable[[Path], None]
 
 
 def make_folders(base: Path, path: str) -> None:
-    """Make each folder of a relative path, so that all users can enter it whatever the umask is. Raises OSError."""
+    """Creates each directory of a relative path with a mode that lets all users enter it, regardless of the
+    umask. Raises OSError.
+    """
     for name in Path(path).parts:
         base /= name
         if not base.is_dir():
@@ -83,7 +88,7 @@ def _replace_data(target: Path, files: Files, now: float, finish: Callable[[Path
         (target / _NEW_DATA).symlink_to(new.name)
         (target / _NEW_DATA).replace(target / DATA)
     except OSError:
-        shutil.rmtree(new, ignore_errors=True)  # each retry would leave another folder
+        shutil.rmtree(new, ignore_errors=True)  # otherwise each retry would leak a directory
         raise
 
 
@@ -110,4 +115,4 @@ def _write_file(path: Path, file: File) -> None:
             with suppress(PermissionError):  # root may lack the capability
                 os.chown(path, file.owner, -1)
                 return
-        path.chmod(file.mode | 0o044)  # the file stays with the user who runs the node, in a private folder
+        path.chmod(file.mode | 0o044)  # the node's user keeps ownership; the parent directory is private

@@ -1,4 +1,4 @@
-"""The files from which ``fileKeyRef`` takes variables. Pure.
+"""Parses the env files that ``fileKeyRef`` reads. Does no I/O.
 
 Semantics: pkg/kubelet/util/env. Each entry is ``NAME='value'``, without escapes, and the value may have several lines.
 """
@@ -10,7 +10,9 @@ _BLANK: Final = " \t"
 
 
 def value_in(content: bytes, key: str) -> str:
-    """The first value of a key, or "". Raises ValueError for a mistake up to that entry."""
+    """Returns the first value of ``key``, or an empty string. Raises ValueError for a syntax error in or
+    before that entry.
+    """
     if len(content) > MAX_SIZE:
         raise ValueError(f"it has more than {MAX_SIZE} bytes")
     text = content.decode("utf-8", "surrogateescape")

@@ -1,4 +1,4 @@
-"""The files of a pod's volumes. Pure.
+"""Computes the files of a pod's volumes. Does no I/O.
 
 Semantics: pkg/volume/{configmap,secret,projected,downwardapi}.
 """
@@ -27,7 +27,7 @@ def selected(data: Mapping[str, bytes], items: Iterable[KeyToPath], mode: int | 
 
 
 def downward_files(items: Iterable[DownwardAPIVolumeFile], facts: PodFacts, mode: int | None = None) -> Files:
-    """Raises ValueError for a field that does not exist."""
+    """Returns the files of a downward API volume. Raises ValueError for an unknown field."""
     default = DEFAULT_MODE if mode is None else mode
     files = {}
     for item in items:
@@ -46,7 +46,8 @@ def mount_path(mount: VolumeMount) -> str:
 
 
 def nested_mount_points(pod: Pod, volume: str) -> Iterator[str]:
-    """The folders in a volume at which containers mount other volumes. An engine can't make them in a read-only mount.
+    """Yields the directories in a volume where containers mount other volumes. The container engine can't
+    create them inside a read-only mount.
 
     A subPath may be a file, so its mount point is left to the engine.
     """

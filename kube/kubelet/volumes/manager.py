@@ -1,4 +1,4 @@
-"""Sets up the volumes of pods whose containers have files of this host.
+"""Sets up volumes for pods whose containers use files on this host.
 
 Semantics: pkg/kubelet/volumemanager, and ``makeMounts`` of pkg/kubelet/kubelet_pods.go.
 """
@@ -32,7 +32,7 @@ from kube.kubelet.volumes.provisioned import ProvisionedVolumes
 RENEWED_AFTER: Final = 0.8
 """The fraction of a token's lifetime after which it is renewed."""
 RETRY_SECONDS: Final = 10.0
-"""The wait after the files of a volume could not be updated."""
+"""The retry delay after a volume's files could not be updated."""
 _FAILURES: Final = (ApiError, RuntimeServiceError, OSError, ValueError)
 _PROPAGATION: Final = {
     "HostToContainer": MountPropagation.HOST_TO_CONTAINER,
@@ -41,8 +41,8 @@ _PROPAGATION: Final = {
 
 
 class Memory(NamedTuple):
-    """Where Secrets and tokens are kept, so that they never reach a disk. ``folder`` returns the private folder of a pod
-    by its uid, as the node sees it. ``reach`` returns such a path as this process sees it.
+    """The in-memory storage that keeps Secrets and tokens off the disk. ``folder`` maps a pod UID to its
+    private directory inside the node. ``reach`` translates such a path for this process.
     """
 
     folder: Callable[[str], Path]
@@ -50,19 +50,21 @@ class Memory(NamedTuple):
 
 
 class _Mounted:
-    """The volumes of one pod, by name."""
+    """The state of one pod's volumes, keyed by volume name."""
 
     def __init__(self, facts: PodFacts) -> None:
         self.facts = facts
         self.sources: dict[str, Source] = {}
         self.renew_at: dict[str, float] = {}
-        """For each projected volume: the wall time at which to write it again, for example with a new token."""
+        """Maps each projected volume to the wall time of its next refresh, for example to renew a token."""
         self.on_disk: set[str] = set()
-        """The volumes with Secrets that running containers got from an earlier version, which had them on the disk."""
+        """The volumes with Secrets that an earlier release stored on disk and that running containers still
+        mount.
+        """
 
 
 class VolumeManager(ABC):
-    """``folder`` returns the private folder of a pod by its uid."""
+    """Sets up and refreshes pod volumes. ``folder`` maps a pod UID to the pod's private directory."""
 
     def __init__(
         self, folder: Callable[[str], Path], memory: Memory, client: TypedClient, reader: ObjectReader
@@ -76,11 +78,13 @@ class VolumeManager(ABC):
 
     @abstractmethod
     async def _source(self, volume: Volume, facts: PodFacts, folder: Path, /) -> Source | None:
-        """Set up a volume that is not projected. None if containers start without it."""
+        """Sets up a non-projected volume. Returns None if containers should start without it."""
 
     @abstractmethod
     async def _sub_path(self, volume: Path, part: str, place: Path, /) -> Path:
-        """The path to mount for a subPath. ``place`` is reserved for it in the pod's folder."""
+        """Returns the path to mount for a subPath. ``place`` is a path in the pod's directory that is
+        reserved for this mount.
+        """
 
     @abstractmethod
     async def _read(self, volume: Path, part: str, size: int, /) -> bytes:
@@ -88,17 +92,17 @@ class VolumeManager(ABC):
 
     @abstractmethod
     def _group(self, pod: Pod, /) -> int | None:
-        """The group that owns the pod's files."""
+        """Returns the GID that owns the pod's files, if any."""
 
     @abstractmethod
     def _projected(self, folder: Path) -> Source:
-        """How containers mount the folder of a projected volume."""
+        """Returns the mount source for a projected volume's directory."""
 
     async def mount(
         self, container: Container, facts: PodFacts, variables: Mapping[str, str], objects: ObjectManager
     ) -> tuple[Mount, ...]:
-        """Set up the volumes that a container mounts. Raises VolumeError, and ApiError, RuntimeServiceError, OSError or
-        ValueError if a part of a volume can't be mounted.
+        """Sets up the volumes that a container mounts. Raises VolumeError, or ApiError, RuntimeServiceError,
+        OSError or ValueError if a subPath can't be mounted.
         """
         mounts = []
         for index, wanted in enumerate(container.volume_mounts):
@@ -108,8 +112,8 @@ class VolumeManager(ABC):
         return tuple(mounts)
 
     async def variable(self, facts: PodFacts, objects: ObjectManager, ref: FileKeySelector) -> str | None:
-        """The value of a key in a file of an emptyDir, or None if an optional key is missing. Raises ValueError,
-        VolumeError.
+        """Returns the value of a key in an env file in an emptyDir, or None if an optional key is missing.
+        Raises ValueError or VolumeError.
         """
         source = await self._volume(ref.volume_name, facts, objects)
         assert source is not None
@@ -124,7 +128,7 @@ class VolumeManager(ABC):
         return value or None
 
     async def _volume(self, name: str, facts: PodFacts, objects: ObjectManager) -> Source | None:
-        """Set up a volume, unless that is done. Raises VolumeError."""
+        """Sets up a volume unless it is already set up. Raises VolumeError."""
         mounted = self._pods.setdefault(facts.pod.metadata.uid, _Mounted(facts))
         source = mounted.sources.get(name)
         if source is None:
@@ -166,8 +170,9 @@ class VolumeManager(ABC):
     async def refresh(
         self, pod: Pod, objects: ObjectManager, warn: Callable[[str], None], *, changed: bool
     ) -> float | None:
-        """Write the volumes again if an object or the pod has ``changed``, or a token expires soon. A volume for which
-        that fails keeps its files, and ``warn`` gets the reason. Returns the wall time at which to call this again.
+        """Rewrites projected volumes if an object or the pod has ``changed``, or a token expires soon. On
+        failure, a volume keeps its files and ``warn`` is called with the reason. Returns the wall time of the
+        next refresh.
         """
         mounted = self._pods.get(pod.metadata.uid)
         if mounted is None:
@@ -189,7 +194,9 @@ class VolumeManager(ABC):
         return uid in self._pods
 
     def place(self, uid: str, volume: str) -> Path | None:
-        """The folder of a pod's volume, if the volume is mounted and is a folder of this host."""
+        """Returns the host directory of a pod's volume, or None if the volume is not mounted or has no host
+        directory.
+        """
         mounted = self._pods.get(uid)
         source = None if mounted is None else mounted.sources.get(volume)
         return None if source is None else source.path
@@ -204,11 +211,11 @@ class VolumeManager(ABC):
             return await self._source(volume, mounted.facts, path)
         await self._project(volume, mounted, objects)
         if path != on_disk:
-            shutil.rmtree(on_disk, ignore_errors=True)  # an earlier version has left it
+            shutil.rmtree(on_disk, ignore_errors=True)  # left over from an earlier release
         return self._projected(path)
 
     def _path(self, volume: Volume, mounted: _Mounted) -> Path:
-        """The folder of a volume that ends with its pod, as the node sees it."""
+        """Returns the directory, inside the node, of a volume that is deleted with its pod."""
         if has_secrets(volume) and volume.name not in mounted.on_disk:
             return self._memory.folder(mounted.facts.pod.metadata.uid) / "volumes" / volume.name
         return self._disk_path(volume, mounted)
@@ -217,8 +224,8 @@ class VolumeManager(ABC):
         return self._folder(mounted.facts.pod.metadata.uid) / "volumes" / volume.name
 
     async def _project(self, volume: Volume, mounted: _Mounted, objects: ObjectManager) -> None:
-        """Write the content of objects into a volume's files. The objects are watched from now on. Raises ApiError,
-        OSError, and ValueError if an object or a key is missing that is not optional.
+        """Writes the data of the source objects into a volume's files, and starts watching those objects.
+        Raises ApiError, OSError, or ValueError if a required object or key is missing.
         """
         facts, now = mounted.facts, self._reader.clock.now()
         meta = facts.pod.metadata
@@ -243,7 +250,9 @@ class VolumeManager(ABC):
 
 
 class ProgramVolumes(VolumeManager):
-    """For programs of the host, for which nothing can be mounted. A claim is an empty folder that ends with its pod."""
+    """The volume manager for host programs, which can't use mounts. A PVC becomes an empty directory that is
+    deleted with its pod.
+    """
 
     async def _source(self, volume: Volume, _facts: PodFacts, folder: Path) -> Source | None:
         if volume.empty_dir is None and volume.persistent_volume_claim is None:
@@ -266,7 +275,9 @@ class ProgramVolumes(VolumeManager):
 
 
 class MountedVolumes(VolumeManager):
-    """For real containers. ``run`` mounts the volumes in the node's namespaces."""
+    """The volume manager for real containers. ``run`` executes the mount commands in the node's
+    namespaces.
+    """
 
     def __init__(
         self,
@@ -312,7 +323,9 @@ class MountedVolumes(VolumeManager):
         return Source(folder, read_only=True)
 
     async def set_up_all(self, facts: PodFacts, objects: ObjectManager) -> None:
-        """Set up the volumes of all containers, because none may start while one is missing. Raises VolumeError."""
+        """Sets up the volumes of all containers, because no container may start while any volume is missing.
+        Raises VolumeError.
+        """
         for volume in facts.pod.spec.volumes:
             if references.is_mounted(facts.pod, volume.name):
                 await self._volume(volume.name, facts, objects)
@@ -332,7 +345,9 @@ class MountedVolumes(VolumeManager):
         return tuple(devices)
 
     def take_over(self, facts: PodFacts) -> None:
-        """Let the next `refresh` write the volumes of a pod that an earlier process has started."""
+        """Adopts the volumes of a pod that a previous process started, so that the next ``refresh`` rewrites
+        them.
+        """
         mounted = self._pods[facts.pod.metadata.uid] = _Mounted(facts)
         for volume in facts.pod.spec.volumes:
             if has_secrets(volume) and self._disk_path(volume, mounted).exists():
@@ -341,7 +356,7 @@ class MountedVolumes(VolumeManager):
                 mounted.renew_at[volume.name] = -inf
 
     def remove_secrets_from_disk(self, pod: Pod) -> None:
-        """Remove the Secrets and tokens that an earlier version wrote to the disk for a pod that has ended."""
+        """Removes a terminated pod's Secrets and tokens that an earlier release wrote to disk."""
         for volume in filter(has_secrets, pod.spec.volumes):
             shutil.rmtree(self._folder(pod.metadata.uid) / "volumes" / volume.name, ignore_errors=True)
 
@@ -354,5 +369,5 @@ def _require(reference: references.Reference, found: references.Referable | None
 
 
 def has_secrets(volume: Volume) -> bool:
-    """Whether a volume may have Secrets, tokens or private keys."""
+    """Returns whether a volume may contain Secrets, tokens or private keys."""
     return volume.secret is not None or volume.projected is not None

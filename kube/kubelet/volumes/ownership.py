@@ -1,4 +1,4 @@
-"""Gives the files of a volume to the group ``fsGroup``, so that every container of the pod can use them.
+"""Applies ``fsGroup`` ownership to a volume's files, so that every container of the pod can use them.
 
 Semantics: ``VolumeOwnership`` of pkg/volume/volume_linux.go.
 """
@@ -17,10 +17,11 @@ _ENTER: Final = 0o110
 def give_to_group(
     folder: Path, group: int | None, *, read_only: bool = False, policy: str | None = None
 ) -> None:
-    """``policy`` is the pod's fsGroupChangePolicy. ``read_only`` is for the files that the kubelet has written.
+    """Applies the fsGroup to a directory tree. ``policy`` is the pod's fsGroupChangePolicy, and ``read_only``
+    is true for files that the kubelet wrote.
 
-    Only root can give files to the groups of containers. Without it, all users of the pod may read those files instead,
-    and a folder to which all can write stays as it is. Raises OSError.
+    Only root can change files to a container's group. Without root, read-only files are made world-readable
+    instead, and a world-writable directory is left unchanged. Raises OSError.
     """
     if group is None:
         return

@@ -1,6 +1,6 @@
-"""Requests from the cluster's signers the certificates that projected volumes ask for with ``podCertificate``.
+"""Requests certificates from the cluster's signers for ``podCertificate`` projected volumes.
 
-Semantics: pkg/kubelet/podcertificate. The private key is made here, and only its pod gets it.
+Semantics: pkg/kubelet/podcertificate. The private key is generated here and is given only to its pod.
 """
 
 from collections.abc import Callable, Mapping
@@ -24,12 +24,14 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.types import CertificateIssuerPrivateKeyTypes
 
 POLL_SECONDS: Final = 30.0
-"""Seconds between two polls of a request for a newer certificate."""
+"""The interval between polls of a pending PodCertificateRequest."""
 _REFUSED: Final = {"Denied": "denied", "Failed": "failed"}
 
 
 class Credential(msgspec.Struct, frozen=True):
-    """``chain`` and ``key`` are PEM. From ``refresh_at`` on, the pod should have a newer one."""
+    """A private key and certificate chain in PEM. ``refresh_at`` is the time at which they should be
+    renewed.
+    """
 
     key: bytes
     chain: bytes
@@ -37,7 +39,9 @@ class Credential(msgspec.Struct, frozen=True):
 
 
 class _Record(msgspec.Struct):
-    """A certificate of a pod: the newest one, and the request for the next with its private key."""
+    """The state of one pod certificate: the current credential, and the pending request with its private
+    key.
+    """
 
     current: Credential | None = None
     request: str = ""
@@ -54,8 +58,8 @@ class PodCertificates:
     async def credential(
         self, pod: Pod, volume: str, index: int, source: PodCertificateProjection
     ) -> tuple[Credential, float]:
-        """The newest certificate for a source of a volume, and when to ask for it again. Raises ApiError, and ValueError
-        while there is none.
+        """Returns the latest credential for a volume source, and the time at which to call again. Raises
+        ApiError, or ValueError until a certificate is issued.
         """
         record = self._records.setdefault((pod.metadata.uid, volume, index), _Record())
         if record.request:
@@ -97,7 +101,9 @@ class PodCertificates:
         record.request, record.key = (await self._client.create(request)).metadata.name, key
 
     async def _poll(self, pod: Pod, record: _Record) -> None:
-        """Read the signer's decision. If the request is gone, the next call makes another one."""
+        """Reads the signer's decision. If the request was deleted, clears it so that a new request is
+        created.
+        """
         try:
             found = await self._client.get(
                 PodCertificateRequest, record.request, namespace=pod.metadata.namespace
@@ -119,7 +125,9 @@ class PodCertificates:
 
 
 def _key_and_proof(kind: str) -> tuple[bytes, bytes]:
-    """A new private key in PEM, and a request without content that proves its possession. Raises ValueError."""
+    """Generates a private key in PEM, and an empty CSR that proves possession of the key. Raises
+    ValueError.
+    """
     makers: Mapping[str, Callable[[], CertificateIssuerPrivateKeyTypes]] = {
         "RSA3072": lambda: rsa.generate_private_key(65537, 3072),
         "RSA4096": lambda: rsa.generate_private_key(65537, 4096),

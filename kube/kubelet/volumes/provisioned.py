@@ -1,7 +1,8 @@
-"""The data of the volumes that the controller ``local-path-provisioner`` makes.
+"""Stores the data of volumes that the ``local-path-provisioner`` controller creates.
 
-Their paths are those of kind, whose nodes have file systems of their own. Nodes here see that of the host, so they keep
-the data in a folder of the cluster instead. Earlier versions used the path itself, and such folders stay where they are.
+The volumes use the same paths as in kind, whose nodes have their own file systems. Nodes here share the
+host's file system, so they store the data in a cluster directory instead. Directories that earlier releases
+created at the literal path stay in place.
 """
 
 from collections.abc import Awaitable, Callable, Collection
@@ -12,8 +13,8 @@ from kube.api.types.core_v1 import PersistentVolume
 
 
 class ProvisionedVolumes:
-    """``folder`` is shared by the nodes of a process. ``remove`` removes folders with the files of all users, and raises
-    RuntimeServiceError.
+    """Manages the directories of provisioned volumes. ``folder`` is shared by all nodes in the process.
+    ``remove`` deletes directories regardless of who owns their files, and raises RuntimeServiceError.
     """
 
     def __init__(
@@ -24,7 +25,9 @@ class ProvisionedVolumes:
         self._former = former
 
     def of_earlier_version(self, name: str) -> Path | None:
-        """The folder that an earlier version has made for a volume on the host. ``name`` is from `folder_name`."""
+        """Returns the host directory that an earlier release created for a volume, if any. ``name`` comes
+        from ``folder_name``.
+        """
         path = self._former / name
         try:
             return path if path.is_dir() else None
@@ -32,18 +35,20 @@ class ProvisionedVolumes:
             return None
 
     def make(self, name: str) -> Path:
-        """The folder of a volume. Every user of a pod can write to it, and no other user of the host reaches it. Raises
-        OSError.
+        """Creates and returns a volume's directory. Every user in a pod can write to it, but other host users
+        can't reach it. Raises OSError.
         """
         path = self.folder / name
         if not path.exists():
             self.folder.mkdir(mode=0o700, exist_ok=True)
             path.mkdir()
-            path.chmod(0o777)  # the mode of a new folder would depend on the umask
+            path.chmod(0o777)  # the mode of a new directory would depend on the umask
         return path
 
     async def reclaim(self, deleted: PersistentVolume) -> None:
-        """Remove the data of a deleted volume, if its claim is gone and its policy says so. Raises RuntimeServiceError."""
+        """Removes a deleted volume's data if it was released and its reclaim policy is Delete. Raises
+        RuntimeServiceError.
+        """
         name, policy = folder_name(deleted), deleted.spec.persistent_volume_reclaim_policy
         is_provisioned = name and PROVISIONED_BY in deleted.metadata.annotations
         if is_provisioned and policy == "Delete" and deleted.status.phase == RELEASED:
@@ -54,8 +59,8 @@ class ProvisionedVolumes:
 
 
 def folder_name(volume: PersistentVolume) -> str:
-    """The name of a provisioned volume's folder, or "" for other paths. Only the path counts, so that a user can write a
-    new PersistentVolume for data that was retained.
+    """Returns the directory name of a provisioned volume, or an empty string for other volumes. Only the path
+    is checked, so that a user can create a new PersistentVolume for retained data.
     """
     source = volume.spec.host_path
     path = PurePosixPath("" if source is None else source.path)

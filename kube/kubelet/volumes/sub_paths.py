@@ -1,6 +1,8 @@
-"""Mounts or reads a part of a volume, which must not escape from it, even through a symlink that a container has made.
+"""Mounts or reads a subPath of a volume without escaping the volume, even through a symlink that a container
+created.
 
-Semantics: pkg/volume/util/subpath. The node may see another volume than this process, so its shell does the work.
+Semantics: pkg/volume/util/subpath. The node may have different mounts than this process, so the work is done
+by shell scripts inside the node.
 """
 
 from collections.abc import Mapping
@@ -29,8 +31,9 @@ for name in $2; do
     fi
 done
 """
-"""Ends in a folder of the volume, which a container can't replace any more, and in which ``entry`` is the part. With a
-``place`` to mount it at, missing folders are made, each with the volume's own mode.
+"""A script that changes into a directory of the volume, which a container can then no longer swap, and sets
+``entry`` to the subPath's name there. If a mount target ``place`` is given, it creates missing directories
+with the volume's mode.
 """
 _BIND: Final = f"""{_FIND}
 is_mounted() {{ [ "$(stat -c %d:%i "./$entry")" = "$(stat -c %d:%i "$place" 2>&1)" ]; }}
@@ -42,15 +45,16 @@ if [ "$entry" = . ]; then mkdir "$place"; else : >"$place"; fi
 mount --no-canonicalize --bind "/proc/self/cwd/$entry" "$place"
 is_mounted
 """
-"""What an earlier container has mounted is replaced if it is another file now, as after a change of a ConfigMap. The part
-is not opened, because it may be a socket or a pipe. The last line fails if it has become a link since the check.
+"""A script that bind-mounts the subPath. It replaces an earlier container's mount if the file has changed, as
+after a ConfigMap update. It never opens the subPath, which may be a socket or a pipe. The last line fails if
+the subPath became a symlink after the check.
 """
 _READ: Final = f'{_FIND}[ -f "./$entry" ]; dd if="./$entry" iflag=nofollow,nonblock bs="$4" count=1'
 
 
 def relative_path(mount: VolumeMount, variables: Mapping[str, str]) -> str:
-    """The part of the volume to mount, or "". Raises ValueError for a path outside of the volume, and for a variable
-    without a value.
+    """Returns the mount's expanded subPath, or an empty string. Raises ValueError for a path outside the
+    volume or an environment variable without a value.
     """
     if missing := sorted({name for name in referenced(mount.sub_path_expr) if not variables.get(name)}):
         raise ValueError(f"missing value for {', '.join(missing)}")
@@ -64,8 +68,8 @@ def relative_path(mount: VolumeMount, variables: Mapping[str, str]) -> str:
 
 
 async def bind(volume: Path, path: str, place: Path, run: Run) -> Path:
-    """Make a part of a volume appear at ``place``, a path that only the kubelet can change and that ends with
-    ``VOLUME/CONTAINER/INDEX``. Raises ValueError, without details, which could reveal files of the host.
+    """Bind-mounts a subPath at ``place``, which only the kubelet can modify and which ends with
+    ``VOLUME/CONTAINER/INDEX``. Raises ValueError without details, because they could reveal host files.
     """
     try:
         await run("sh", "-ec", _BIND, "sh", str(volume), path, str(place))

@@ -1,6 +1,6 @@
-"""Reads the certificates that ClusterTrustBundles have for the volumes of pods.
+"""Reads certificates from ClusterTrustBundles for pod volumes.
 
-Semantics: pkg/kubelet/clustertrustbundle. Each certificate is there once, in a stable order.
+Semantics: pkg/kubelet/clustertrustbundle. Certificates are deduplicated and sorted in a stable order.
 """
 
 import re
@@ -15,12 +15,12 @@ from kube.apimachinery.labels import from_label_selector
 from kube.client.typed import TypedClient
 
 READ_AGAIN: Final = 75.0
-"""The lifetime of the content in seconds. It is read again after four fifths of this time."""
+"""The lifetime of a projected bundle in seconds. It is refreshed after four fifths of this time."""
 _CERTIFICATE: Final = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
 
 
 async def trust_anchors(client: TypedClient, source: ClusterTrustBundleProjection) -> bytes:
-    """In PEM. Raises ApiError, and ValueError if nothing matches."""
+    """Returns the selected trust anchors in PEM. Raises ApiError, or ValueError if nothing matches."""
     bundles: Iterable[ClusterTrustBundle] = ()
     if source.name is not None:
         try:

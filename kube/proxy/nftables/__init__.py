@@ -1,6 +1,5 @@
-"""Virtual servers as rules of nftables, in one table named ``kube-proxy``.
+"""Implements virtual servers as nftables rules in one table named ``kube-proxy``.
 
-``service_rules`` has the rules of one virtual server and ``ruleset`` all of them.
-``proxier`` runs the scripts in a node's network. To see the result, run ``nft list table ip kube-proxy``
-there.
+``service_rules`` builds the rules of one virtual server, and ``ruleset`` the whole table. ``proxier`` applies
+them in a node's network namespace. To see the result, run ``nft list table ip kube-proxy`` there.
 """

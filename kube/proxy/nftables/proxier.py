@@ -1,4 +1,4 @@
-"""Puts virtual servers into effect with nftables."""
+"""Applies virtual servers with nftables."""
 
 import asyncio
 import socket
@@ -41,19 +41,23 @@ delete table ip kube-proxy-probe
 
 
 class NftablesProxier:
-    """The rules outlast the proxier, so that connections work while kube-proxy restarts. ``clean_up`` removes them."""
+    """The nftables proxier. Its rules outlive it, so that connections keep working while kube-proxy restarts.
+    ``clean_up`` removes them.
+    """
 
     def __init__(self, network: Network, settings: Settings) -> None:
         self._network = network
         self._name = f"{settings.ip} kube-proxy"
         self._ruleset = Ruleset(settings)
         self._applied: Table | None = None
-        """The rules that are in the kernel. None if they are unknown."""
+        """The rules currently in the kernel, or None if they are unknown."""
         self._process: Process | None = None
         self._netlink: socket.socket | None = None
 
     async def sync(self, changes: Changes, settings: Settings, now: float) -> None:
-        """After an error, the next call replaces the whole table. The error's message is that of libnftables."""
+        """Applies the changes. After an error, whose message comes from libnftables, the next call replaces
+        the whole table.
+        """
         if settings != self._ruleset.settings:
             servers, self._ruleset = self._ruleset.servers, Ruleset(settings)
             self._ruleset.update(servers, now)
@@ -72,7 +76,7 @@ class NftablesProxier:
             await self._end_udp_flows(served)
 
     async def probe(self) -> None:
-        """Try the kind of rule that needs most of the kernel, in a table that is removed at once. Raises
+        """Checks kernel support by adding the most demanding kind of rule to a temporary table. Raises
         ProxierError.
         """
         await self._run(_PROBE)
@@ -104,7 +108,7 @@ class NftablesProxier:
         assert process.stderr is not None
         try:
             process.stdin.write(struct.pack("!I", len(data)) + data)
-            with suppress(ConnectionError):  # the process has ended, and the next read says so
+            with suppress(ConnectionError):  # the process has exited, which the next read reports
                 await process.stdin.drain()
             (length,) = struct.unpack("!I", await process.stdout.readexactly(4))
             error = await process.stdout.readexactly(length)
@@ -130,7 +134,7 @@ class NftablesProxier:
                 self._netlink = await self._network.open_socket(
                     socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER
                 )
-            # in a thread, because busy nodes have many flows
+            # Use a thread, because busy nodes have many flows.
             await asyncio.to_thread(end_udp_flows, self._netlink, version, services)
         except (OSError, RuntimeServiceError) as error:
             _LOG.warning("UDP clients may go on sending to endpoints that are gone", error=str(error))

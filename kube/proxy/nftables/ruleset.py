@@ -1,7 +1,7 @@
 """The table with the rules of all virtual servers of one IP family.
 
-Every decision about a Service is made in the chain ``services``. It sees only the first packet of a
-connection, because netfilter applies the same translation to the others.
+Every decision about a Service is made in the ``services`` chain. The chain sees only a connection's first
+packet, because netfilter applies the same translation to later packets.
 """
 
 from typing import Final
@@ -30,7 +30,9 @@ _EMPTY: Final = Chain()
 
 
 class Ruleset:
-    """``update`` makes a new table that shares all objects with the old one which have not changed."""
+    """The desired nftables table. ``update`` builds a new table that shares all unchanged objects with the
+    old table.
+    """
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
@@ -38,14 +40,16 @@ class Ruleset:
         self.servers: dict[ServicePortName, VirtualServer] = {}
         self._rules: dict[ServicePortName, ServiceRules] = {}
         self._claims: dict[Element, dict[ServicePortName, str]] = {}
-        """The verdicts that virtual servers want for an element. The first one by name gets it."""
+        """Maps each element to the verdicts that virtual servers request for it. The server whose name sorts
+        first wins.
+        """
         self._stale: dict[str, float] = {}
-        """Chains that are no longer used, and since when. They stay for a moment, empty, because kernels
-        before 6.2 don't notice at once that a chain has left a map, and then refuse to delete it.
+        """Maps each unused chain to the time it became unused. The chain is kept empty for a moment, because
+        kernels before 6.2 are slow to notice that it was removed from a map and reject its deletion.
         """
 
     def update(self, changes: Changes, now: float) -> None:
-        """``now`` is in seconds, on any clock that never goes back."""
+        """Applies the changes to the table. ``now`` is a monotonic time in seconds."""
         chains, sets = dict(self.table.chains), dict(self.table.sets)
         for chain in [chain for chain, since in self._stale.items() if now - since >= STALE_SECONDS]:
             del chains[chain], self._stale[chain]
@@ -78,7 +82,9 @@ class Ruleset:
         self.table = Table(sets, chains)
 
     def _claim(self, element: Element, name: ServicePortName, verdict: str | None) -> str | None:
-        """The verdict that the element gets if this virtual server wants ``verdict``, or no longer anything."""
+        """Records the verdict that this virtual server requests for an element (None withdraws it), and
+        returns the winning verdict.
+        """
         claims = self._claims.setdefault(element, {})
         if verdict is not None:
             claims[name] = verdict

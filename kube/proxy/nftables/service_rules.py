@@ -1,8 +1,8 @@
 """The rules of one virtual server.
 
-Its chains are named ``KIND-NAMESPACE/SERVICE/PROTOCOL/PORT``. The kinds: ``service`` chooses among all
-endpoints, ``local`` among those of the node, ``external`` applies the external traffic policy, and
-``firewall`` the source ranges. Elements of shared maps lead the server's addresses to one of them.
+The chains are named ``KIND-NAMESPACE/SERVICE/PROTOCOL/PORT``. The ``service`` chain chooses among all
+endpoints, ``local`` among the node's endpoints, ``external`` applies the external traffic policy, and
+``firewall`` applies the source ranges. Elements in shared maps route the server's addresses to these chains.
 """
 
 from collections.abc import Sequence
@@ -34,13 +34,13 @@ Element = tuple[str, str]
 class ServiceRules(msgspec.Struct, frozen=True):
     chains: dict[str, Chain] = {}
     sets: dict[str, Set] = {}
-    """The sets of this virtual server alone."""
+    """The sets that belong to this virtual server only."""
     elements: dict[Element, str] = {}
-    """Element to verdict; empty in sets."""
+    """Maps each element to its verdict, which is empty for set elements."""
 
 
 class _Names(NamedTuple):
-    """The chains of a virtual server."""
+    """The chain names of a virtual server."""
 
     service: str
     local: str
@@ -86,9 +86,10 @@ def service_rules(name: ServicePortName, server: VirtualServer, settings: Settin
 
 
 def _affinity_set(base: str, endpoint: Address, seconds: int) -> str:
-    """Holds the clients that stay with the endpoint. The name has at most 255 characters, and no colons.
+    """Returns the name of the set of clients with affinity to an endpoint. Set names allow at most 255
+    characters and no colons.
 
-    It includes the timeout, because the timeout of an existing set can't change.
+    The name includes the timeout, because the timeout of an existing set can't be changed.
     """
     ip, port = endpoint
     return f"for-{base}/{ip.replace(':', '.')}/{port}/{seconds}"
@@ -101,10 +102,10 @@ def _at_random(endpoints: Sequence[Address], protocol: str, ip: str) -> str:
 
 
 def _with_affinity(own: dict[str, Address], protocol: str, ip: str) -> tuple[str, ...]:
-    """Known clients first. For a new one, the first rule takes one of n, the next one of the n - 1 others,
-    and so on.
+    """Builds session affinity rules. Known clients match first. For a new client, the first rule matches with
+    probability 1/n, the next with 1/(n - 1), and so on.
 
-    If a set is full, its rule does not match; in the end the client gets any endpoint, without affinity.
+    A rule whose set is full does not match. The last rule then picks a random endpoint without affinity.
     """
     lead = {
         name: f"update @{name} {{ {ip} saddr }} meta l4proto {protocol} dnat to {join_host_port(*endpoint)}"
@@ -118,7 +119,7 @@ def _with_affinity(own: dict[str, Address], protocol: str, ip: str) -> tuple[str
 def _external(names: _Names, server: VirtualServer, settings: Settings) -> tuple[str, ...]:
     if not server.port.external_local:
         return (MARK, f"goto {names.service}")
-    # Clients on this node may reach every endpoint, as if they came back through a load balancer outside.
+    # Clients on this node may reach every endpoint, as if they had come through an external load balancer.
     pods = (f"{settings.ip} saddr {settings.pod_cidr} goto {names.service}",) if settings.pod_cidr else ()
     return (
         *pods,
@@ -128,8 +129,8 @@ def _external(names: _Names, server: VirtualServer, settings: Settings) -> tuple
 
 
 def _firewall(server: VirtualServer, settings: Settings) -> str:
-    """If the node itself is allowed, so are the load balancer's addresses: they can be the source of its
-    connections.
+    """Builds the source range rule. If the node's IP is allowed, so are the load balancer IPs, because the
+    node's connections can use them as their source.
     """
     ranges = server.port.source_ranges
     if any(ip_address(ip) in ip_network(each) for ip in settings.node_ips for each in ranges):

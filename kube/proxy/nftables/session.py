@@ -1,11 +1,12 @@
-"""A process in a node's network that runs nftables scripts. It ends when its standard input is closed.
+"""A helper process that runs nftables scripts in a node's network namespace. It exits when its standard input
+is closed.
 
-libnftables works about twenty times as fast as a new ``nft`` for each change, because it keeps what it has
-read from the kernel. It has a process of its own since it opens its socket itself, and so can't reach into
-another network.
+libnftables is about twenty times as fast as running ``nft`` for each change, because it caches the kernel's
+state. It needs a separate process because it opens its own socket and so can't target another network
+namespace.
 
-Each message is four bytes with the length, in network order, and then that many bytes. The answer to a script
-is the error, which is empty if the kernel has taken the whole script.
+Each message is a four-byte big-endian length followed by that many bytes. The response to a script is an
+error message, which is empty if the kernel accepted the whole script.
 """
 
 import ctypes
@@ -17,7 +18,7 @@ LIBRARY: Final = "libnftables.so.1"
 
 
 class Libnftables:
-    """Raises OSError if the library is not installed."""
+    """A ctypes wrapper for libnftables. Raises OSError if the library is not installed."""
 
     def __init__(self) -> None:
         library = ctypes.CDLL(LIBRARY)

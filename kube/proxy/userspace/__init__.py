@@ -1,5 +1,5 @@
-"""Virtual servers as sockets of this process, for nodes without nftables.
+"""A userspace proxy that serves virtual servers with sockets, for nodes without nftables.
 
-The service addresses are made local to the node, so that the kernel delivers connections to them here. Each
+The Service addresses are routed locally, so that the kernel delivers their connections to this process. Each
 connection passes through this process, and an endpoint sees the node as its client. SCTP is not supported.
 """

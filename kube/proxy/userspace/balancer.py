@@ -1,4 +1,4 @@
-"""Which addresses to listen on, and which endpoint gets a client."""
+"""Decides which addresses to listen on, and which endpoint serves a client."""
 
 import random
 from collections.abc import Iterable, Sequence
@@ -13,8 +13,8 @@ Listening = tuple[str, str, int]
 """A protocol, an address and a port."""
 
 CLIENTS: Final = 65_536
-"""How many clients of a virtual server can have affinity, as in nftables. The one that was seen longest ago
-loses it.
+"""The maximum number of clients with session affinity per virtual server, as in nftables. The least recently
+seen client is evicted.
 """
 _ADDRESS_BYTES: Final = 64
 
@@ -29,7 +29,9 @@ class Frontend(NamedTuple):
 
 
 def frontends(server: VirtualServer, node_port_ips: Iterable[str]) -> dict[Listening, Frontend]:
-    """Addresses without endpoints are left out: the kernel refuses connections to them."""
+    """Returns the frontends of a virtual server. Addresses without endpoints are omitted, so the kernel
+    refuses connections to them.
+    """
     port = server.port
     inside = server.local if port.internal_local else server.cluster
     outside = server.local if port.external_local else server.cluster
@@ -43,16 +45,16 @@ def frontends(server: VirtualServer, node_port_ips: Iterable[str]) -> dict[Liste
 
 
 class Balancer:
-    """Chooses for one virtual server."""
+    """Chooses endpoints for the clients of one virtual server."""
 
     def __init__(self, chance: random.Random, limit: int = CLIENTS) -> None:
         self.affinity_seconds = 0
         self._chance = chance
         self._clients: LruCache[str, tuple[Address, float]] = LruCache(limit, limit * _ADDRESS_BYTES)
-        """The endpoint of each client, and when it was chosen last."""
+        """Maps each client to its endpoint and the time it was last chosen."""
 
     def choose(self, client: str, endpoints: Sequence[Address], now: float) -> tuple[Address, ...]:
-        """All endpoints, in the order in which to try them."""
+        """Returns all endpoints in the order in which to try them."""
         order = self._chance.sample(endpoints, len(endpoints))
         if not self.affinity_seconds:
             return tuple(order)

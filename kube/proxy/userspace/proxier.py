@@ -1,4 +1,4 @@
-"""Puts virtual servers into effect with sockets of this process."""
+"""Applies virtual servers by listening on sockets in this process."""
 
 import json
 import random
@@ -25,7 +25,7 @@ _LOG: Final = get_logger(__name__)
 
 
 class _Server:
-    """A virtual server's listeners and what they need to choose."""
+    """A virtual server's listeners and load balancing state."""
 
     def __init__(self, chance: random.Random) -> None:
         self.virtual: VirtualServer | None = None
@@ -35,7 +35,9 @@ class _Server:
 
 
 class UserspaceProxier:
-    """If an address can't be used, the others still work, and the log has the reason."""
+    """The userspace proxier. If an address can't be bound, the error is logged and the other addresses still
+    work.
+    """
 
     def __init__(self, network: Network, clock: Clock, chance: random.Random) -> None:
         self._network = network
@@ -46,20 +48,21 @@ class UserspaceProxier:
         )
         self._servers: dict[ServicePortName, _Server] = {}
         self._local: dict[str, None] = {}
-        """The ranges of service addresses that the node takes as its own."""
+        """The Service CIDRs that have a local route on the node."""
         self._node_ports: tuple[Sequence[str] | None, Sequence[str]] = None, ()
-        """The ranges for node ports that were last asked for, and the node's addresses in them."""
+        """The most recent node port CIDRs, and the node's addresses within them."""
 
-    async def sync(self, changes: Changes, settings: Settings, now: float) -> None:  # noqa: ARG002  # nothing waits
+    async def sync(self, changes: Changes, settings: Settings, now: float) -> None:  # noqa: ARG002  # required by the interface
         changed = dict(changes)
         for cidr in settings.service_cidrs:
             if cidr not in self._local:
                 self._local[cidr] = None
                 await self._route("replace", cidr)
-                # addresses of the range may have failed before
+                # Retry all servers, because binding addresses in this range may have failed before.
                 changed = {name: server.virtual for name, server in self._servers.items()} | changed
         cidrs, ips = self._node_ports
-        if cidrs != settings.node_port_cidrs or not ips:  # the node may have had no address in them yet
+        # The node may not have had an address in these ranges yet.
+        if cidrs != settings.node_port_cidrs or not ips:
             self._node_ports = settings.node_port_cidrs, await self._node_port_ips(settings)
             if self._node_ports[1] != ips:
                 changed = {name: server.virtual for name, server in self._servers.items()} | changed
@@ -77,7 +80,7 @@ class UserspaceProxier:
                 if isinstance(listener, UdpListener) and virtual is not None:
                     listener.keep(virtual.serving)
             new += ((server, each) for each in server.frontends if each not in server.listeners)
-        for server, listening in new:  # after the old ones are closed, which may have had the same address
+        for server, listening in new:  # after closing the old listeners, which may have used the same address
             await self._listen(server, listening)
 
     async def aclose(self) -> None:
@@ -131,13 +134,13 @@ class UserspaceProxier:
         return [ip for ip in found if any(ip_address(ip) in each for each in ranges)]
 
     async def _route(self, verb: str, cidr: str) -> None:
-        """Take the addresses of the range as the node's own. Then programs can listen on each of them."""
+        """Adds or deletes a local route for the CIDR, which lets programs listen on any address in it."""
         _, error = await self._ip("-6" if ":" in cidr else "-4", "route", verb, "local", cidr, "dev", "lo")
         if error:
             _LOG.warning("ClusterIPs do not work", cidr=cidr, error=error)
 
     async def _ip(self, *command: str) -> tuple[bytes, str]:
-        """The output and the error of ``ip``."""
+        """Runs the ``ip`` command and returns its stdout and stderr."""
         try:
             process = await self._network.spawn("ip", *command, stdin=DEVNULL, stdout=PIPE, stderr=PIPE)
             output, error = await process.communicate()

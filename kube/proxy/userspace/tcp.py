@@ -15,11 +15,13 @@ CONNECT_SECONDS: Final = 2.0
 _PIECE: Final = 1 << 16
 
 Choose = Callable[[str], Iterable[Address]]
-"""The endpoints to try for a client; none if it is not accepted."""
+"""Returns the endpoints to try for a client, or nothing if the client is rejected."""
 
 
 class TcpListener:
-    """``close`` closes only the listener: connections stay open until one side closes them."""
+    """Accepts and forwards TCP connections. ``close`` closes only the listener; connections stay open until
+    one side closes them.
+    """
 
     def __init__(self, network: Sockets, choose: Choose, tasks: TaskOwner) -> None:
         self._network = network
@@ -28,7 +30,7 @@ class TcpListener:
         self._server: asyncio.Server | None = None
 
     async def listen(self, listening: socket.socket, address: Address) -> None:
-        """Raises OSError."""
+        """Binds the socket and starts accepting connections. Raises OSError."""
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listening.bind(address)
         self._server = await asyncio.start_server(self._accept, sock=listening)
@@ -40,13 +42,13 @@ class TcpListener:
     def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if self._tasks.closed:
             writer.close()
-        else:  # the task may be cancelled before it has begun
+        else:  # close in a callback, because the task may be cancelled before it starts
             task = self._tasks.start(self._serve(reader, writer), name="connection")
             task.add_done_callback(lambda _: writer.close())
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         client = writer.get_extra_info("peername")
-        if client is None:  # it has reset the connection already, as health checks and port scanners do
+        if client is None:  # the client already reset the connection, as health checks and port scanners do
             return
         for endpoint in self._choose(client[0]):
             try:
@@ -55,7 +57,7 @@ class TcpListener:
                 continue
             await self._join((reader, writer), streams)
             return
-        writer.transport.abort()  # the client sees a reset, as if nothing listened
+        writer.transport.abort()  # the client sees a reset, as if nothing were listening
 
     async def _connect(self, endpoint: Address) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         family = socket.AF_INET6 if ":" in endpoint[0] else socket.AF_INET
@@ -84,7 +86,7 @@ class TcpListener:
 
 
 async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """Copy until EOF, which is forwarded too. If one side breaks, so does the other."""
+    """Copies data until EOF, and forwards the EOF. On an error, aborts the writer's connection."""
     try:
         while data := await reader.read(_PIECE):
             await write_and_drain(writer, data)

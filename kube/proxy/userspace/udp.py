@@ -48,7 +48,9 @@ class _Flow(asyncio.DatagramProtocol):
         self._listener.answer(data, self._client)
 
     def error_received(self, _: Exception) -> None:
-        """The endpoint refuses the packet. The next one may go to another endpoint."""
+        """Drops the flow when the endpoint rejects a packet, so that the next packet may go to another
+        endpoint.
+        """
         self._listener.forget(self._client)
 
     def close(self) -> None:
@@ -64,11 +66,11 @@ class UdpListener(asyncio.DatagramProtocol):
         self._tasks = tasks
         self._clock = clock
         self._flows: dict[Any, _Flow] = {}
-        """By client; the one that was used longest ago comes first."""
+        """The flows by client, least recently used first."""
         self._transport: asyncio.DatagramTransport | None = None
 
     async def listen(self, listening: socket.socket, address: Address) -> None:
-        """Raises OSError."""
+        """Binds the socket and starts receiving packets. Raises OSError."""
         listening.bind(address)
         loop = asyncio.get_running_loop()
         self._transport, _ = await loop.create_datagram_endpoint(lambda: self, sock=listening)
@@ -96,7 +98,7 @@ class UdpListener(asyncio.DatagramProtocol):
             flow.close()
 
     def keep(self, endpoints: Iterable[Address]) -> None:
-        """End the flows to all other endpoints."""
+        """Closes every flow whose endpoint is not in ``endpoints``."""
         for client in [client for client, flow in self._flows.items() if flow.endpoint not in endpoints]:
             self.forget(client)
 

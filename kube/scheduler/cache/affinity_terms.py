@@ -1,4 +1,5 @@
-"""The affinity and anti-affinity terms of pods: parsed, and for the pods on nodes found by the labels that they select.
+"""Parses the affinity and anti-affinity terms of pods, and indexes the terms of assigned pods by the labels
+that they select.
 
 A term selects pods by their labels and namespaces, and names a topology key. Semantics: AffinityTerm of
 k8s.io/kube-scheduler/framework.
@@ -19,11 +20,13 @@ from kube.client.cache.lister import Lister
 _CACHE_SIZE: Final = 4096
 
 Key = tuple[str, bytes]
-"""Equal for pods with the same terms: the terms as bytes, and the pods' namespace if any term means it."""
+"""Identifies a set of terms: the pod's namespace (if any term depends on it) and the encoded terms."""
 
 
 class Term(Struct, frozen=True):
-    """``weight`` is 0 for a required term, and negative for preferred anti-affinity."""
+    """A parsed affinity term. ``weight`` is 0 for a required term, and negative for preferred
+    anti-affinity.
+    """
 
     topology_key: str
     selector: Selector
@@ -41,14 +44,18 @@ class PodTerms(Struct, frozen=True):
     anti_affinity: tuple[Term, ...]
     preferred: tuple[Term, ...]
     error: str = ""
-    """Why terms were left out. Such a pod is not scheduled, but counts on its node if it has one."""
+    """The error for terms that could not be parsed. Such a pod is not scheduled, but still counts on its node
+    if it is already assigned.
+    """
 
     def __iter__(self) -> Iterator[Term]:
         return chain(self.affinity, self.anti_affinity, self.preferred)
 
 
 def _parsed(term: PodAffinityTerm, namespace: str, weight: int = 0) -> Term:
-    """Without namespaces and without a selector of them, a term means the namespace of its pod."""
+    """Parses a term. A term with neither namespaces nor a namespace selector applies to its pod's
+    namespace.
+    """
     means_own = not term.namespaces and term.namespace_selector is None
     return Term(
         term.topology_key,
@@ -63,7 +70,9 @@ def _parsed(term: PodAffinityTerm, namespace: str, weight: int = 0) -> Term:
 def _split(
     affinity: PodAffinity | PodAntiAffinity | None, namespace: str, sign: int, errors: list[str]
 ) -> tuple[tuple[Term, ...], tuple[Term, ...]]:
-    """The required and the preferred terms. A list with a malformed selector is left out, and noted in ``errors``."""
+    """Returns the required and the preferred terms. A list with a malformed selector is skipped and recorded
+    in ``errors``.
+    """
     if affinity is None:
         return (), ()
 
@@ -83,10 +92,12 @@ def _split(
 
 
 class Placed(Struct, frozen=True, eq=False):
-    """A term of pods on nodes. ``rows`` has the number of these pods on each row."""
+    """An affinity term of assigned pods. ``rows`` maps each node row to the number of pods there that have
+    the term.
+    """
 
     name: tuple[Key, int]
-    """The pods' key, and the number of the term among their terms."""
+    """The key of the pods' terms, and this term's index among them."""
     term: Term
     forbids: bool
     """Whether this is required anti-affinity."""
@@ -94,21 +105,25 @@ class Placed(Struct, frozen=True, eq=False):
 
 
 class AffinityTerms:
-    """Knows the terms of pods, and of the pods on nodes also where they are."""
+    """Caches the parsed terms of pods, and tracks which nodes have pods with each term."""
 
     def __init__(self, watch_namespaces: Callable[[], Lister[Namespace]]) -> None:
-        """``watch_namespaces`` is called with the first term that selects namespaces by their labels."""
+        """``watch_namespaces`` is called when the first term with a namespace selector is seen."""
         self._parsed: LruCache[Key, PodTerms] = LruCache(_CACHE_SIZE, 4 << 20)
         self._last: tuple[Affinity, str, PodTerms] | None = None
-        """The pods of one template have the same affinity, and often follow each other."""
+        """Caches the last result, because pods from the same template share their affinity and often arrive
+        consecutively.
+        """
         self._rows: dict[Key, dict[int, int]] = {}
         self.by_label: dict[tuple[str, str] | None, dict[tuple[Key, int], Placed]] = {}
-        """The terms of the pods on nodes, each term under one of the labels that it requires, or else under None."""
+        """The terms of assigned pods, indexed by one label that each term requires, or by None if it requires
+        no label.
+        """
         self._namespaces: Lister[Namespace] | None = None
         self._watch_namespaces = watch_namespaces
 
     def of(self, pod: Pod) -> PodTerms | None:
-        """None for a pod without terms."""
+        """Returns the pod's parsed terms, or None if it has no terms."""
         affinity = pod.spec.affinity
         if affinity is None or (affinity.pod_affinity is None and affinity.pod_anti_affinity is None):
             return None
@@ -143,7 +158,7 @@ class AffinityTerms:
 
     @property
     def namespaces_version(self) -> str:
-        """Another one after each change of a namespace, if any term selects namespaces by their labels."""
+        """Changes whenever a namespace changes, provided that some term has a namespace selector."""
         return "" if self._namespaces is None else self._namespaces.resource_version
 
     def reaches(self, term: Term, namespace: str) -> bool:
@@ -165,10 +180,10 @@ class AffinityTerms:
                 return False
         return True
 
-    # The terms of the pods on nodes
+    # Terms of assigned pods
 
     def clear(self) -> None:
-        """Forget where pods are."""
+        """Clears the index of assigned pods' terms."""
         self._rows.clear()
         self.by_label.clear()
 
@@ -206,12 +221,14 @@ class AffinityTerms:
         ]
 
     def on(self, row: int) -> dict[Key, int]:
-        """The number of pods on a row that have the same terms. This looks at all terms."""
+        """Returns the number of pods on a row for each set of terms. This scans all terms."""
         return {key: rows[row] for key, rows in self._rows.items() if row in rows}
 
 
 def _listed(terms: PodTerms, rows: Mapping[int, int]) -> Iterator[tuple[Placed, tuple[str, str] | None]]:
-    """The terms, each with every label under which it is to be found. A selector that matches nothing has none."""
+    """Yields each term with every label under which it is indexed. A term whose selector matches nothing is
+    skipped.
+    """
     forbidding = range(len(terms.affinity), len(terms.affinity) + len(terms.anti_affinity))
     for number, term in enumerate(terms):
         if term.selector == NOTHING:

@@ -1,8 +1,8 @@
 """The scheduler's cache: which pod is on which node, including pods that are assumed there.
 
-An assumed pod counts from the decision on. Events from the API server confirm or correct it, and ``forget``
-takes it back after a failed binding. An assumption never expires, so however late the watch is, no room is
-given away twice. Semantics: pkg/scheduler/backend/cache.
+An assumed pod counts as soon as it is scheduled. Events from the API server confirm or correct the
+assumption, and ``forget`` undoes it after a failed binding. An assumption never expires, so resources are
+never allocated twice, however far the watch lags. Semantics: pkg/scheduler/backend/cache.
 """
 
 from collections.abc import Callable, Iterator
@@ -19,7 +19,7 @@ from kube.scheduler.cache.columns import Columns
 from kube.scheduler.cache.pod_facts import FactsTable, PodFacts, node_speaks
 
 _MAX_LOGGED_BYTES: Final = 64 << 10
-"""The log of the columns does not keep a larger pod alive after its removal."""
+"""When a larger pod is removed, the change log is dropped so that it doesn't keep the pod in memory."""
 
 
 class AssignedPod(Struct, eq=False, gc=False):
@@ -30,7 +30,9 @@ class AssignedPod(Struct, eq=False, gc=False):
 
 
 class Cache:
-    """Takes nodes and pods in any order. If a call raises, its changes are undone."""
+    """The scheduler cache. Nodes and pods may be added in any order. If a call raises, its changes are
+    undone.
+    """
 
     def __init__(self, watch_namespaces: Callable[[], Lister[Namespace]] = Lister) -> None:
         self.columns = Columns(AffinityTerms(watch_namespaces))
@@ -72,8 +74,8 @@ class Cache:
     # Pods
 
     def assume(self, pod: Pod, facts: PodFacts, node: str) -> None:
-        """Count the pod on the node as if it were bound, with the labels that it gets then. Raises ValueError if the cache
-        has the pod.
+        """Counts the pod on the node as if it were bound, including the topology labels that binding adds.
+        Raises ValueError if the pod is already cached.
         """
         uid = pod.metadata.uid
         if uid in self._pods:
@@ -85,7 +87,7 @@ class Cache:
         self._place(AssignedPod(pod, facts, node, assumed=True))
 
     def forget(self, uid: str) -> bool:
-        """Take an assumption back. Returns false if it was confirmed or the pod is gone."""
+        """Undoes an assumption. Returns False if the pod was already confirmed or removed."""
         assigned = self._pods.get(uid)
         if assigned is None or not assigned.assumed:
             return False
@@ -93,7 +95,9 @@ class Cache:
         return True
 
     def put_pod(self, pod: Pod) -> bool:
-        """The API server has the pod on ``spec.nodeName``. Returns whether it was unknown or only assumed there."""
+        """Adds or updates a pod that is bound to ``spec.nodeName``. Returns whether the pod was previously
+        unknown or only assumed.
+        """
         uid, node = pod.metadata.uid, pod.spec.node_name
         known = self._pods.get(uid)
         if known is None:
@@ -112,7 +116,7 @@ class Cache:
         return was_assumed
 
     def _facts_of_known(self, known: AssignedPod, pod: Pod) -> PodFacts:
-        """The known facts, unless the pod now takes other amounts or ports of its node."""
+        """Returns the cached facts, unless the pod's resource requests or host ports changed."""
         before, spec = known.pod, pod.spec
         if (
             before.spec.containers is spec.containers
@@ -127,7 +131,7 @@ class Cache:
         return known.facts if facts.counts_like(known.facts) else facts
 
     def remove_pod(self, uid: str) -> None:
-        """The pod is gone or has ended. An unknown pod is ignored."""
+        """Removes a deleted or terminated pod. Unknown pods are ignored."""
         if uid in self._pods:
             self._displace(uid)
 
@@ -181,7 +185,7 @@ class Cache:
             del self._homeless[assigned.node]
 
     def _rebuild(self, without: str = "") -> None:
-        """After a failed change, make the columns again from the known nodes and pods."""
+        """Rebuilds the columns from the known nodes and pods after a failed update."""
         nodes = [node for node in self.columns.nodes if node is not None and node.metadata.name != without]
         self.columns.clear()
         self._homeless.clear()

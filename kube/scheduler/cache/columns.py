@@ -1,8 +1,8 @@
 """The state of the nodes as numpy columns: one row for each node, one column for each resource, label key and
 port.
 
-An event changes one row, however many nodes there are. Rows of deleted nodes are reused. Readers that keep
-results learn from ``changed_since`` and ``structure`` what has changed.
+An event changes only one row, regardless of the number of nodes. Rows of deleted nodes are reused. Readers
+that cache results use ``changed_since`` and ``structure`` to find out what changed.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -32,17 +32,23 @@ Bools = npt.NDArray[np.bool_]
 AnyArray = npt.NDArray[Any]
 
 Change = tuple[int, Pod | None, int]
-"""A row and the pod that was added (1) or removed (-1); None and 0 for new allocatable amounts."""
+"""A change log entry: (row, pod, 1 if added or -1 if removed). A change of allocatable resources is (row,
+None, 0).
+"""
 
 _FIRST_CAPACITY: Final = 64
 _LOG_LIMIT: Final = 256
-"""Readers that are further behind compute everything again, which costs less than so many single rows."""
+"""The maximum length of the change log. Readers that fall further behind recompute everything, which is
+cheaper than that many row updates.
+"""
 EXACT_LIMIT: Final = 1 << 45
-"""The product of a smaller amount and 100 is exact as a float, and so is the rounded quotient of two of them."""
+"""Below this limit, an amount times 100 is exact as a float, and so is the rounded quotient of two such
+amounts.
+"""
 
 
 def lowest_of(numbers: Ints) -> int:
-    """The same as ``min()`` in a fifth of the time, for arrays that are short and not empty."""
+    """Returns the minimum of a short, non-empty array, five times as fast as ``min()``."""
     return numbers.item(numbers.argmin())
 
 
@@ -51,10 +57,11 @@ def highest_of(numbers: Ints) -> int:
 
 
 class Columns:
-    """``size`` counts used and free rows, ``count`` the nodes.
+    """The node state in columns. ``size`` is the number of rows, used or free, and ``count`` is the number of
+    nodes.
 
-    ``log`` has the latest changes of pods and allocatable amounts; ``structure`` grows with every other
-    change.
+    ``log`` holds the latest changes to pods and allocatable resources. Every other change increments
+    ``structure``.
     """
 
     def __init__(self, affinity: AffinityTerms) -> None:
@@ -66,10 +73,10 @@ class Columns:
         self.nodes: list[Node | None] = []
         self.names: list[str] = []
         self.topology: list[Mapping[str, str]] = []
-        """The labels that the pods of each node get."""
+        """The topology labels that pods receive when they are bound to each node."""
         self.pods: list[dict[str, Pod]] = []
         self.versions: list[int] = []
-        """Grows with each change of a row's pods or amounts."""
+        """A counter per row, incremented when its pods or allocatable resources change."""
         self._free: list[int] = []
         self.resources = ResourceColumns(capacity)
         self.non_zero_cpu: Ints = np.zeros(capacity, np.int64)
@@ -92,31 +99,31 @@ class Columns:
         self._log_base = 0
 
     def clear(self) -> None:
-        """Forget all nodes and pods, and make kept results invalid."""
+        """Removes all nodes and pods, and invalidates cached results."""
         structure = self.structure
         vars(self).update(vars(Columns(self.affinity)))
         self.structure = structure + 1
         self.affinity.clear()
 
-    # For readers that keep results
+    # For readers that cache results
 
     @property
     def position(self) -> int:
         return self._log_base + len(self.log)
 
     def changed_since(self, position: int) -> list[Change] | None:
-        """None if the log no longer goes back so far."""
+        """Returns the changes after ``position``, or None if the log no longer goes back that far."""
         start = position - self._log_base
         return None if start < 0 else self.log[start:]
 
     def drop_log(self) -> None:
-        """Free the pods of the log. Readers that are behind compute everything again."""
+        """Clears the log to release its pods. Readers that are behind will recompute everything."""
         self._log_base, self.log = self.position, []
 
     @contextmanager
     def undone(self) -> Iterator[None]:
-        """For changes that are taken back before the end of the block, so that no reader needs to learn of them. The block
-        must not use what keeps results, such as scores.
+        """Hides changes from the log, for changes that are reverted before the block ends. The block must not
+        use anything that caches results, such as scores.
         """
         log, base, versions = self.log, self._log_base, self.versions
         self.log, self.versions = [], versions.copy()
@@ -126,7 +133,7 @@ class Columns:
             self.log, self._log_base, self.versions = log, base, versions
 
     def replace_pod(self, row: int, old: Pod, new: Pod) -> None:
-        """A pod on the row has another status or other labels, but takes the same amounts."""
+        """Replaces a pod whose status or labels changed but whose resource requests did not."""
         self.pods[row][new.metadata.uid] = new
         self.versions[row] += 1
         if not is_same_group(old, new):
@@ -146,7 +153,7 @@ class Columns:
     # Nodes
 
     def put_node(self, node: Node) -> int:
-        """Returns the row of the node."""
+        """Adds or updates a node and returns its row."""
         name = node.metadata.name
         row = self.row_of.get(name)
         old: Node | None = None
@@ -177,7 +184,7 @@ class Columns:
         return row
 
     def remove_node(self, name: str) -> int | None:
-        """Returns the row, which is free now. The caller has removed its pods before."""
+        """Removes a node and returns its freed row. The caller must remove the node's pods first."""
         row = self.row_of.pop(name, None)
         if row is None:
             return None
@@ -253,8 +260,8 @@ class Columns:
         return self.resources.common[name]
 
     def amounts(self, requested: Iterable[str]) -> list[Cells]:
-        """Everything that says how much room a row has for a pod that requests these resources. The result is out of date
-        after a change of ``structure``.
+        """Returns every column that determines a row's free capacity for the requested resources. The result
+        becomes stale when ``structure`` changes.
         """
         found: list[Cells] = []
         for name in {*self.resources.common, *requested}:
@@ -266,7 +273,7 @@ class Columns:
 
     @property
     def groups(self) -> PodGroups:
-        """Built when they are first read, and kept up to date from then on."""
+        """The pods grouped by labels. The index is built on first access and then kept up to date."""
         if self._groups is None:
             self._groups = PodGroups()
             for row, pods in enumerate(self.pods):
@@ -276,7 +283,7 @@ class Columns:
 
     @property
     def volumes(self) -> "pod_volumes.PodVolumes":
-        """Built when they are first read, and kept up to date from then on."""
+        """The pods that use storage. The index is built on first access and then kept up to date."""
         if self._volumes is None:
             self._volumes = pod_volumes.PodVolumes()
             for row, pods in enumerate(self.pods):
@@ -310,7 +317,7 @@ class Columns:
 
 
 class View:
-    """The rows that a plugin is asked about: all of them as a slice, which copies nothing, or some."""
+    """The rows that a plugin evaluates: either all rows, as a zero-copy slice, or an array of row numbers."""
 
     __slots__ = ("columns", "rows", "size")
 

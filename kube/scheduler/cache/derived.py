@@ -1,4 +1,4 @@
-"""The usage of resources as floats, which the scores of every new kind of pod need."""
+"""Resource usage converted to floats, which scoring needs for every new kind of pod."""
 
 from typing import Final
 
@@ -15,7 +15,7 @@ _ONE_BY_ONE: Final = 16
 class Usage:
     """The allocatable and the used amount of some resources.
 
-    Where a node has none of a resource, ``whole`` is 1 and ``lacking`` is true.
+    If a node has zero allocatable for a resource, its ``whole`` is 1 and ``lacking`` is true.
     """
 
     def __init__(self) -> None:
@@ -27,7 +27,9 @@ class Usage:
     def refresh(
         self, columns: Columns, sources: list[tuple[npt.NDArray[np.int64], npt.NDArray[np.int64]]]
     ) -> list[int] | None:
-        """``sources``: allocatable and used amounts. Returns the changed rows; None for all."""
+        """Updates the floats from ``sources``, which holds (allocatable, used) columns. Returns the changed
+        rows, or None if all were recomputed.
+        """
         changes = columns.changed_since(self._position) if self._structure == columns.structure else None
         self._position, self._structure = columns.position, columns.structure
         if changes is None or len(changes) > _ONE_BY_ONE:

@@ -23,7 +23,7 @@ class ImageStates:
         return self._states.get(name)
 
     def of(self, row: int) -> set[str]:
-        """The names of a row's images. This looks at every image of every node."""
+        """Returns the names of the images on a row. This scans all images of all nodes."""
         return {name for name, state in self._states.items() if row in state.rows}
 
     def put(self, row: int, old: Sequence[ContainerImage], new: Sequence[ContainerImage]) -> None:

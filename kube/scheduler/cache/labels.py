@@ -1,4 +1,4 @@
-"""The labels of the nodes, with a column for each key that a pod has selected by."""
+"""Node labels, with a column for each key that a pod's selector has used."""
 
 from collections.abc import Mapping
 
@@ -9,8 +9,8 @@ Codes = npt.NDArray[np.int64]
 
 
 class LabelColumn:
-    """``codes`` has each row's index in ``values``; 0 stands for a missing label. ``sizes`` has the number of rows with
-    each value, except the missing one.
+    """One label key. ``codes`` holds each row's index into ``values``, with 0 for a missing label. ``sizes``
+    counts the rows with each value and is not meaningful for index 0.
     """
 
     def __init__(self, capacity: int) -> None:
@@ -31,7 +31,7 @@ class LabelColumn:
 
 
 class LabelColumns:
-    """Other keys have no column, only a dictionary entry for each node."""
+    """The labels of all nodes. A key is stored in a dictionary and gets a column only on first use."""
 
     def __init__(self) -> None:
         self._columns: dict[str, LabelColumn] = {}
@@ -60,11 +60,11 @@ class LabelColumns:
             column.codes = np.concatenate([column.codes, np.zeros(missing, np.int64)])
 
     def of(self, row: int) -> dict[str, str]:
-        """The labels of a row. This looks at every key of every node."""
+        """Returns a row's labels. This scans all keys of all nodes."""
         return {key: rows[row] for key, rows in self._by_key.items() if row in rows}
 
     def coded(self, row: int) -> dict[str, str | None]:
-        """The labels of a row according to the columns, for a comparison with ``of``."""
+        """Returns a row's labels as stored in the columns, for comparison with ``of``."""
         return {key: column.values[column.codes.item(row)] for key, column in self._columns.items()}
 
     def column(self, key: str) -> LabelColumn:

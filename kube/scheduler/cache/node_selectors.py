@@ -1,4 +1,4 @@
-"""Matches node selectors against all nodes at once."""
+"""Vectorized matching of node selectors against all nodes."""
 
 import numpy as np
 
@@ -15,7 +15,7 @@ def match_selector(selector: NodeSelector, columns: Columns) -> Bools:
 
 
 def match_term(term: NodeSelectorTerm, columns: Columns) -> Bools:
-    """The rows that a term matches. A term without requirements matches none."""
+    """Returns a mask of the rows that a term matches. An empty term matches no rows."""
     matched = np.full(columns.size, bool(term.match_expressions or term.match_fields))
     for requirement in term.match_expressions:
         column = columns.labels.column(requirement.key)

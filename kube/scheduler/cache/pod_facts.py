@@ -1,7 +1,7 @@
-"""The properties of a pod that plugins use, parsed once for all pods that are alike.
+"""The pod properties that plugins use, parsed once and shared by equivalent pods.
 
-Pods with the same facts object get the same answers on every node (KEP-5598). Units are milli-cores, bytes
-and counts, as in pkg/scheduler/framework/types.go.
+Pods that share a facts object get the same results on every node (KEP-5598). Units are millicores, bytes and
+counts, as in pkg/scheduler/framework/types.go.
 """
 
 from collections.abc import Iterable, Mapping
@@ -19,10 +19,12 @@ from kube.base.cache import LruCache
 
 DEFAULT_MILLI_CPU: Final = 100
 DEFAULT_MEMORY: Final = 200 * 1024 * 1024
-"""The requests that scores assume for a container without any."""
+"""The requests that scoring assumes for a container that specifies no requests."""
 
 MAX_AMOUNT: Final = 2**52
-"""A larger amount counts as this one, 4 PiB. So amounts are exact as floats, and sums fit into 64 bits."""
+"""Amounts are capped at this value (4 PiB), so that they are exact as floats and their sums fit in 64
+bits.
+"""
 
 _MILLI: Final = NANO // 1000
 _NON_MISSING: Final = {CPU: DEFAULT_MILLI_CPU * _MILLI, MEMORY: DEFAULT_MEMORY * NANO}
@@ -30,11 +32,13 @@ _CACHE_SIZE: Final = 1024
 ANY_IP: Final = "0.0.0.0"
 
 HostPort = tuple[str, str, int]
-"""IP, protocol, port."""
+"""A host port as (IP, protocol, port)."""
 
 
 def units(name: str, nano: int) -> int:
-    """The amount in the scheduler's unit of the resource, rounded up, from 0 to MAX_AMOUNT."""
+    """Converts nano-units to the scheduler's unit for the resource, rounding up and clamping to the range 0
+    to MAX_AMOUNT.
+    """
     amount = -(-nano // (_MILLI if name == CPU else NANO))
     return max(min(amount, MAX_AMOUNT), 0)
 
@@ -45,7 +49,7 @@ def normalized_image_name(name: str) -> str:
 
 
 class PodFacts:
-    """Never changed after creation, and compared by identity."""
+    """The scheduling-relevant properties of a pod. Instances are immutable and compared by identity."""
 
     def __init__(self, pod: Pod, *, use_status: bool = False) -> None:
         spec = pod.spec
@@ -75,7 +79,7 @@ class PodFacts:
         self.uses_storage = uses_storage(pod)
 
     def counts_like(self, other: "PodFacts") -> bool:
-        """Whether pods with these facts take the same amounts and ports of a node."""
+        """Returns whether both pods use the same node resources and host ports."""
         return (
             self.requests == other.requests
             and self.non_zero_milli_cpu == other.non_zero_milli_cpu
@@ -99,15 +103,19 @@ def _images(spec: PodSpec) -> Iterable[str]:
 
 
 class FactsTable:
-    """Gives pods with the same signature the same facts. Facts that are not used are forgotten."""
+    """An LRU cache that gives pods with the same signature the same ``PodFacts`` object."""
 
     def __init__(self) -> None:
         self._known: LruCache[Any, PodFacts] = LruCache(_CACHE_SIZE, 8 << 20)
         self._last: tuple[PodSpec, PodFacts] | None = None
-        """The pods of one template have the same spec, and often follow each other."""
+        """Caches the last result, because pods from the same template share their spec and often arrive
+        consecutively.
+        """
 
     def of(self, pod: Pod) -> PodFacts:
-        """The facts of a pod; if it runs, with the resources that its node reports (KEP-1287)."""
+        """Returns a pod's facts. For a pod that is being resized, they include the resources that its node
+        reports (KEP-1287).
+        """
         if node_speaks(pod):
             return PodFacts(pod, use_status=True)
         claims = pod.status.node_allocatable_resource_claim_statuses
@@ -125,7 +133,9 @@ class FactsTable:
 
 
 def node_speaks(pod: Pod) -> bool:
-    """Whether the node reports other resources than the pod asks for, because they are being changed."""
+    """Returns whether the resources in the pod's status differ from its spec, because a resize is in
+    progress.
+    """
     status = pod.status
     if not status.container_statuses:
         return False
@@ -140,7 +150,7 @@ def node_speaks(pod: Pod) -> bool:
 
 
 def signature(pod: Pod) -> Any:
-    """Hashable, and equal for pods with equal facts."""
+    """Returns a hashable key that is equal for pods with equal facts."""
     spec = pod.spec
     rest: Any = None
     if spec.affinity is not None or spec.tolerations or spec.volumes or spec.resources is not None:

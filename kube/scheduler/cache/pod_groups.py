@@ -1,4 +1,4 @@
-"""Pods grouped by namespace and labels, with their number on each row.
+"""Groups pods by namespace and labels, and counts each group's pods per node row.
 
 Plugins that compare pods with each other match a selector once for each group, not for each pod.
 """
@@ -14,7 +14,9 @@ from kube.api.types.core_v1 import Pod
 
 
 class PodGroup(Struct):
-    """``pod`` is one of the group; ``rows`` maps rows to the number of its pods there."""
+    """A group of pods with the same labels. ``pod`` is a representative, and ``rows`` maps each row to the
+    group's pod count.
+    """
 
     pod: Pod
     rows: dict[int, int] = field(default_factory=dict)
@@ -55,7 +57,7 @@ class PodGroups:
             yield from groups.values()
 
     def matching(self, namespace: str, matches: Callable[[Pod], bool]) -> Iterator[Mapping[int, int]]:
-        """For each group that matches, the number of its pods on each row."""
+        """Yields the per-row pod counts of each matching group."""
         for group in self.namespaces.get(namespace, {}).values():
             if matches(group.pod):
                 yield group.rows
@@ -69,7 +71,7 @@ class PodGroups:
         return counts
 
     def of(self, row: int) -> dict[Any, int]:
-        """The number of pods of each group on a row. This looks at every group."""
+        """Returns each group's pod count on a row. This scans all groups."""
         return {
             (group.pod.metadata.namespace, _key_of(group.pod)): group.rows[row]
             for group in self

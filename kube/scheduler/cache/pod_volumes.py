@@ -1,4 +1,4 @@
-"""The pods that use claims or disks, by row and by claim."""
+"""Indexes the pods that use PVCs or disks, by row and by PVC."""
 
 from collections.abc import Iterable
 from typing import Final
@@ -14,7 +14,7 @@ class PodVolumes:
         self.pods: dict[int, dict[str, Pod]] = {}
         """The pods of each row, by uid."""
         self._users: dict[str, dict[int, int]] = {}
-        """For each claim, the number of pods on each row that use it."""
+        """Maps each PVC to the number of pods that use it on each row."""
         self._followers: list[set[int]] = []
 
     def count(self, row: int, pod: Pod, sign: int) -> None:
@@ -39,7 +39,9 @@ class PodVolumes:
         return self._users.get(claim, _NOWHERE)
 
     def follow(self) -> set[int]:
-        """Returns a set to which the row of each further change is added. It has all rows with such pods already."""
+        """Returns a set to which every changed row will be added. It initially holds all rows that have pods
+        with storage.
+        """
         changed = set(self.pods)
         self._followers.append(changed)
         return changed

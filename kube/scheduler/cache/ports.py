@@ -15,7 +15,7 @@ from kube.scheduler.cache.pod_facts import ANY_IP, HostPort
 Counts = npt.NDArray[np.int64]
 
 _ALL: Final = "*"
-"""Stands for any IP."""
+"""The IP key of the column that counts a port across all IPs."""
 
 
 class PortColumns:
@@ -47,7 +47,9 @@ class PortColumns:
         return dict(self._totals)
 
     def conflicting(self, port: HostPort) -> list[Counts]:
-        """The port is taken on the rows where one of these columns is not 0."""
+        """Returns the columns that conflict with a port. The port is in use on any row where one of them is
+        nonzero.
+        """
         ip, protocol, number = port
         keys = ((_ALL, protocol, number),) if ip == ANY_IP else (port, (ANY_IP, protocol, number))
         return [column for key in keys if (column := self._columns.get(key)) is not None]

@@ -1,7 +1,7 @@
 """The allocatable and the requested amount of each resource on each node.
 
-Most nodes have the same few resources, but there can be as many others as nodes, if each has devices of its own. So only a
-resource of many nodes has columns. The others have dictionaries.
+Most nodes have the same few resources, but if each node has its own devices there can be as many resources as
+nodes. So only common resources get dense columns, and rare resources are stored in dictionaries.
 """
 
 from collections.abc import Iterable, Mapping
@@ -16,11 +16,11 @@ Ints = npt.NDArray[np.int64]
 
 FIRST_RESOURCES: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 _MANY: Final = 1 / 16
-"""The part of the rows from which on columns take less memory."""
+"""The fraction of rows above which a dense column takes less memory than a dictionary."""
 
 
 class Cells(Protocol):
-    """The amounts of single rows."""
+    """Read access to a resource's amount by row."""
 
     def __getitem__(self, row: int, /) -> int: ...
 
@@ -31,12 +31,12 @@ class _Few(dict[int, int]):
 
 
 def cells(column: Ints) -> memoryview:
-    """The column for reading single numbers, in less than half the time that the array takes."""
+    """Returns a view of the column that reads single values more than twice as fast as the array."""
     return memoryview(column)  # type: ignore[arg-type]  # numpy's arrays have the buffer protocol
 
 
 class ResourceColumns:
-    """All pairs are allocatable and requested amounts."""
+    """Stores each resource as a pair of (allocatable, requested) columns."""
 
     def __init__(self, capacity: int) -> None:
         self._capacity = capacity
@@ -55,7 +55,9 @@ class ResourceColumns:
         return (*self.common, *self._rare)
 
     def set_allocatable(self, row: int, before: Iterable[str], amounts: Mapping[str, int]) -> list[str]:
-        """``before`` names the resources that the row had. Returns those that have become common."""
+        """Sets a row's allocatable amounts. ``before`` names the resources that the row had. Returns the
+        resources that are now common enough for a dense column.
+        """
         for name in before:
             if name not in amounts:
                 self._set(name, row, 0)
@@ -73,7 +75,7 @@ class ResourceColumns:
             self._few(name)[0].pop(row, None)
 
     def request(self, name: str, row: int, amount: int) -> None:
-        """``amount`` is negative for a pod that leaves."""
+        """Adds to a row's requested amount. ``amount`` is negative when a pod is removed."""
         pair = self.common.get(name)
         if pair is not None:
             pair[1][row] += amount
@@ -90,7 +92,9 @@ class ResourceColumns:
         return pair
 
     def make_common(self, name: str) -> bool:
-        """Whether it was not yet. Then its ``cells`` are out of date."""
+        """Converts a resource to dense columns, and returns whether it was sparse before. If so, its
+        ``cells`` become stale.
+        """
         if name in self.common:
             return False
         self.common[name] = self.of_rows(name, slice(0, self._capacity))
@@ -98,14 +102,16 @@ class ResourceColumns:
         return True
 
     def drop_unused(self, names: Iterable[str]) -> None:
-        """Forget those of the resources that are left on no node. Their ``cells`` are out of date then."""
+        """Drops the named resources that no node has any more. Their ``cells`` become stale."""
         for name in names:
             pair = self._rare.get(name)
             if pair is not None and not any(pair):
                 del self._rare[name]
 
     def cells(self, name: str) -> tuple[Cells, Cells]:
-        """They stay up to date until rows are added, or the resource becomes common or is dropped."""
+        """Returns live views of the allocatable and requested amounts. They stay valid until rows are added,
+        or the resource becomes common or is dropped.
+        """
         pair = self.common.get(name)
         return self._few(name) if pair is None else (cells(pair[0]), cells(pair[1]))
 

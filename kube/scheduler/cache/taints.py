@@ -1,4 +1,4 @@
-"""The taints of the nodes. Few different sets of them exist, so each row has the index of a set."""
+"""Node taints. There are few distinct sets of taints, so each row stores only the index of its set."""
 
 import numpy as np
 import numpy.typing as npt

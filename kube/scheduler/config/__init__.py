@@ -1,1 +1,3 @@
-"""The KubeSchedulerConfiguration, as kube-scheduler reads it. What the scheduler does with it is elsewhere."""
+"""Reads and validates a KubeSchedulerConfiguration as kube-scheduler does. The code that applies it lives
+elsewhere.
+"""

@@ -1,4 +1,4 @@
-"""Reads a KubeSchedulerConfiguration, from a file or from Python values, into what the scheduler takes.
+"""Loads a KubeSchedulerConfiguration from a file or from Python values, and converts it to scheduler options.
 
 Semantics: pkg/scheduler/apis/config/v1 (defaults.go, default_plugins.go, conversion.go).
 """
@@ -39,26 +39,26 @@ _ATTRIBUTES: Final = {each.encode_name: each.name for each in fields(Plugins) if
 
 
 class SchedulerConfiguration(Struct, frozen=True):
-    """What a KubeSchedulerConfiguration file sets, with the defaults of what it leaves out."""
+    """The settings from a KubeSchedulerConfiguration file, with defaults applied."""
 
     profiles: tuple[Profile, ...]
     extenders: tuple[Extender, ...]
     backoff: tuple[float, float]
-    """The first and the longest, in seconds."""
+    """The initial and maximum pod back-off, in seconds."""
     leader_election: ElectionConfig | None
-    """None if the file turns leader election off."""
+    """The leader election settings, or None if leader election is disabled."""
     lease: tuple[str, str]
-    """Name and namespace."""
+    """The name and namespace of the leader election Lease."""
     kubeconfig: str
 
     registry: Mapping[str, PluginFactory]
     written: KubeSchedulerConfiguration
-    """With the defaults."""
+    """The configuration as written, with defaults filled in."""
     warnings: tuple[str, ...] = ()
-    """What is valid but has no effect. The caller shows them."""
+    """Warnings about settings that are valid but have no effect. The caller displays them."""
 
     def document(self) -> bytes:
-        """What kube-scheduler shows at ``/configz``, without the keys of extenders."""
+        """Returns the JSON that kube-scheduler serves at ``/configz``, without the extenders' TLS keys."""
         extenders = [
             each
             if each.tls_config is None
@@ -68,7 +68,7 @@ class SchedulerConfiguration(Struct, frozen=True):
         return json.encode({"componentconfig": replace(self.written, extenders=tuple(extenders))})
 
     def options(self) -> dict[str, Any]:
-        """The arguments of ``SchedulerActor``."""
+        """Returns the keyword arguments for ``SchedulerActor``."""
         return {
             "profiles": self.profiles,
             "registry": self.registry,
@@ -80,9 +80,11 @@ class SchedulerConfiguration(Struct, frozen=True):
 def load(
     source: bytes | Mapping[str, Any] | None, plugins: Mapping[str, PluginFactory] = EMPTY_MAP, name: str = ""
 ) -> SchedulerConfiguration:
-    """Raises ConfigurationError, which names the mistakes, and the file by ``name``.
+    """Loads a scheduler configuration. Raises ConfigurationError, which lists the errors and refers to the
+    file as ``name``.
 
-    ``plugins`` can be enabled beside the built-in ones. Without a source, the default profile has them all.
+    ``plugins`` are out-of-tree plugins that profiles may enable. Without a source, the default profile
+    enables all of them.
     """
     registry = {**IN_TREE, **{each: _factory(plugin) for each, plugin in plugins.items()}}
     if taken := next((each for each in plugins if each in IN_TREE), None):
@@ -112,7 +114,7 @@ def load(
     try:
         Scheduler(
             random.Random(0), profiles=made, registry=registry
-        )  # the last rules hold for the plugins themselves
+        )  # the plugins check the remaining rules themselves
     except ValueError as error:
         raise file.fault(("profiles",), f"initializing profiles: {error}") from None
     return SchedulerConfiguration(
@@ -131,7 +133,9 @@ def load(
 def _unknown_plugins(
     written: KubeSchedulerConfiguration, file: ConfigFile, known: list[str]
 ) -> Iterator[str]:
-    """kube-scheduler accepts without a word that an unknown plugin is configured or disabled."""
+    """Yields a warning for each unknown plugin that is configured or disabled, which kube-scheduler accepts
+    silently.
+    """
     for number, profile in enumerate(written.profiles):
         lists: dict[tuple[str, ...], Any] = {("pluginConfig",): profile.plugin_config}
         for point in fields(Plugins):
@@ -144,7 +148,9 @@ def _unknown_plugins(
 
 
 def _factory(plugin: PluginFactory) -> PluginFactory:
-    """A class without a constructor of its own takes neither arguments nor a handle."""
+    """Returns a factory for the plugin. A class without its own constructor is called without arguments or a
+    handle.
+    """
     require_sync("the factory of a scheduler plugin", plugin)
     if isinstance(plugin, type) and not any("__init__" in vars(each) for each in plugin.__mro__[:-1]):
         made: Callable[[], Any] = plugin
@@ -159,7 +165,9 @@ def _profile(
     ignored_resources: frozenset[str],
     percentage: int,
 ) -> Profile:
-    """Mistakes are reported to the field, and the result is only of use without any."""
+    """Converts a profile. Errors are reported to ``field``, and the result is usable only if there are no
+    errors.
+    """
     args: dict[str, Any] = {}
     timeouts: dict[str, float] = {}
     for at, each in field.child("pluginConfig").each(written.plugin_config):
@@ -192,7 +200,7 @@ def _profile(
 
 
 def _decode_args(name: str, args: dict[str, Any], form: type[Any], file: ConfigFile, field: Field) -> Any:
-    """None if there are mistakes."""
+    """Decodes and validates a plugin's arguments. Returns None if they are invalid."""
     before = len(field.errors)
     kind = f"{name}Args"
     own = {key: value for key, value in args.items() if key not in ("kind", "apiVersion")}
@@ -205,7 +213,9 @@ def _decode_args(name: str, args: dict[str, Any], form: type[Any], file: ConfigF
 
 
 def _merge(chosen: PluginSet) -> dict[str, int]:
-    """The default plugins without the disabled ones, and with new weights in the old places; then the others."""
+    """Merges multiPoint plugins with the defaults. Default plugins keep their order, minus those disabled and
+    with weights overridden; additional plugins follow.
+    """
     disabled = {plugin.name for plugin in chosen.disabled}
     enabled = _weights(chosen)
     kept = {} if "*" in disabled else DEFAULT_PLUGINS
@@ -218,7 +228,7 @@ def _weights(chosen: PluginSet) -> dict[str, int]:
 
 
 def _election(written: LeaderElection, file: ConfigFile) -> ElectionConfig | None:
-    """The three times have been checked."""
+    """Converts the leader election settings, whose three durations have already been validated."""
     if not written.leader_elect:
         return None
     seconds = duration_seconds

@@ -1,4 +1,4 @@
-"""The arguments of the built-in plugins in a KubeSchedulerConfiguration, as they are written.
+"""The schemas of the built-in plugins' arguments in a KubeSchedulerConfiguration.
 
 Semantics: pkg/scheduler/apis/config/v1/defaults.go and validation/validation_pluginargs.go.
 """
@@ -175,7 +175,7 @@ class _Spread(Struct, frozen=True, rename="camel"):
             seen.add((constraint.topology_key, action))
 
     def args(self) -> PodTopologySpreadArgs:
-        return PodTopologySpreadArgs(self.defaulting_type, self.default_constraints)  # type: ignore[arg-type]  # as above
+        return PodTopologySpreadArgs(self.defaulting_type, self.default_constraints)  # type: ignore[arg-type]  # ``validate`` has checked it
 
 
 class _VolumeBinding(Struct, frozen=True, rename="camel"):
@@ -228,13 +228,13 @@ FORMS: Final[Mapping[str, type[Any]]] = {
     "PodTopologySpread": _Spread,
     "VolumeBinding": _VolumeBinding,
 }
-"""Each has ``validate``, and ``args``, which returns what the plugin takes. Those of plugins that wait in
-PreBind have ``timeout``, in seconds.
+"""Maps each plugin name to its argument schema. Every schema has ``validate`` and ``args``, which returns the
+plugin's arguments. Schemas of plugins that wait in PreBind also have ``timeout``, in seconds.
 """
 
 
 def check_duration(text: Duration, field: Field) -> float | None:
-    """In seconds; None if it is no duration."""
+    """Returns the duration in seconds, or reports an error to ``field`` and returns None."""
     try:
         return duration_seconds(text)
     except ValueError as error:
@@ -243,7 +243,7 @@ def check_duration(text: Duration, field: Field) -> float | None:
 
 
 def _weighed(resources: tuple[ResourceSpec, ...]) -> tuple[ResourceSpec, ...]:
-    """An empty list means the default, and so does a weight of 0."""
+    """Applies defaults: an empty list means the default resources, and a weight of 0 means 1."""
     return tuple(each if each.weight else replace(each, weight=1) for each in resources) or DEFAULT_RESOURCES
 
 

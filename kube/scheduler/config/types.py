@@ -1,4 +1,4 @@
-"""The fields of a KubeSchedulerConfiguration (k8s.io/kube-scheduler/config/v1), as they are written."""
+"""The schema of a KubeSchedulerConfiguration (k8s.io/kube-scheduler/config/v1)."""
 
 from typing import Any, Final
 
@@ -22,8 +22,8 @@ class PluginSet(Struct, frozen=True):
 
 
 class Plugins(Struct, frozen=True, rename="camel"):
-    """The plugins of each extension point. ``multi_point`` is for all points of a plugin. No plugin has a
-    placement point yet.
+    """The plugins for each extension point. ``multi_point`` applies to all extension points of a plugin. No
+    plugin implements the placement points yet.
     """
 
     multi_point: PluginSet = PluginSet()

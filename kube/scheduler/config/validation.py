@@ -1,4 +1,4 @@
-"""What is wrong with a KubeSchedulerConfiguration, in the words of kube-scheduler.
+"""Validates a KubeSchedulerConfiguration, with the same error messages as kube-scheduler.
 
 Semantics: pkg/scheduler/apis/config/validation/validation.go and k8s.io/component-base/config/validation.
 """
@@ -23,12 +23,14 @@ from kube.scheduler.config.types import (
 from kube.scheduler.extenders import Extender
 
 _REMOVED: Final = ("AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits")
-"""Plugins that version v1 does not have any more."""
+"""Plugins that were removed in version v1."""
 _GREATER: Final = "must be greater than zero"
 
 
 def validate(configuration: KubeSchedulerConfiguration, field: Field, plugins: Container[str]) -> None:
-    """``plugins``: the names of all plugins that can be enabled. The profiles have their default names."""
+    """Validates the configuration. ``plugins`` holds the names of all available plugins. Profile names must
+    already be defaulted.
+    """
     _validate_client(configuration.client_connection, field.child("clientConnection"))
     _validate_election(configuration.leader_election, field.child("leaderElection"))
     if configuration.parallelism <= 0:

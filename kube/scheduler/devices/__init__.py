@@ -1,7 +1,7 @@
-"""Finds devices for the ResourceClaims of pods, for the plugin DynamicResources. Semantics: KEP-4381 and
+"""Allocates devices to pods' ResourceClaims for the DynamicResources plugin. Semantics: KEP-4381 and
 k8s.io/dynamic-resource-allocation/structured.
 
-``pools`` makes the ``inventory`` of the devices that a node reaches, ``allocated`` has those that are taken, and
-``allocator`` chooses among the others. ``selectors``, ``constraints`` and ``capacity`` are the conditions, and ``result`` is
-what a claim gets. ``answers`` remembers all this for the next pods.
+``pools`` builds the ``inventory`` of devices that a node can access, ``allocated`` tracks the devices in use,
+and ``allocator`` chooses among the rest. ``selectors``, ``constraints`` and ``capacity`` check the
+requirements, and ``result`` builds a claim's allocation. ``answers`` caches the outcome for later pods.
 """

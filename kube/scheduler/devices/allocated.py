@@ -1,4 +1,4 @@
-"""The devices that claims have, and the shares of those that several claims use."""
+"""Tracks the devices allocated to ResourceClaims, including the shares of devices that several claims use."""
 
 from collections.abc import Mapping
 
@@ -13,22 +13,24 @@ from kube.scheduler.devices.inventory import DeviceId
 class _Decision(Struct, eq=False):
     allocation: AllocationResult
     group: str
-    """The PodGroup whose pods can share it before it is written, as ``namespace/name``."""
+    """The PodGroup (``namespace/name``) whose pods can share this allocation before it is written."""
     holders: int = 1
 
 
 class AllocatedDevices:
-    """Counts the allocations of the claims, and those that the scheduler has decided and not written yet."""
+    """Tracks the allocations in ResourceClaims, plus the in-flight allocations that the scheduler has not
+    written yet.
+    """
 
     def __init__(self) -> None:
         self._owners: dict[DeviceId, int] = {}
-        """How many claims have each device for themselves, which is more than one only by mistake."""
+        """The number of claims that own each device exclusively. More than one indicates an error."""
         self._shares: dict[DeviceId, list[Mapping[str, int]]] = {}
         self._written: dict[str, AllocationResult] = {}
-        """By the uid of the claim."""
+        """The allocations stored in the API, by claim UID."""
         self._decided: dict[str, _Decision] = {}
         self.changes: ChangeLog[DeviceId] = ChangeLog()
-        """The devices that were allocated or given back."""
+        """The devices that were allocated or released."""
 
     def note(self, old: ResourceClaim | None, new: ResourceClaim | None) -> None:
         claim = old if new is None else new
@@ -49,21 +51,21 @@ class AllocatedDevices:
         self._count(allocation, 1)
 
     def decision(self, uid: str) -> AllocationResult | None:
-        """What was decided for a claim, as long as its cache doesn't show it."""
+        """Returns a claim's in-flight allocation, which exists until the informer cache shows it."""
         found = self._decided.get(uid)
         return None if found is None else found.allocation
 
     def may_share(self, uid: str, group: str | None) -> bool:
-        """Whether what was decided is for a pod of the same group."""
+        """Returns whether the in-flight allocation was made for a pod of the same PodGroup."""
         return bool(group) and self._decided[uid].group == group
 
     def share(self, uid: str) -> None:
-        """One more pod relies on the decision, and forgets it later."""
+        """Adds a reference to an in-flight allocation, which the pod must later drop with ``forget``."""
         if uid in self._decided:
             self._decided[uid].holders += 1
 
     def forget(self, uid: str) -> None:
-        """The decision is written, or given up."""
+        """Drops a reference to an in-flight allocation that was written or abandoned."""
         found = self._decided.get(uid)
         if found is not None:
             found.holders -= 1

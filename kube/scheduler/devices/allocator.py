@@ -1,7 +1,7 @@
-"""Chooses devices of one node for all claims of a pod, by trying one device after the other and going back when the
-next requests can't be met.
+"""Chooses devices on one node for all of a pod's ResourceClaims, using a backtracking search.
 
-It finds what upstream's allocator finds, in the same order, which users see in the claims.
+The search finds the same devices in the same order as upstream's allocator, because users see the result in
+their claims.
 """
 
 from bisect import bisect_left
@@ -23,15 +23,15 @@ from kube.scheduler.devices.requests import MOST_DEVICES, AllocationError, Reque
 from kube.scheduler.devices.selectors import Selectors
 
 MOST_STEPS: Final = 20_000
-"""The devices that are tried for a pod on one node. Upstream gives up after 10 s."""
+"""The maximum number of devices tried for a pod on one node. Upstream instead times out after 10 s."""
 
 
 class _TooManyDevicesError(Exception):
-    """The claim would get more than MOST_DEVICES."""
+    """Raised when a claim would get more than MOST_DEVICES devices."""
 
 
 class Allocator(Struct, frozen=True, eq=False):
-    """Knows all devices and the allocated ones."""
+    """Allocates devices, given all device pools and the existing allocations."""
 
     pools: Pools
     allocated: AllocatedDevices
@@ -45,9 +45,11 @@ class Allocator(Struct, frozen=True, eq=False):
         requests: Sequence[Sequence[Sequence[Request]]],
         candidates: dict[int, Candidates] | None = None,
     ) -> list[list[Chosen]] | None:
-        """The devices for each claim, or None if the node lacks some. Raises AllocationError, SelectorError.
+        """Returns the devices for each claim, or None if the node can't satisfy them. Raises AllocationError
+        or SelectorError.
 
-        ``candidates`` has what is known from earlier searches, by the identity of each request, and learns more.
+        ``candidates`` caches results from earlier searches, keyed by the ``id()`` of each request, and is
+        updated in place.
         """
         search = _Search(self, node, claims, requests, {} if candidates is None else candidates)
         try:
@@ -77,7 +79,7 @@ class _Search:
         self._steps = 0
 
     def run(self) -> list[list[Chosen]] | None:
-        """Raises AllocationError, SelectorError, _TooManyDevicesError."""
+        """Runs the search. Raises AllocationError, SelectorError or _TooManyDevicesError."""
         for claim in range(len(self._claims)):
             self._check_size(claim)
         return self._choice.chosen if self._allocate_claim(0) else None
@@ -95,7 +97,7 @@ class _Search:
                 )
             total += least
 
-    # One step for each claim, each request and each device
+    # Recursive search over claims, requests and devices
 
     def _allocate_claim(self, claim: int) -> bool:
         return claim == len(self._claims) or self._allocate_request(claim, 0)
@@ -129,7 +131,7 @@ class _Search:
         return bool(found) and self._allocate_all(claim, number, request, found)
 
     def _allocate_some(self, claim: int, number: int, request: Request, missing: int, start: int) -> bool:
-        """Choose one device after ``start``, and then the others."""
+        """Chooses one device at or after ``start``, then recurses for the remaining devices."""
         if not missing:
             return self._allocate_request(claim, number + 1)
         if len(self._choice.chosen[claim]) + missing > MOST_DEVICES:
@@ -153,7 +155,9 @@ class _Search:
         return False
 
     def _positions(self, known: Candidates, constraints: Sequence[Constraint], start: int) -> Iterator[int]:
-        """The devices from ``start`` on that the request may get, as far as is known."""
+        """Yields the positions, from ``start`` on, of devices that have not been ruled out for the
+        request.
+        """
         for constraint in constraints:
             same = constraint.positions(self._inventory)
             if same is not None:
@@ -196,7 +200,7 @@ class _Search:
             raise AllocationError(f"node {self._node.metadata.name}: timed out trying to allocate devices")
 
     def _is_candidate(self, claim: int, request: Request, pooled: PooledDevice) -> bool:
-        """Whether the request could have the device if nothing else was chosen."""
+        """Returns whether the request could have the device if no other device had been chosen."""
         return (
             not self._has_owner(request, pooled.id)
             and self._matches(claim, request, pooled)
@@ -206,11 +210,15 @@ class _Search:
         )
 
     def _has_owner(self, request: Request, key: DeviceId) -> bool:
-        """An administrator may look at devices that others have."""
+        """Returns whether another claim owns the device exclusively. Requests with admin access ignore
+        ownership.
+        """
         return not request.has_admin_access and self._allocated.has_owner(key)
 
     def _matches(self, claim: int, request: Request, device: PooledDevice) -> bool:
-        """Whether the device has the properties that the request asks for. The device may be in use."""
+        """Returns whether the device matches the selectors of the class and the request, even if it is in
+        use.
+        """
         found = request.device_class
         match = self._selectors.match
         return match(found.spec.selectors, device, f"class {found.metadata.name}") and match(
@@ -225,10 +233,12 @@ class _Search:
             for taint in (*pooled.device.taints, *of_rules)
         )
 
-    # Choosing a device and giving it back
+    # Backtracking
 
     def _try(self, claim: int, request: Request, device: PooledDevice, go_on: Callable[[], bool]) -> bool:
-        """Choose the device and go on. It is given back unless all that follows succeeds."""
+        """Reserves the device and continues the search with ``go_on``. Releases the device if the rest of the
+        search fails.
+        """
         if not self._choice.take(claim, request, device):
             return False
         is_done = False

@@ -1,6 +1,8 @@
-"""Remembers which nodes have devices for some claims, because most pods of a workload ask for the same.
+"""Caches which nodes can satisfy a set of ResourceClaims, because most pods of a workload request the same
+devices.
 
-After a change of one node's devices, only this node is asked again. So the number of nodes costs little.
+When one node's devices change, only that node is re-evaluated, so the cost depends little on the number of
+nodes.
 """
 
 from collections.abc import Iterable, Sequence
@@ -23,26 +25,26 @@ from kube.scheduler.devices.node_changes import NodeChanges
 from kube.scheduler.devices.requests import ClassOf, Request, requests_of
 
 _UNKNOWN, _HAS, _LACKS, HAS_INVALID = range(4)
-"""``HAS_INVALID``: the node lacks the devices, and some of its pools are inconsistent."""
+"""``HAS_INVALID`` means that the node lacks the devices and some of its pools are inconsistent."""
 
 MOST_ALTERNATIVES: Final = 8
-"""The longest list ``firstAvailable``; its first entry scores so much."""
+"""The maximum length of a ``firstAvailable`` list, which is also the score of its first entry."""
 
 _CACHE_SIZE: Final = 256
 """An entry needs a byte for each node, and about 1 KB if there are alternatives."""
 
 
 class CommonAnswer(Struct, eq=False):
-    """The answer for all nodes with the same inventory."""
+    """The allocation result shared by all nodes with the same inventory."""
 
     inventory: Inventory
     candidates: dict[int, Candidates] = field(default_factory=dict)
-    """By the identity of each request."""
+    """The candidate devices, keyed by the ``id()`` of each request."""
     devices: list[list[Chosen]] | None = None
     is_known: bool = False
 
     def ask_again(self, changed: Iterable[DeviceId]) -> None:
-        """These devices were allocated or given back."""
+        """Invalidates the result because these devices were allocated or released."""
         self.is_known = False
         for device in changed:
             positions = self.inventory.beside(device)
@@ -51,25 +53,27 @@ class CommonAnswer(Struct, eq=False):
 
 
 class Answers(Struct, eq=False):
-    """The answers for all pods whose claims ask for the same devices."""
+    """The cached per-node results for all pods whose claims request the same devices."""
 
     requests: list[list[tuple[Request, ...]]]
     """The requests of each claim, with their alternatives."""
     states: NDArray[np.int8]
     """For each row, whether its node is known to have the devices or to lack them."""
     devices: dict[int, list[list[Chosen]]] = field(default_factory=dict)
-    """By row, the devices that each claim would get on this node. Only kept if the score depends on them."""
+    """Maps each row to the devices that each claim would get on that node. Stored only if the score depends
+    on them.
+    """
     common: dict[int, CommonAnswer] = field(default_factory=dict)
-    """By the number of the inventory that several nodes share."""
+    """The shared results, keyed by inventory number."""
     positions: tuple[int, int] = (0, 0)
-    """The positions in the change logs up to which the answers are right."""
+    """The change log positions up to which the results are valid."""
 
     @property
     def have_alternatives(self) -> bool:
         return any(options[0].parent for of_claim in self.requests for options in of_claim)
 
     def score(self, row: int) -> int:
-        """Higher for the first alternatives of requests."""
+        """Returns a node's score, which is higher when requests get their earlier alternatives."""
         score, devices = 0, self.devices.get(row)
         for requests, chosen in zip(self.requests, devices or (), strict=bool(devices)):
             names = {each.request.name for each in chosen}
@@ -90,11 +94,11 @@ class DeviceAnswers:
         self._numbers = InventoryNumbers(columns, allocator.pools)
 
     def clear(self) -> None:
-        """For a change that may concern every node, such as one of a class."""
+        """Clears the cache after a change that may affect every node, such as a DeviceClass update."""
         self._known.clear()
 
     def of(self, claims: Sequence[ResourceClaim], class_of: ClassOf) -> Answers:
-        """Raises AllocationError."""
+        """Returns the cache entry for these claims, creating it if necessary. Raises AllocationError."""
         self._nodes.refresh()
         key = tuple(msgspec.json.encode(claim.spec) for claim in claims)
         known = self._known.get(key)
@@ -106,7 +110,7 @@ class DeviceAnswers:
         return known
 
     def forget_changes(self, known: Answers) -> None:
-        """Forget the answers for nodes whose devices have changed."""
+        """Invalidates the results for nodes whose devices have changed."""
         pools, allocated = self._allocator.pools, self._allocator.allocated
         nodes, devices = known.positions
         known.positions = pools.changes.position, allocated.changes.position
@@ -136,7 +140,9 @@ class DeviceAnswers:
                 known.states[row] = _UNKNOWN
 
     def on(self, row: int, claims: Sequence[ResourceClaim], answers: Answers) -> list[list[Chosen]] | None:
-        """The devices for each claim on the row's node. Raises AllocationError, SelectorError."""
+        """Returns the devices for each claim on the row's node, or None if they don't fit. Raises
+        AllocationError or SelectorError.
+        """
         if answers.states[row] >= _LACKS:
             return None
         if row in answers.devices:
@@ -166,7 +172,9 @@ class DeviceAnswers:
         return known.devices
 
     def lacking(self, claims: Sequence[ResourceClaim], answers: Answers, view: View, asked: Bools) -> Bools:
-        """The rows among the ``asked`` ones whose nodes lack devices. Raises AllocationError, SelectorError."""
+        """Returns a mask of the ``asked`` rows whose nodes can't satisfy the claims. Raises AllocationError
+        or SelectorError.
+        """
         rows = np.arange(view.size) if isinstance(view.rows, slice) else view.rows
         is_free = ~self._columns.valid[rows]
         unknown = rows[asked & ~is_free & (answers.states[rows] == _UNKNOWN)]

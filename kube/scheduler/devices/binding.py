@@ -1,4 +1,4 @@
-"""Writes what the scheduler has decided about claims."""
+"""Writes the scheduler's allocation decisions to ResourceClaims."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -21,7 +21,7 @@ from kube.scheduler.devices.requests import AllocationError
 from kube.scheduler.framework.handle import Handle
 
 TRIES: Final = 5
-"""How often a claim is written again after conflicts with other writers."""
+"""The maximum number of attempts to write a ResourceClaim when there are conflicts."""
 
 
 class ClaimBinder:
@@ -44,7 +44,8 @@ class ClaimBinder:
         decided: AllocationResult | None,
         consumer: ResourceClaimConsumerReference,
     ) -> ResourceClaim:
-        """Give the claim its devices, unless it has them already, and reserve it for a pod or its group.
+        """Writes the allocation to the claim, unless it is already allocated, and reserves the claim for a
+        pod or its PodGroup.
 
         Raises ApiError, AllocationError.
         """
@@ -66,7 +67,7 @@ class ClaimBinder:
                 raise AllocationError(f"claim {name} got deleted in the meantime")
             held = claim.status.allocation
             if decided is not None and held is not None and held.devices == decided.devices:
-                decided = None  # another pod of the group has written it
+                decided = None  # another pod of the group already wrote the allocation
             elif (decided is None) == (held is None):
                 how = "deallocated" if decided is None else "allocated"
                 raise AllocationError(f"claim {name} got {how} elsewhere in the meantime")
@@ -75,7 +76,9 @@ class ClaimBinder:
     async def create(
         self, claim: ResourceClaim, pod: Pod, mappings: Sequence[ContainerExtendedResourceRequest]
     ) -> ResourceClaim:
-        """Create the claim for a pod's extended resources, and tell the kubelet of it in the pod's status. Raises ApiError."""
+        """Creates the ResourceClaim for a pod's extended resources, and records it in the pod's status for
+        the kubelet. Raises ApiError.
+        """
         client, metadata = self._client, replace(claim.metadata, name="", uid="")
         try:
             made = await client.create(replace(claim, metadata=metadata))
@@ -100,7 +103,7 @@ class ClaimBinder:
         return made
 
     async def release(self, pod: Pod, claim: ResourceClaim) -> None:
-        """The pod is not bound, so it gives its reservation back. Raises ApiError."""
+        """Removes the pod's reservation from the claim, because the pod was not bound. Raises ApiError."""
         client, metadata = self._client, claim.metadata
         patch = {
             "metadata": {"uid": metadata.uid},
@@ -120,7 +123,7 @@ class ClaimBinder:
         await self._client.update_status(replace(claim, status=ResourceClaimStatus()))
 
     async def discard(self, claim: ResourceClaim) -> None:
-        """Free the devices and delete the claim, from which the controller then removes the finalizer. Raises ApiError."""
+        """Deallocates and deletes the claim. The controller then removes its finalizer. Raises ApiError."""
         client, metadata = self._client, claim.metadata
         await self.deallocate(await client.get(ResourceClaim, metadata.name, namespace=metadata.namespace))
         await client.delete(ResourceClaim, metadata.name, namespace=metadata.namespace)

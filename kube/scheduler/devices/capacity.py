@@ -1,6 +1,6 @@
-"""The part of a device's capacity that a request takes, if several claims can share the device (KEP-5075).
+"""Computes how much of a shareable device's capacity a request consumes (KEP-5075).
 
-Amounts are in billionths, as ``parse_quantity`` gives them.
+Amounts are in nano-units, as returned by ``parse_quantity``.
 """
 
 from collections.abc import Mapping
@@ -12,13 +12,15 @@ Amounts = Mapping[str, int]
 
 
 def taken_capacity(device: Device, wanted: Mapping[str, Quantity]) -> dict[str, Quantity] | None:
-    """What the request takes, rounded up as the device wants it; None if the device can't give that."""
+    """Returns the capacity that the request consumes, rounded up by the device's request policy, or None if
+    the device can't provide it.
+    """
     if not wanted.keys() <= device.capacity.keys():
         return None
     found = {}
     for name, capacity in device.capacity.items():
         amount = _rounded(wanted.get(name), capacity)
-        if parse_quantity(amount) < 0:  # it would leave others more than the device has
+        if parse_quantity(amount) < 0:  # a negative amount would increase the capacity left for other claims
             return None
         if capacity.request_policy is not None and _is_against(amount, capacity.request_policy):
             return None

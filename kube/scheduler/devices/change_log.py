@@ -1,4 +1,4 @@
-"""Records which keys have changed since a reader last asked, so that it recomputes only those."""
+"""Records which keys have changed since a given position, so that readers recompute only those keys."""
 
 from collections.abc import Hashable, Iterator
 from typing import Final, Generic, TypeVar
@@ -9,14 +9,16 @@ MOST_THINGS: Final = 100_000
 
 
 class ChangeLog(Generic[K]):
-    """Keeps one entry for each key, not for each change. Beyond ``MOST_THINGS``, the oldest changes are forgotten."""
+    """A change log with one entry per key, not per change. Beyond ``MOST_THINGS`` entries, the oldest are
+    dropped.
+    """
 
     def __init__(self) -> None:
         self.position = 0
         self._forgotten = 0
-        """The number of the last change that was forgotten."""
+        """The position of the last change that was dropped."""
         self._last: dict[K, int] = {}
-        """The number of the last change of each key, ascending."""
+        """Maps each key to the position of its last change, in ascending order."""
 
     def note(self, key: K) -> None:
         self.position += 1
@@ -26,7 +28,7 @@ class ChangeLog(Generic[K]):
             self._forgotten = self._last.pop(next(iter(self._last)))
 
     def reaches(self, position: int) -> bool:
-        """Whether ``since`` knows all changes after the position."""
+        """Returns whether the log still has every change after ``position``."""
         return self._forgotten <= position
 
     def since(self, position: int) -> Iterator[K]:

@@ -1,4 +1,4 @@
-"""The devices that were chosen for the claims of a pod so far, and what this leaves for the next request."""
+"""The devices chosen so far for a pod's claims, and the capacity that remains for the next request."""
 
 from collections.abc import Iterator, Sequence
 
@@ -17,7 +17,7 @@ class Chosen(Struct, frozen=True, eq=False):
     request: Request
     device: PooledDevice
     capacity: dict[str, Quantity]
-    """The share of a device that several claims can have."""
+    """The capacity consumed from a shareable device."""
     counters: Counters
 
     @property
@@ -26,23 +26,25 @@ class Chosen(Struct, frozen=True, eq=False):
 
 
 class Choice:
-    """Claims have their numbers in the pod."""
+    """A partial allocation during the search. Claims are identified by their index in the pod."""
 
     def __init__(self, claims: Sequence[ResourceClaim], allocated: AllocatedDevices) -> None:
         self._claims = claims
         self._allocated = allocated
         self._constraints = [list(map(Constraint, claim.spec.devices.constraints)) for claim in claims]
         self._free: dict[PoolId, Counters] = {}
-        """What other claims leave of the counters that a pool's devices share."""
+        """Each pool's shared counters, minus what other claims consume."""
         self._counters: dict[PoolId, Counters] = {}
-        """What is left of them beside the chosen devices."""
+        """Each pool's free counters, minus what the chosen devices consume."""
         self.chosen: list[list[Chosen]] = [[] for _ in claims]
 
     def constraints(self, claim: int, request: Request) -> list[Constraint]:
         return [each for each in self._constraints[claim] if each.covers(request.name)]
 
     def has(self, claim: int, request: Request, key: DeviceId) -> bool:
-        """Claims of administrators may choose the same device, but each claim names it once."""
+        """Returns whether the device has already been chosen exclusively. An admin access request conflicts
+        only with devices in its own claim.
+        """
         found = self.chosen[claim] if request.has_admin_access else self._all()
         return any(chosen.device.id == key and not chosen.is_shared for chosen in found)
 
@@ -50,7 +52,9 @@ class Choice:
         return (chosen for of_claim in self.chosen for chosen in of_claim)
 
     def take(self, claim: int, request: Request, pooled: PooledDevice) -> bool:
-        """Returns false, and changes nothing, if too little is left. Raises AllocationError."""
+        """Reserves a device for a request. Returns False without changing anything if the device doesn't fit.
+        Raises AllocationError.
+        """
         device = pooled.device
         share = self.share(request, pooled)
         if share is None:
@@ -80,7 +84,9 @@ class Choice:
     def share(
         self, request: Request, pooled: PooledDevice, *, alone: bool = False
     ) -> dict[str, Quantity] | None:
-        """The capacity that the request takes; None if less is left, even if nothing else is chosen if ``alone``."""
+        """Returns the capacity that the request consumes, or None if too little is left. If ``alone`` is
+        true, devices chosen so far are ignored.
+        """
         if not request.capacity and not pooled.device.allow_multiple_allocations:
             return {}
         share = taken_capacity(pooled.device, request.capacity)
@@ -94,7 +100,7 @@ class Choice:
         return share if is_left(pooled.device, share, taken) else None
 
     def could_have(self, pooled: PooledDevice) -> bool:
-        """Whether other claims leave the counters that the device needs."""
+        """Returns whether other claims leave enough of the counters that the device needs."""
         if not pooled.counters or pooled.device.allow_multiple_allocations:
             return True
         self._counters_left(pooled.pool)
@@ -128,6 +134,6 @@ class Choice:
 
 
 def is_large_enough(request: Request, pooled: PooledDevice) -> bool:
-    """Whether the device has the capacity that the request asks for, as long as no other claim has a part of it."""
+    """Returns whether the device would have enough capacity for the request if no other claim used it."""
     share = taken_capacity(pooled.device, request.capacity)
     return share is not None and is_left(pooled.device, share, {})

@@ -1,4 +1,4 @@
-"""Attributes that must be equal, or different, for all devices of some requests."""
+"""The matchAttribute and distinctAttribute constraints of a ResourceClaim."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -13,20 +13,24 @@ class Constraint:
         self._is_distinct = constraint.match_attribute is None
         self._attribute = constraint.match_attribute or constraint.distinct_attribute or ""
         self._values: list[Any] = []
-        """The attribute's values of the chosen devices, each with its type."""
+        """The attribute's (type, value) for each chosen device."""
 
     def covers(self, request: str) -> bool:
-        """Whether it holds for a request, or for a subrequest as ``request/subrequest``."""
+        """Returns whether the constraint applies to a request, or to a subrequest named
+        ``request/subrequest``.
+        """
         return not self._requests or not self._requests.isdisjoint((request, request.partition("/")[0]))
 
     def positions(self, inventory: Inventory) -> Sequence[int] | None:
-        """Where the devices are that have the same value as the chosen ones; None if others are allowed, too."""
+        """Returns the inventory positions of devices with the same value as the chosen devices, or None if
+        other values are also allowed.
+        """
         if self._is_distinct or not self._values:
             return None
         return inventory.having(self._attribute, self._values[0])
 
     def allows(self, device: PooledDevice) -> bool:
-        """Whether the device fits the chosen ones."""
+        """Returns whether the device satisfies the constraint, given the devices already chosen."""
         value = self._value(device)
         if value is None:
             return False
@@ -35,7 +39,7 @@ class Constraint:
         return value not in self._values if self._is_distinct else value == self._values[0]
 
     def add(self, device: PooledDevice) -> bool:
-        """Returns false, and changes nothing, if the device does not fit the others."""
+        """Adds the device, or returns False without changing anything if it violates the constraint."""
         if not self.allows(device):
             return False
         self._values.append(self._value(device))

@@ -1,6 +1,7 @@
-"""Extended resources that DeviceClasses stand for: a pod that requests them gets a claim for devices (KEP-5004).
+"""Extended resources backed by DeviceClasses: a pod that requests them gets a ResourceClaim for devices
+(KEP-5004).
 
-A node offers such a resource either as an amount, through a device plugin, or as devices. So the claim depends on the
+A node provides such a resource either through a device plugin or as DRA devices, so the claim depends on the
 node. Semantics: pkg/scheduler/framework/plugins/dynamicresources/extendeddynamicresources.go.
 """
 
@@ -22,11 +23,13 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import NANO, parse_quantity
 
 _NAME: Final = "<extended-resources>"
-"""The name of a claim that is not created yet."""
+"""The placeholder name of a claim that has not been created yet."""
 
 
 def classes_of_resources(classes: Iterable[DeviceClass]) -> dict[str, str]:
-    """The class for each resource. If several name the same one, the newest counts."""
+    """Maps each extended resource name to its DeviceClass. If several classes name the same resource, the
+    newest wins.
+    """
     by_name = sorted(classes, key=lambda each: each.metadata.name, reverse=True)
     found = {f"{DEVICE_CLASS_PREFIX}{each.metadata.name}": each.metadata.name for each in by_name}
     for each in sorted(by_name, key=lambda each: each.metadata.creation_timestamp or ""):
@@ -36,7 +39,7 @@ def classes_of_resources(classes: Iterable[DeviceClass]) -> dict[str, str]:
 
 
 def owner_of(claim: ResourceClaim) -> str | None:
-    """The uid of the pod for whose extended resources the claim was made."""
+    """Returns the UID of the pod that owns an extended resource claim, or None for other claims."""
     owner = controller_of(claim.metadata) if OF_EXTENDED_RESOURCE in claim.metadata.annotations else None
     return None if owner is None else owner.uid
 
@@ -63,9 +66,11 @@ def planned_claim(pod: Pod, requests: Iterable[DeviceRequest]) -> ResourceClaim:
 def requests_for(
     pod: Pod, classes: Mapping[str, str]
 ) -> tuple[list[DeviceRequest], list[ContainerExtendedResourceRequest]]:
-    """The requests for devices in place of these resources, and which container uses which.
+    """Returns the device requests that replace the pod's extended resources, and the mapping from containers
+    to requests.
 
-    Init containers that end use the devices of the containers after them, and share what they need beyond these.
+    Non-sidecar init containers reuse the devices of later containers, and share one extra request for
+    anything they need beyond that.
     """
     requests: dict[str, DeviceRequest] = {}
     mappings: list[ContainerExtendedResourceRequest] = []
@@ -102,11 +107,11 @@ def requests_for(
 
 
 _Amounts = list[tuple[int, Container, int]]
-"""The position of each container, and how much it requests."""
+"""A list of (container index, container, requested count)."""
 
 
 def _amounts(pod: Pod, resource: str) -> tuple[_Amounts, _Amounts]:
-    """The amounts of the containers that run all the time, and those of the others."""
+    """Returns the requests of the long-running containers, and of the non-sidecar init containers."""
     lasting: _Amounts = []
     brief: _Amounts = []
     containers = (*pod.spec.init_containers, *pod.spec.containers)

@@ -1,4 +1,4 @@
-"""The pools that a node reaches, and their devices in the order in which they are tried."""
+"""The device pools that a node can access, and their devices in allocation order."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
@@ -13,7 +13,7 @@ PoolId = tuple[str, str]
 DeviceId = tuple[str, str, str]
 """Driver, pool and device."""
 Counters = dict[tuple[str, str], int]
-"""Amounts by counter set and counter."""
+"""Maps each (counter set, counter) to its amount."""
 
 INCOMPLETE: Final = "is currently being updated"
 INVALID: Final = "is currently invalid"
@@ -25,7 +25,7 @@ class PooledDevice(Struct, frozen=True, eq=False):
     slice: ResourceSlice
     pool: "Pool"
     counters: Counters
-    """What the device uses up of its pool's counters."""
+    """The amounts of its pool's counters that the device consumes."""
 
 
 class Pool(Struct, eq=False):
@@ -35,15 +35,17 @@ class Pool(Struct, eq=False):
     fault: str = ""
     devices: list[PooledDevice] = field(default_factory=list)
     others: list[tuple[DeviceId, Counters]] = field(default_factory=list)
-    """The devices that only other nodes reach. They may use the same counters."""
+    """The devices that only other nodes can access. They may consume the same counters."""
     counters: Counters = field(default_factory=dict)
     attributes: dict[str, dict[str, tuple[str, Any] | None]] = field(default_factory=dict)
-    """What constraints have asked: by attribute and device, the value with its type."""
+    """Caches attribute lookups for constraints: attribute, then device name, to (type, value)."""
     binds_late: bool = False
-    """Whether a device is only ready for pods some time after it was chosen. Such pools come last."""
+    """Whether the pool has a device with binding conditions, which becomes ready only after allocation. Such
+    pools are tried last.
+    """
 
     def value(self, attribute: str, device: PooledDevice) -> tuple[str, Any] | None:
-        """The device's value of an attribute with a domain. None if it has none."""
+        """Returns the (type, value) of a fully qualified attribute, or None if the device lacks it."""
         values = self.attributes.setdefault(attribute, {})
         name = device.id[2]
         if name not in values:
@@ -52,7 +54,9 @@ class Pool(Struct, eq=False):
 
 
 class Inventory:
-    """``number`` is positive if several nodes may reach exactly these pools. They share the inventory then."""
+    """The pools that a node can access. ``number`` is positive if the inventory can be shared by all nodes
+    that access exactly these pools.
+    """
 
     def __init__(self, pools: Iterable[Pool], number: int = 0) -> None:
         self.number = number
@@ -73,7 +77,9 @@ class Inventory:
         return found.get(value, ())
 
     def beside(self, device: DeviceId) -> range:
-        """The positions of the devices that may become free or unavailable when this one is allocated or given back."""
+        """Returns the positions of the devices whose availability may change when ``device`` is allocated or
+        released.
+        """
         if not self._by_id:
             start = 0
             for pool in self.pools:
@@ -89,16 +95,16 @@ class Inventory:
 
 
 class Candidates:
-    """Which devices of an inventory a request could have if nothing else was chosen."""
+    """Caches which devices of an inventory a request could have if no other device had been chosen."""
 
     def __init__(self, devices: int) -> None:
         self.open = bytearray(b"\1" * devices)
-        """0 for those that it can't have."""
+        """A flag per device that is 0 if the device has been ruled out."""
         self.certain = bytearray(devices)
-        """1 for those that it can have."""
+        """A flag per device that is 1 if the device is a confirmed candidate."""
 
     def ask_again(self, positions: range) -> None:
-        """Something has changed for these devices."""
+        """Resets the cached flags of the devices at these positions."""
         part = slice(positions.start, positions.stop)
         self.open[part] = b"\1" * len(positions)
         self.certain[part] = bytes(len(positions))

@@ -1,4 +1,4 @@
-"""Which nodes share an inventory, so that one answer serves all of them."""
+"""Tracks which nodes share an inventory, so that one allocation result serves them all."""
 
 from typing import TypeVar
 
@@ -12,7 +12,7 @@ S = TypeVar("S", bound=np.generic)
 
 
 class InventoryNumbers:
-    """After a change, only the nodes that it concerns are looked at again."""
+    """The inventory number of each node row. After a change, only the affected nodes are recomputed."""
 
     def __init__(self, columns: Columns, pools: Pools) -> None:
         self._columns = columns
@@ -21,7 +21,7 @@ class InventoryNumbers:
         self._position = 0
 
     def of_rows(self) -> Ints:
-        """For each row ``Inventory.number``, which is 0 if the node shares its inventory with no other."""
+        """Returns each row's ``Inventory.number``, which is 0 if the node's inventory is not shared."""
         columns, log = self._columns, self._pools.changes
         changed = set(log.since(self._position)) if log.reaches(self._position) else {""}
         self._position = log.position
@@ -35,6 +35,6 @@ class InventoryNumbers:
 
 
 def lengthened(column: NDArray[S], size: int) -> NDArray[S]:
-    """With zeros for new rows."""
+    """Pads the column with zeros up to ``size``."""
     missing = size - len(column)
     return np.concatenate([column, np.zeros(missing, column.dtype)]) if missing > 0 else column

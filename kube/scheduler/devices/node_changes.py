@@ -1,4 +1,4 @@
-"""Notices nodes that are new, gone or have other labels, since these may reach other devices than before."""
+"""Detects added, removed and relabelled nodes, because the devices that they can access may have changed."""
 
 from collections.abc import Mapping
 from itertools import zip_longest
@@ -7,7 +7,7 @@ from kube.scheduler.cache.columns import Columns
 from kube.scheduler.devices.pools import Pools
 
 _FREE: tuple[str, None] = "", None
-"""For a row without a node."""
+"""The placeholder for a row without a node."""
 
 
 class NodeChanges:
@@ -19,7 +19,7 @@ class NodeChanges:
         """For each row, the name and the labels of its node."""
 
     def refresh(self) -> None:
-        """Note the changed nodes in the log of the pools."""
+        """Records the changed nodes in the pools' change log."""
         columns, pools = self._columns, self._pools
         if self._structure == columns.structure:
             return

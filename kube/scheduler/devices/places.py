@@ -1,4 +1,4 @@
-"""Where pods can use the devices that a claim has, and whether it could get others."""
+"""Computes the nodes on which an allocated claim is usable, and whether the claim could be reallocated."""
 
 import numpy as np
 from msgspec import Struct
@@ -18,7 +18,7 @@ class Places(Struct, frozen=True, eq=False):
     readiness: Readiness
 
     def reached(self, claim: ResourceClaim, view: View) -> Bools:
-        """The rows where pods can use an allocated claim."""
+        """Returns a mask of the rows where pods can use an allocated claim."""
         assert claim.status.allocation is not None
         if binding_fault(claim) or self.readiness.is_late(claim):
             return np.zeros(view.size, np.bool_)
@@ -28,14 +28,16 @@ class Places(Struct, frozen=True, eq=False):
         return match_selector(selector, view.columns)[view.rows]
 
     def could_be_reallocated(self, claim: ResourceClaim, pod: Pod) -> bool:
-        """Whether nothing but the pod needs the claim, and its devices aren't for all nodes."""
+        """Returns whether only this pod needs the claim, and its devices are unavailable on some nodes."""
         if not all(self._is_idle(user, pod) for user in claim.status.reserved_for):
             return False
         view = View.everything(self.handle.columns)
         return not self.reached(claim, view)[view.columns.valid[view.rows]].all()
 
     def _is_idle(self, user: ResourceClaimConsumerReference, pod: Pod) -> bool:
-        """Whether it is the pod itself, or its group and none of the group's pods has a node."""
+        """Returns whether the consumer is the pod itself, or the pod's PodGroup with no member assigned to a
+        node.
+        """
         if not is_group(user):
             return user.uid == pod.metadata.uid
         key = group_key(pod)

@@ -1,4 +1,6 @@
-"""Which claims need devices for a pod. This depends on the node, since some nodes offer an extended resource as devices."""
+"""Determines which of a pod's claims need allocation. This depends on the node, because some nodes provide an
+extended resource as DRA devices.
+"""
 
 from collections.abc import Sequence
 from functools import partial
@@ -22,13 +24,13 @@ from kube.scheduler.framework.handle import Handle
 
 
 class Plan(Struct, eq=False):
-    """For the nodes that offer a pod's extended resources in the same way."""
+    """The allocation plan for all nodes that provide a pod's extended resources in the same way."""
 
     waiting: list[ResourceClaim]
-    """The claims that get devices. The one for extended resources is the last."""
+    """The claims to allocate. The extended resource claim, if any, comes last."""
     answers: Answers
     mappings: Sequence[ContainerExtendedResourceRequest] = ()
-    """Which container uses which request of the claim for extended resources."""
+    """Maps containers to the requests of the extended resource claim."""
 
 
 class Plans(Struct, eq=False):
@@ -45,7 +47,7 @@ class Plans(Struct, eq=False):
 
 
 class Planner:
-    """Knows the classes, and the claims that were made for extended resources."""
+    """Builds allocation plans from the DeviceClasses and the existing extended resource claims."""
 
     def __init__(self, handle: Handle, answers: DeviceAnswers) -> None:
         self._columns = handle.columns
@@ -53,7 +55,7 @@ class Planner:
         self._classes: Lister[DeviceClass] = handle.lister(DeviceClass)
         self._answers = answers
         self._made: dict[str, ResourceClaim] = {}
-        """By the uid of the pod."""
+        """The existing extended resource claims, by pod UID."""
         self.note_classes()
 
     def note_classes(self) -> None:
@@ -62,7 +64,7 @@ class Planner:
         if found != self._provided:
             self._provided.clear()
             self._provided.update(found)
-            self._columns.structure += 1  # kept results may say that a node lacks the resource
+            self._columns.structure += 1  # cached results may say that a node lacks the resource
 
     def note_claim(self, old: ResourceClaim | None, new: ResourceClaim | None) -> None:
         claim = old if new is None else new
@@ -75,17 +77,19 @@ class Planner:
             self._made[owner] = new
 
     def left_for(self, pod: Pod) -> ResourceClaim | None:
-        """The claim for extended resources that an earlier attempt has left with devices."""
+        """Returns the pod's extended resource claim if an earlier attempt left it allocated."""
         claim = self._made.get(pod.metadata.uid)
         return None if claim is None or claim.status.allocation is None else claim
 
     def classes_for(self, pod: PodInfo) -> dict[str, str]:
-        """The classes of the pod's extended resources that may be devices."""
+        """Maps each of the pod's DRA-backed extended resources to its DeviceClass."""
         known = self._provided
         return {name: known[name] for name, amount in pod.facts.requests.items() if amount and name in known}
 
     def plans(self, pod: PodInfo, waiting: list[ResourceClaim]) -> Plans:
-        """``waiting`` are the pod's own claims without devices. Raises AllocationError."""
+        """Builds the pod's allocation plans. ``waiting`` holds its unallocated claims. Raises
+        AllocationError.
+        """
         columns, extended = self._columns, self.classes_for(pod)
         key_of = np.zeros(columns.size, np.int64)
         for i, name in enumerate(extended):

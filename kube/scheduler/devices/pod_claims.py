@@ -1,4 +1,4 @@
-"""The claims of a pod that exist, and which changes of claims may help the pod."""
+"""Looks up a pod's ResourceClaims, and decides which claim changes may make the pod schedulable."""
 
 from collections.abc import Iterator
 
@@ -13,7 +13,7 @@ class PodClaims:
         self._claims = claims
 
     def of(self, pod: Pod) -> Iterator[ResourceClaim]:
-        """Raises NoClaimError."""
+        """Yields the pod's ResourceClaims. Raises NoClaimError if a claim is missing or being deleted."""
         for each in pod.spec.resource_claims:
             name = claim_name(pod, each)
             if name is None:
@@ -29,11 +29,15 @@ class PodClaims:
 
     @staticmethod
     def helps_only_users(old: ResourceClaim | None, claim: ResourceClaim) -> bool:
-        """A change of a claim helps other pods only if it frees the devices."""
+        """Returns whether the change can help only pods that use the claim. Other pods benefit only when its
+        devices are freed.
+        """
         return old is None or old.status.allocation is None or claim.status.allocation is not None
 
     def is_helped(self, pod: Pod, old: ResourceClaim | None, claim: ResourceClaim) -> bool:
-        """Devices are free again, or the pod's own claim was made or has another status."""
+        """Returns whether devices were freed, or one of the pod's own claims was created or changed
+        status.
+        """
         try:
             own = [each.metadata.uid for each in self.of(pod)]
         except NoClaimError:

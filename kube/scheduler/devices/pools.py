@@ -1,6 +1,7 @@
-"""The devices that nodes reach, in the pools that their drivers have published as ResourceSlices.
+"""Tracks the device pools that drivers publish as ResourceSlices, and which of them each node can access.
 
-A node costs as much as the slices that it reaches, and nodes that reach the same pools share one inventory.
+The cost per node is proportional to the slices that it can access. Nodes that access the same pools share one
+inventory.
 """
 
 from collections import Counter
@@ -25,37 +26,45 @@ from kube.scheduler.devices.inventory import (
 )
 
 _Slices = dict[str, ResourceSlice]
-"""By name."""
+"""ResourceSlices by name."""
 _Place = NodeSelector | str | None
-"""The nodes that reach a slice: those that a selector matches, all for None. A slice that names nodes for each device has a
-place of its own, with its name.
+"""Identifies the nodes that can access a slice: a node selector, None for all nodes, or the slice's name if
+it selects nodes per device.
 """
 
 
 class Pools:
-    """All ResourceSlices, and the inventories of the nodes that were asked about since the last change."""
+    """Indexes all ResourceSlices, and caches the inventory of each node that was queried since the last
+    change.
+    """
 
     def __init__(self, slices: Iterable[ResourceSlice]) -> None:
         self._slices: _Slices = {}
         self._by_pool: dict[PoolId, _Slices] = {}
         self._counters: dict[PoolId, _Slices] = {}
-        """The slices with the counters of a pool. They have no devices, and belong to the pool on each node."""
+        """The slices that hold each pool's shared counters. They have no devices and are part of the pool on
+        every node.
+        """
         self._by_node: dict[str, _Slices] = {}
-        """The slices with devices of only one node."""
+        """The node-local slices, by node name."""
         self._shared: dict[_Place, _Slices] = {}
-        """The slices with devices of several nodes."""
+        """The slices that several nodes can access."""
         self._homes: dict[PoolId, Counter[str]] = {}
-        """For each pool, how many slices are for only one node, by its name; "" for those of several nodes."""
+        """Counts each pool's slices by node name. Slices for several nodes are counted under the empty
+        string.
+        """
         self._known: dict[str, tuple[Mapping[str, str], Inventory]] = {}
-        """By node, with the labels that it had."""
+        """Caches each node's inventory, with the node labels that it was computed for."""
         self._common: dict[tuple[_Place, ...], Inventory] = {}
-        """The inventories of nodes without devices of their own, by the places in which the nodes are."""
+        """The inventories shared by nodes without local devices, keyed by the ``_Place`` values that the
+        nodes match.
+        """
         self._built: dict[PoolId, dict[tuple[int, ...], Pool | None]] = {}
-        """For each pool, what it is for nodes that reach the slices with these identities."""
+        """Caches each built pool, keyed by the ``id()`` values of the slices that a node can access."""
         self._faulty: dict[PoolId, Pool] = {}
-        """The pools with counters that are incomplete or invalid. They count as pools of all nodes."""
+        """The incomplete or invalid pools that have counters. They are included in every node's inventory."""
         self._unchecked: set[PoolId] = set()
-        """The pools that may have become faulty, or are no longer."""
+        """The pools whose validity must be checked again."""
         self._changes: ChangeLog[str] = ChangeLog()
         for each in slices:
             self.note(None, each)
@@ -80,7 +89,7 @@ class Pools:
             self._changed(new)
 
     def _indexes(self, obj: ResourceSlice) -> Iterable[tuple[dict[Any, _Slices], Any]]:
-        """Where the slice is kept, each with the key there."""
+        """Yields (index, key) for each index that holds the slice."""
         spec = obj.spec
         yield self._by_pool, _id(obj)
         if spec.shared_counters:
@@ -123,7 +132,7 @@ class Pools:
             before = self._faulty.pop(key, None)
             now = (
                 self._pool(key, slices, lambda _: False) if slices else None
-            )  # for a node without its devices
+            )  # as seen by a node that can't access its devices
             if now is not None and now.fault:
                 self._faulty[key] = now
             if before is not None or key in self._faulty:
@@ -132,18 +141,18 @@ class Pools:
 
     @property
     def changes(self) -> ChangeLog[str]:
-        """The nodes whose pools have changed; "" for all."""
+        """The log of node names whose pools changed. An empty string means all nodes."""
         self._find_faults()
         return self._changes
 
     def forget(self, node_name: str) -> None:
-        """The node is gone."""
+        """Drops the cached inventory of a deleted node."""
         self._known.pop(node_name, None)
 
-    # Questions
+    # Queries
 
     def node_of(self, pool: PoolId) -> str:
-        """The only node that reaches the pool, or "" if there may be several."""
+        """Returns the only node that can access the pool, or an empty string if there may be several."""
         homes = self._homes.get(pool, ())
         return next(iter(homes)) if len(homes) == 1 else ""
 
@@ -187,7 +196,9 @@ class Pools:
     def _pool(
         self, key: PoolId, slices: list[ResourceSlice], is_reached: Callable[[Device], bool]
     ) -> Pool | None:
-        """``slices`` are the latest ones that matter. Returns None for an old generation of the pool."""
+        """Builds a pool from the latest relevant ``slices``. Returns None if they belong to an outdated
+        generation of the pool.
+        """
         others: Sequence[ResourceSlice] = ()
         count, generation = slices[0].spec.pool.resource_slice_count, slices[0].spec.pool.generation
         if len(slices) != count:
@@ -206,7 +217,7 @@ def _id(obj: ResourceSlice) -> PoolId:
 
 
 def _latest(slices: Iterable[ResourceSlice]) -> list[ResourceSlice]:
-    """Those of the latest generation."""
+    """Returns the slices with the highest pool generation."""
     found: list[ResourceSlice] = []
     for each in slices:
         if found and each.spec.pool.generation > found[0].spec.pool.generation:
@@ -260,7 +271,7 @@ def _consumed_counters(device: Device) -> Counters:
 
 
 def reaches(node: Node, device: Device) -> bool:
-    """For a device of a slice that names nodes for each device."""
+    """Returns whether the node can access a device in a slice with per-device node selection."""
     if device.node_name:
         return device.node_name == node.metadata.name
     if device.all_nodes:

@@ -19,7 +19,7 @@ _BUCKETS: Final = tuple(0.1 * 2**i for i in range(14))
 
 
 class _Wait(Struct, frozen=True):
-    """``keys`` are those of the claims for whose devices the pod waits."""
+    """A pod's wait for binding conditions. ``keys`` are the keys of the claims that it waits for."""
 
     keys: list[str]
     since: float
@@ -32,9 +32,9 @@ class Readiness:
         self._claims = claims
         self._plugin = plugin
         self._waiting: dict[str, _Wait] = {}
-        """By the uids of the pods."""
+        """The current waits, by pod UID."""
         self._late: set[str] = set()
-        """The uids of claims whose devices were not ready in time."""
+        """The UIDs of claims whose devices were not ready in time."""
         self._seconds = handle.metrics.histogram(
             "scheduler_dra_bindingconditions_wait_duration_seconds",
             "How long pods wait for devices that must be prepared.",
@@ -58,7 +58,7 @@ class Readiness:
         return self._state(found)
 
     def claim_changed(self, claim: ResourceClaim) -> None:
-        """The claim has changed, so pods that wait for it may be allowed or rejected."""
+        """Allows or rejects the pods that are waiting for a claim that changed."""
         if claim.status.allocation is None:
             self._late.discard(claim.metadata.uid)
         for uid, wait in tuple(self._waiting.items()):
@@ -93,7 +93,7 @@ class Readiness:
         return SUCCESS if is_ready else Status(Code.WAIT)
 
     def end(self, pod: Pod) -> None:
-        """The pod waits no more. If it still did, its time is over."""
+        """Ends the pod's wait. If it was still waiting, its unready claims are marked as timed out."""
         wait = self._waiting.pop(pod.metadata.uid, None)
         if wait is None:
             return
@@ -126,7 +126,7 @@ def _is_ready(claim: ResourceClaim) -> bool:
 
 
 def binding_fault(claim: ResourceClaim) -> str:
-    """Why a device can't be prepared, or ""."""
+    """Returns the reason that a device's binding failed, or an empty string."""
     for result in _results(claim):
         found = _conditions(claim, result) if result.binding_conditions else {}
         for name in result.binding_failure_conditions:

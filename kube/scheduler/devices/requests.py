@@ -1,4 +1,4 @@
-"""The requests of a claim, with their classes, as the allocator needs them."""
+"""Resolves a ResourceClaim's requests and their DeviceClasses for the allocator."""
 
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
@@ -15,24 +15,26 @@ from kube.api.types.resource_v1 import (
 from kube.apimachinery.quantity import Quantity
 
 MOST_DEVICES: Final = 32
-"""The most devices that one claim can have."""
+"""The maximum number of devices per claim."""
 
 ClassOf = Callable[[str], DeviceClass | None]
 
 
 class AllocationError(Exception):
-    """The claim or a device is at fault, so no other node helps either. The text is that of Kubernetes."""
+    """An error in a claim or device, which no other node would fix. The message matches Kubernetes."""
 
 
 class Request(Struct, frozen=True, eq=False):
-    """An exact request, or one of the alternatives of another. ``name`` is as in the claim's status."""
+    """An exact request, or one alternative of a ``firstAvailable`` request. ``name`` is the name used in the
+    claim's status.
+    """
 
     name: str
     parent: str
     device_class: DeviceClass
     wanted: ExactDeviceRequest | DeviceSubRequest
     count: int
-    """0 stands for all devices that match."""
+    """The number of devices, or 0 for all matching devices."""
 
     @property
     def capacity(self) -> Mapping[str, Quantity]:
@@ -44,7 +46,7 @@ class Request(Struct, frozen=True, eq=False):
 
 
 def which_request(claim: ResourceClaim, name: str) -> str:
-    """For messages. ``name`` is as in ``Request``."""
+    """Describes a request for error messages. ``name`` is a ``Request.name``."""
     return f"claim {name_of(claim)}, request {name.rpartition('/')[2]}"
 
 
@@ -53,7 +55,9 @@ def name_of(claim: ResourceClaim) -> str:
 
 
 def requests_of(claim: ResourceClaim, class_of: ClassOf) -> list[tuple[Request, ...]]:
-    """For each request of the claim its alternatives, which are one for an exact request. Raises AllocationError."""
+    """Returns the alternatives for each of the claim's requests; an exact request has just one. Raises
+    AllocationError.
+    """
     return [tuple(_alternatives(claim, request, class_of)) for request in claim.spec.devices.requests]
 
 

@@ -1,4 +1,4 @@
-"""The status of a claim whose devices were chosen."""
+"""Builds the allocation result of a claim whose devices have been chosen."""
 
 from collections.abc import Iterator, Sequence
 from random import Random
@@ -24,7 +24,7 @@ def allocation(
     node: str,
     chance: Random,
 ) -> AllocationResult:
-    """Each share of a device gets a random UUID."""
+    """Builds a claim's AllocationResult. Each share of a device gets a random UUID."""
     return AllocationResult(
         devices=DeviceAllocationResult(
             results=tuple(_result(each, chance) for each in devices),
@@ -52,7 +52,7 @@ def _result(chosen: Chosen, chance: Random) -> DeviceRequestAllocationResult:
 
 
 def _selected(requests: Sequence[Sequence[Request]], devices: Sequence[Chosen]) -> list[Request]:
-    """The exact requests, and the alternative that was chosen for each of the others."""
+    """Returns the chosen alternative of each request."""
     names = {chosen.request.name for chosen in devices}
     return [next((each for each in options if each.name in names), options[0]) for options in requests]
 
@@ -60,8 +60,8 @@ def _selected(requests: Sequence[Sequence[Request]], devices: Sequence[Chosen]) 
 def _configurations(
     claim: ResourceClaim, requests: Sequence[Request]
 ) -> Iterator[DeviceAllocationConfiguration]:
-    """The configurations of the classes, once for all requests of a class, then those of the claim. One that is for
-    all requests names none.
+    """Yields each class's configuration once, followed by the claim's configurations. A configuration that
+    applies to all requests lists no request names.
     """
 
     def abridged(names: tuple[str, ...]) -> tuple[str, ...]:
@@ -83,7 +83,7 @@ def _configurations(
 
 
 def _node_selector(devices: Sequence[Chosen], node: str) -> NodeSelector | None:
-    """The nodes where pods can use all devices; None for all nodes."""
+    """Returns a selector for the nodes that can use all the devices, or None if every node can."""
     fields: list[NodeSelectorRequirement] = []
     expressions: list[NodeSelectorRequirement] = []
     for chosen in devices:

@@ -1,4 +1,6 @@
-"""Which devices the expressions of classes and claims select. Semantics: k8s.io/dynamic-resource-allocation/cel."""
+"""Evaluates the CEL device selectors of classes and claims. Semantics:
+k8s.io/dynamic-resource-allocation/cel.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -21,18 +23,22 @@ _HINT = (
 
 
 class SelectorError(Exception):
-    """The text is that of Kubernetes."""
+    """A selector could not be compiled or evaluated. The message matches Kubernetes."""
 
 
 class Selectors:
-    """Remembers the answer for each device and expression, because most pods ask the same."""
+    """Evaluates selectors and caches the result per device and expression, because most pods use the same
+    selectors.
+    """
 
     def __init__(self) -> None:
         self._programs: LruCache[str, Program] = LruCache(_PROGRAMS)
         self._results: LruCache[tuple[str, str, str], bool] = LruCache(_RESULTS, 32 << 20)
 
     def match(self, selectors: Sequence[DeviceSelector], pooled: PooledDevice, owner: str) -> bool:
-        """Raises SelectorError. ``owner`` is the class or the claim, for the message."""
+        """Returns whether the device matches all selectors. ``owner`` names the class or claim in error
+        messages. Raises SelectorError.
+        """
         for number, selector in enumerate(selectors):
             if selector.cel is None:
                 raise SelectorError(
@@ -55,7 +61,7 @@ class Selectors:
         return True
 
     def _evaluate(self, expression: str, pooled: PooledDevice) -> bool:
-        """Raises CompileError, EvaluationError."""
+        """Evaluates one CEL expression for a device. Raises CompileError or EvaluationError."""
         program = self._programs.get(expression)
         if program is None:
             program = self._programs[expression] = environment().compile(expression)
@@ -79,7 +85,7 @@ def _as_value(device: Device, driver: str) -> dict[str, Any]:
 
 
 def _by_domain(values: Mapping[str, Any], driver: str) -> DefaultMap:
-    """A name without a domain belongs to the driver's."""
+    """Groups values by domain. A name without a domain belongs to the driver's domain."""
     found: dict[str, dict[str, Any]] = {}
     for name, value in values.items():
         domain, _, identifier = name.rpartition("/")

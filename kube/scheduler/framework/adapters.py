@@ -1,4 +1,6 @@
-"""Lets plugins in per-node form answer for many rows, one after the other. As in kube-scheduler, no status is success."""
+"""Adapts per-node plugins to the vector interface by calling them for each row. As in kube-scheduler, a
+status of None means success.
+"""
 
 from collections.abc import Callable
 from itertools import islice
@@ -43,7 +45,9 @@ class PerNodePlugin(VectorPlugin):
     codes_of = filter_all
 
     def filter_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:
-        """The code of a rejection is the number of its status in the order of the first appearance."""
+        """Returns 0 if the pod fits, or else a code for the status. Statuses are numbered in order of first
+        appearance.
+        """
         status: Any = self._plugin.filter(state, pod.pod, NodeInfo(columns, row))
         if status is None:
             return 0
@@ -58,7 +62,7 @@ class PerNodePlugin(VectorPlugin):
         statuses: dict[Status, int] = state.data.setdefault(_STATUSES + self.name, {})
         return statuses.setdefault(status, len(statuses) + 1)
 
-    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # the base's
+    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
         statuses: dict[Status, int] = state.data[_STATUSES + self.name]
         return next(islice(statuses, code - 1, None))
 

@@ -7,16 +7,18 @@ from msgspec import Struct, field
 
 
 class CycleState(Struct, eq=False):
-    """Each plugin chooses its keys. ``skip_filter`` and ``skip_score`` name the plugins that have said Skip."""
+    """The state of one scheduling cycle. Plugins choose their own keys in ``data``. ``skip_filter`` and
+    ``skip_score`` name the plugins that returned Skip.
+    """
 
     data: dict[str, Any] = field(default_factory=dict)
     skip_filter: frozenset[str] = frozenset()
     skip_score: frozenset[str] = frozenset()
     annotations: Mapping[str, str] = field(default_factory=dict)
-    """The pod gets these with its node."""
+    """Annotations that are added to the pod when it is bound."""
 
     def read(self, key: str) -> Any:
-        """Raises KeyError if no plugin has written the key."""
+        """Returns the value for a key. Raises KeyError if no plugin has written it."""
         return self.data[key]
 
     def write(self, key: str, value: Any) -> None:

@@ -1,4 +1,4 @@
-"""Why no node fits a pod, and the message for users about it.
+"""Records why a pod fits on no node, and formats the message for users.
 
 Semantics: pkg/scheduler/framework/types.go (Diagnosis, FitError).
 """
@@ -28,21 +28,23 @@ class Rejection(Struct, frozen=True):
 class Diagnosis(Struct):
     rejections: list[Rejection] = field(default_factory=list)
     absent: Status = field(default_factory=Status)
-    """The status of the nodes that a PreFilter plugin has left out."""
+    """The status of the nodes that a PreFilter plugin excluded."""
     unschedulable_plugins: frozenset[str] = frozenset()
     pre_filter_message: str = ""
     post_filter_message: str = ""
     state: Any = None
     """The cycle state, if a PreFilter plugin has rejected the pod."""
     trial: Any = None
-    """For PostFilter plugins: whether the pod would fit on a node without some others (``trial.Trial``)."""
+    """A ``trial.Trial``, with which PostFilter plugins test whether the pod would fit after removing other
+    pods.
+    """
     candidates: Any = ()
-    """The nodes between which a PostFilter plugin has chosen (``default_preemption.Candidate``)."""
+    """The preemption candidates that a PostFilter plugin chose from (``default_preemption.Candidate``)."""
     victims: tuple[Pod, ...] = ()
-    """The pods that a PostFilter plugin wants to be deleted from the node that it nominates."""
+    """The pods that a PostFilter plugin wants to delete from the nominated node."""
 
     def pending_plugins(self) -> frozenset[str]:
-        """The plugins that expect an event which helps."""
+        """Returns the plugins that rejected the pod with the Pending code."""
         statuses = (self.absent, *(rejection.status for rejection in self.rejections))
         return frozenset(status.plugin for status in statuses if status.code is Code.PENDING)
 
@@ -92,7 +94,7 @@ def _rejections(
 
 
 class FitError(Exception):
-    """No node fits. The text has the number of nodes and the sorted reasons, as in Kubernetes."""
+    """The pod fits on no node. As in Kubernetes, the message has the node count and the sorted reasons."""
 
     def __init__(self, num_all_nodes: int, diagnosis: Diagnosis) -> None:
         super().__init__(num_all_nodes, diagnosis)

@@ -1,4 +1,4 @@
-"""Events in the cluster that may make a pod schedulable (KEP-4247), and which event a change of an object is.
+"""Cluster events that may make a pod schedulable (KEP-4247), and the mapping from object changes to events.
 
 Semantics: k8s.io/kube-scheduler/framework (ClusterEvent, QueueingHintFn) and
 pkg/scheduler/framework/events.go.
@@ -37,12 +37,16 @@ class Action(Flag):
 
 
 class Resource(StrEnum):
-    """The kinds that the built-in plugins watch. An event of another kind has the kind's name instead."""
+    """The kinds that the built-in plugins watch. Events for other kinds use the kind's name as a plain
+    string.
+    """
 
     NODE = "Node"
     ASSIGNED_POD = "AssignedPod"
     UNSCHEDULED_POD = "UnscheduledPod"
-    """A pod without a node. Hints get only the updates of the waiting pod itself, but the additions of all pods."""
+    """A pod without a node. Hints receive updates only of the waiting pod itself, but additions of all
+    pods.
+    """
     PERSISTENT_VOLUME = "PersistentVolume"
     PERSISTENT_VOLUME_CLAIM = "PersistentVolumeClaim"
     STORAGE_CLASS = "StorageClass"
@@ -81,7 +85,7 @@ class ClusterEvent(Struct, frozen=True):
 
     @property
     def label(self) -> str:
-        """The event in metrics. Of several changes at once, only the first is named."""
+        """The event's label in metrics. If it combines several actions, only the first is named."""
         return self.resource + next(text for action, text in _LABELS.items() if action & self.action)
 
     def covers(self, other: "ClusterEvent") -> bool:
@@ -101,23 +105,27 @@ ASSIGNED_POD_UPDATE: Final = ClusterEvent(
     | Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM
     | Action.UPDATE_OTHER,
 )
-"""A change that may be of any kind. Hints find out what it was."""
+"""An update of any kind to an assigned pod. The hint functions determine what changed."""
 UNSCHEDULED_POD_ADD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, Action.ADD)
 
 
 HintFunction = Callable[[Pod, Any, Any], bool]
-"""(waiting pod, old object, new object) -> whether the event may have made the pod schedulable."""
+"""Takes (waiting pod, old object, new object) and returns whether the event may have made the pod
+schedulable.
+"""
 
 
 class ClusterEventWithHint(Struct, frozen=True):
-    """Without a hint function, every such event queues the pod."""
+    """An event and its queueing hint. Without a hint function, every such event requeues the pod."""
 
     event: ClusterEvent
     hint: HintFunction | None = None
     helps_only_users: Callable[[Any, Any], bool] | None = None
-    """(old claim, new claim) -> whether the hint is false for every pod that doesn't use the claim."""
+    """Takes (old claim, new claim) and returns whether the hint is false for every pod that doesn't use the
+    claim.
+    """
     helps_gated: bool = True
-    """Whether the event can help a pod that the plugin keeps out of the queue."""
+    """Whether the event can help a pod that the plugin's PreEnqueue gates."""
 
 
 _NOTHING: Final = Action(0)
@@ -153,7 +161,7 @@ def _states(conditions: tuple[NodeCondition, ...]) -> dict[str, str]:
 
 
 def is_pod_updated(old: Pod, new: Pod) -> bool:
-    """Whether the change may matter. The scheduler's own writes to the status do not count."""
+    """Returns whether a pod update can affect scheduling. The scheduler's own status writes do not count."""
     return (
         (old.spec is not new.spec and old.spec != new.spec)
         or _relevant_metadata(old) != _relevant_metadata(new)
@@ -174,7 +182,7 @@ def _relevant_metadata(pod: Pod) -> ObjectMeta:
 
 
 def pod_changes(resource: Resource, old: Pod, new: Pod) -> tuple[ClusterEvent, ...]:
-    """At least one event; other changes are UPDATE_OTHER."""
+    """Returns the events for a pod update. An unclassified change is reported as UPDATE_OTHER."""
     found = _NOTHING
     if old.metadata.labels != new.metadata.labels:
         found |= Action.UPDATE_POD_LABEL

@@ -25,7 +25,7 @@ METHODS: Final[Mapping[str, tuple[str, ...]]] = {
     "bind": ("bind",),
     "postBind": ("post_bind",),
 }
-"""The methods of a plugin, any of which makes it a plugin of the extension point."""
+"""Maps each extension point to its method names. A plugin implements the point if it has any of them."""
 _NOT_AWAITED: Final = (
     *(method for methods in METHODS.values() for method in methods if method not in ("pre_bind", "bind")),
     *("events_to_register", "normalize_score", "unreserve"),
@@ -34,12 +34,14 @@ _ELSEWHERE: Final[Mapping[str, frozenset[str]]] = {
     "NodeResourcesFit": frozenset(("preFilter", "preScore")),
     "TaintToleration": frozenset(("preScore",)),
 }
-"""Points of kube-scheduler's plugins whose work is done at other points here. Files that list every plugin name them."""
+"""Extension points that these plugins implement in kube-scheduler but not here. They are accepted because
+exhaustive configuration files list them.
+"""
 
 
 class PointPlugins(Struct, frozen=True):
-    """What a profile says about one extension point. ``enabled`` has weights, and ``disabled`` may have ``*``
-    for all.
+    """A profile's settings for one extension point. ``enabled`` maps names to weights, and ``disabled`` may
+    contain ``*`` for all plugins.
     """
 
     enabled: Mapping[str, int] = field(default_factory=dict)
@@ -52,9 +54,11 @@ NOTHING_SAID: Final = PointPlugins()
 def plugins_at(
     point: str, plugins: Mapping[str, Plugin], everywhere: Mapping[str, int], chosen: PointPlugins
 ) -> Iterator[Plugin]:
-    """``everywhere`` are the plugins that the profile enables at all their points.
+    """Returns the plugins for an extension point, in order. ``everywhere`` holds the profile's multiPoint
+    plugins.
 
-    Those of them that are also enabled here come first, and those that are only enabled here last.
+    MultiPoint plugins that are also enabled explicitly at this point come first, and plugins enabled only at
+    this point come last.
     """
     methods = METHODS[point]
     general = [
@@ -68,7 +72,9 @@ def plugins_at(
 
 
 def check(points: Mapping[str, PointPlugins], plugins: Mapping[str, Plugin]) -> None:
-    """Raises ValueError for a plugin that is enabled at a point without having its method, or has no such method at all."""
+    """Raises ValueError for a plugin that is enabled at a point that it doesn't implement, or that implements
+    no point at all.
+    """
     for name, plugin in plugins.items():
         if not any(_has(plugin, methods) for methods in METHODS.values()):
             known = ", ".join(methods[-1] for methods in METHODS.values())
@@ -85,5 +91,5 @@ def check(points: Mapping[str, PointPlugins], plugins: Mapping[str, Plugin]) -> 
 
 
 def _has(plugin: Plugin, methods: tuple[str, ...]) -> bool:
-    """An isinstance check of a protocol would take 15 µs."""
+    """Uses hasattr, because an isinstance check against a Protocol takes 15 µs."""
     return any(hasattr(plugin, method) for method in methods)

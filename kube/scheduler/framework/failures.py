@@ -1,6 +1,7 @@
-"""Names the plugin behind an error.
+"""Identifies the plugin that raised an error.
 
-Plugins are called too often for a handler around each call, so the name comes from the traceback.
+Plugins are called too often to wrap each call in an exception handler, so the name is taken from the
+traceback.
 """
 
 from collections.abc import Container
@@ -8,11 +9,11 @@ from typing import Any
 
 
 class PluginError(Exception):
-    """A plugin has answered with an error. The text is in the words of Kubernetes."""
+    """A plugin returned an error. The message is worded as in Kubernetes."""
 
 
 def describe(error: Exception, plugins: Container[str]) -> str:
-    """What the user reads about an error that was raised in a scheduling or binding cycle."""
+    """Returns the user-facing message for an error raised in a scheduling or binding cycle."""
     if isinstance(error, PluginError):
         return str(error)
     text = f"{type(error).__name__}: {error}"
@@ -23,7 +24,7 @@ def describe(error: Exception, plugins: Container[str]) -> str:
 def _failing_plugin(error: Exception, plugins: Container[str]) -> str:
     """The name of the plugin that raised the error, or "" if no plugin did.
 
-    Plugins call each other, so the first plugin in the traceback counts.
+    Plugins can call each other, so the outermost plugin in the traceback is reported.
     """
     trace = error.__traceback__
     while trace is not None:

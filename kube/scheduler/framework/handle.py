@@ -1,4 +1,4 @@
-"""What a plugin gets when it is made, and the factories that make it."""
+"""The handle that a plugin receives when it is created, and plugin factories."""
 
 import random
 from collections.abc import Awaitable, Callable
@@ -24,11 +24,11 @@ async def no_wait(_seconds: float) -> None:
 
 
 class Handle(Struct, frozen=True):
-    """The objects that a plugin may use. ``lister`` gives the cache of a kind, and ``waiting_pods`` has the
-    pods that wait for plugins, by uid.
+    """The objects that a plugin may use. ``lister`` returns the informer cache for a kind, and
+    ``waiting_pods`` holds the pods that are waiting for plugins, by UID.
 
-    A plugin asks for a lister when it is made, because the scheduler only decides while all these caches are
-    filled.
+    A plugin should request its listers when it is created, because the scheduler schedules only while all
+    requested caches are synced.
     """
 
     columns: Columns
@@ -36,37 +36,38 @@ class Handle(Struct, frozen=True):
     lister: ListerOf
     chance: random.Random
     now: Callable[[], float] = lambda: 0.0
-    """Seconds since the epoch, for times that plugins write."""
+    """Returns the seconds since the epoch, for timestamps that plugins write."""
     later: Callable[[Callable[[], Awaitable[object]]], None] = lambda _: None
-    """Runs a write that a plugin can't wait for. It may fail with ApiError."""
+    """Runs an API write in the background, for a plugin that can't await it. The write may fail with
+    ApiError.
+    """
     record: Callable[[Pod, str, str, str], None] = lambda *_: None
-    """Writes an event about a pod: its type, reason and text."""
+    """Records an event for a pod, given the type, reason and message."""
     metrics: Metrics = field(default_factory=Metrics)
     waiting_pods: "dict[str, WaitingPod]" = field(default_factory=dict)
     preempting: set[str] = field(default_factory=set)
-    """The uids of the pods for which victims are being deleted."""
+    """The UIDs of the pods whose preemption victims are being deleted."""
     gangs: dict[str, dict[str, Pod]] = field(default_factory=dict)
-    """The pods of each PodGroup by uid, by ``namespace/name`` of the group."""
+    """Maps each PodGroup's ``namespace/name`` to its pods, by UID."""
     device_resources: dict[str, str] = field(default_factory=dict)
-    """The extended resources that nodes may offer as devices, and the DeviceClass of each."""
+    """Maps each DRA-backed extended resource to its DeviceClass."""
     sleep: Callable[[float], Awaitable[None]] = no_wait
-    """Waits by the scheduler's clock, for plugins of the binding cycle."""
+    """Sleeps on the scheduler's clock. It is meant for plugins in the binding cycle."""
 
 
 PluginFactory = Callable[[Any, Handle], Any]
-"""Makes a plugin from its arguments, or None, and the handle."""
+"""Creates a plugin from its arguments (None if it has no arguments) and the handle."""
 
 
 class RarePlugin(Struct, frozen=True):
-    """The factory of a plugin that few clusters need. With the first pod that needs it, the plugin is
-    imported and joins its profile, and the kinds are watched that it reads. ``home`` is its module and class,
-    as in ``package.module:Class``.
+    """A factory for a plugin that few clusters need. The plugin is imported, added to its profile and starts
+    its watches when the first pod needs it. ``home`` is its import path, as in ``package.module:Class``.
     """
 
     home: str
     needed: Callable[[Pod], bool]
     idle: str = ""
-    """What its PostFilter says about pods that don't need it."""
+    """The PostFilter message to report for the plugin while it is not loaded."""
 
     def __call__(self, args: Any, handle: Handle) -> Any:  # noqa: ARG002  # none of these plugins has arguments
         module, _, name = self.home.partition(":")

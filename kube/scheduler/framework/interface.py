@@ -1,13 +1,13 @@
 """The extension points (KEP-624): a plugin is an object with a ``name`` and the methods of its points.
 
-Filter and Score have two forms. The per-node form is upstream's: one node at a time, and all that an
-out-of-tree plugin needs. The vector form answers for all rows of a ``View`` at once, and states with
-``reads_pods`` whether the answer for a row depends on the pods there.
+Filter and Score have two forms. The per-node form is upstream's: it handles one node at a time, and is all
+that an out-of-tree plugin needs. The vector form handles all rows of a ``View`` at once, and declares with
+``reads_pods`` whether a row's result depends on the pods on that node.
 
-Answers are cached and reused for pods that are alike. So a plugin in vector form promises that they
-depend on nothing but the pod's facts and the row. If they depend on more of the pod, it has ``sign_pod``; if
-they depend on the pods of other rows, ``add_pod`` and ``remove_pod``. A plugin in per-node form promises
-nothing unless it has ``sign_pod``. Source of the semantics: k8s.io/kube-scheduler/framework/interface.go.
+Results are cached and reused for equivalent pods. A vector plugin therefore guarantees that its results
+depend only on the pod's facts and the row. If they depend on other pod fields, it implements ``sign_pod``; if
+they depend on pods on other nodes, it implements ``add_pod`` and ``remove_pod``. The results of a per-node
+plugin are reused only if it implements ``sign_pod``. Semantics: k8s.io/kube-scheduler/framework/interface.go.
 """
 
 from collections.abc import Callable, Sequence
@@ -24,7 +24,7 @@ from kube.scheduler.framework.status import MAX_NODE_SCORE, MIN_NODE_SCORE, Stat
 
 
 class NodeInfo:
-    """One row, for plugins in per-node form."""
+    """One node and its pods, as passed to per-node plugins."""
 
     __slots__ = ("_columns", "_row")
 
@@ -54,19 +54,19 @@ class NodeInfo:
         return self._columns.resources.cells(resource)[0][self._row]
 
     def requested(self, resource: str) -> int:
-        """Return the sum of its pods' requests for a resource. CPU is in millicores."""
+        """Return the total that the node's pods request of a resource. CPU is in millicores."""
         return self._columns.resources.cells(resource)[1][self._row]
 
 
 class Plugin(Protocol):
-    """All extension points. A plugin has a ``name`` and the methods of its own points, and no others. As in
-    kube-scheduler, None is as good as success.
+    """The methods of all extension points. A plugin has a ``name`` and only the methods of the points that it
+    implements. As in kube-scheduler, returning None means success.
     """
 
     @property
     def name(self) -> str: ...
 
-    # The queue
+    # Queueing
 
     def pre_enqueue(self, pod: Pod) -> Status | None:
         """Unless this succeeds, the pod stays out of the active queue until it is updated."""
@@ -75,34 +75,36 @@ class Plugin(Protocol):
         """QueueSort: the pod with the smallest key is scheduled first. All profiles use the same plugin."""
 
     def events_to_register(self) -> Sequence[ClusterEventWithHint]:
-        """The events that may help a rejected pod. Without this method, every event may."""
+        """Returns the events that may make a rejected pod schedulable. Without this method, every event
+        requeues the pod.
+        """
 
-    # Which nodes fit
+    # Filtering
 
     def sign_pod(self, pod: PodInfo) -> Any:
-        """The properties beside the pod's facts that the answers depend on (KEP-5598), hashable.
+        """Returns a hashable signature of the pod properties, other than its facts, that the plugin's results
+        depend on (KEP-5598).
 
-        Pods with an equal result share answers. ``()`` means that the facts are enough, None that the answers
-        for this pod must not be reused.
+        Pods with equal signatures share results. ``()`` means that the facts are sufficient, and None that
+        this pod's results must not be reused.
         """
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[frozenset[str] | None, Status] | None:
         """Returns the names of the only nodes that may fit, or None for all.
 
-        Skip leaves the plugin's Filter out. A rejection ends the cycle.
+        Returning Skip skips the plugin's Filter. A rejection ends the cycle.
         """
 
     def add_pod(self, state: CycleState, pod: PodInfo, added: Pod, row: int) -> bool:
-        """For plugins whose answers depend on pods on other nodes, which PreFilter has counted into the
-        state.
+        """Updates the cycle state for an added pod. Needed by plugins whose PreFilter counts pods on other
+        nodes.
 
-        Every pod that is placed later is reported here, every pod that leaves to ``remove_pod``, and the
-        plugin updates the state. Both return whether the answers for other rows than the pod's own may
-        change. Filter is then asked about all rows again. After any change, Score is asked about all rows
-        that fit.
+        Every pod that is placed later is reported here, and every pod that is removed is reported to
+        ``remove_pod``. Both return whether the results for rows other than the pod's own may change, in which
+        case Filter runs on all rows again. After any change, Score runs on all feasible rows.
 
-        If PreFilter says Skip, the plugin gets no pods and must not score. Skip is reused for pods with the
-        same signature, so the signature must change when a later pod can matter.
+        If PreFilter returns Skip, the plugin is not notified of pods and must not score. Skip is reused for
+        pods with the same signature, so the signature must change when a later pod can matter.
         """
 
     def remove_pod(self, state: CycleState, pod: PodInfo, removed: Pod, row: int) -> bool: ...
@@ -112,16 +114,16 @@ class Plugin(Protocol):
     def post_filter(self, state: CycleState, pod: Pod, rejected: Any) -> tuple[str | None, Status]:
         """Called with the Diagnosis if no node fits. Returns the name of a node to nominate, or None."""
 
-    # Which node is best
+    # Scoring
 
     def pre_score(self, state: CycleState, pod: PodInfo) -> Status | None:
-        """Skip leaves the plugin's Score out."""
+        """Prepares for scoring. Returning Skip skips the plugin's Score."""
 
     def score(self, state: CycleState, pod: Pod, node: NodeInfo) -> int:
-        """From 0 to 100, or any number if the plugin has ``normalize_score``."""
+        """Returns a score from 0 to 100, or any number if the plugin has ``normalize_score``."""
 
     def normalize_score(self, scores: Ints) -> Ints:
-        """Turns the scores of the nodes that fit into scores from 0 to 100."""
+        """Scales the scores of the feasible nodes to the range 0 to 100."""
 
     # Binding
 
@@ -131,34 +133,42 @@ class Plugin(Protocol):
         """Called for every plugin, in reverse order, if anything fails after ``reserve``."""
 
     def permit(self, state: CycleState, pod: Pod, node_name: str) -> tuple[Status, float] | None:
-        """With Wait, also the seconds after which the pod is rejected."""
+        """Returns a status and a timeout. If the status is Wait, the pod is rejected after that many
+        seconds.
+        """
 
     async def pre_bind(self, state: CycleState, pod: Pod, node_name: str) -> Status | None:
-        """With Wait, the pod is in ``Handle.waiting_pods`` until the plugin allows or rejects it."""
+        """Prepares the binding. If it returns Wait, the pod stays in ``Handle.waiting_pods`` until the plugin
+        allows or rejects it.
+        """
 
     def object_changed(self, old: Any, new: Any) -> None:
-        """Called for each change of a volume, a claim or a storage class, after the cache has it."""
+        """Called for each change to a PersistentVolume, PVC or StorageClass, after the cache is updated."""
 
     async def bind(self, state: CycleState, pod: Pod, node_name: str) -> Status:
-        """Skip leaves it to the next plugin."""
+        """Binds the pod, or returns Skip to leave it to the next plugin."""
 
     def post_bind(self, state: CycleState, pod: Pod, node_name: str) -> None: ...
 
 
 class VectorPlugin:
-    """The base of plugins in vector form. A subclass has ``filter_all``, ``score_all`` or both."""
+    """The base class of vector plugins, which evaluate many nodes at once. A subclass implements
+    ``filter_all``, ``score_all`` or both.
+    """
 
     name: str
     reads_pods: bool = False
-    """Whether the answer for a row depends on the pods there."""
+    """Whether a node's result depends on the pods on that node."""
     reads_only_amounts: bool = False
-    """Whether rows get the same answer if they are equal in ``Columns.amounts``."""
+    """Whether a node's result depends only on its resource amounts (``Columns.amounts``)."""
     rejection: Status
-    """The status of rejected rows, for a plugin with only one."""
+    """The status of rejected nodes, for a plugin that has only one rejection reason."""
     filter_all: Callable[[CycleState, PodInfo, View], AnyArray | None]
-    """For each row a code, which is 0 or false if the pod fits. None if it fits everywhere."""
+    """Returns a code for each row, which is 0 or false if the pod fits. Returns None if it fits
+    everywhere.
+    """
     score_all: Callable[[CycleState, PodInfo, View], Ints | None]
-    """A score for each row; None if all are 0."""
+    """Returns a score for each row, or None if all scores are 0."""
 
     def filter_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:
         """Return the result of ``filter_all`` for one node."""
@@ -170,11 +180,11 @@ class VectorPlugin:
         scores = self.score_all(state, pod, View(columns, np.array([row])))
         return 0 if scores is None else int(scores[0])
 
-    def codes_of(self, state: CycleState, pod: PodInfo, view: View) -> AnyArray:  # noqa: ARG002  # for subclasses
-        """The codes of rejected rows, for ``status_of``. Only used if no node fits."""
+    def codes_of(self, state: CycleState, pod: PodInfo, view: View) -> AnyArray:  # noqa: ARG002  # used by subclasses
+        """Return the rejection codes of rejected rows, for ``status_of``. Called only if no node fits."""
         return np.ones(view.size, np.int64)
 
-    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # for subclasses
+    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # used by subclasses
         """Return the status for a code of ``codes_of``."""
         return self.rejection
 

@@ -1,4 +1,4 @@
-"""A profile: the name of a scheduler, and its plugins with their weights."""
+"""A scheduling profile: a scheduler name and its plugins with their weights."""
 
 from collections.abc import Mapping
 from typing import Any, Final
@@ -36,9 +36,9 @@ DEFAULT_PLUGINS: Final[Mapping[str, int]] = {
 
 
 class Profile(Struct, frozen=True):
-    """``plugins`` maps names to weights; ``args`` has arguments by the name of their plugin.
+    """A scheduling profile. ``plugins`` maps plugin names to weights, and ``args`` maps them to arguments.
 
-    The plugins run at all their extension points, except for what ``points`` says about some of these.
+    Plugins run at all their extension points, unless ``points`` overrides that for a point.
     """
 
     scheduler_name: str = DEFAULT_SCHEDULER_NAME
@@ -46,6 +46,8 @@ class Profile(Struct, frozen=True):
     args: Mapping[str, Any] = field(default_factory=dict)
     points: Mapping[str, PointPlugins] = field(default_factory=dict)
     percentage_of_nodes_to_score: int = 0
-    """Limits only the number of nodes that extenders are asked about. 0 means a number that depends on the cluster."""
+    """Limits only the number of nodes that are sent to extenders. 0 selects a default based on the cluster
+    size.
+    """
     timeouts: Mapping[str, float] = field(default_factory=dict)
-    """The seconds for which a pod waits for a plugin in PreBind, by its name; by default 600."""
+    """Maps plugin names to their PreBind wait timeout in seconds. The default is 600."""

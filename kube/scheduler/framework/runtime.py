@@ -1,4 +1,4 @@
-"""The plugins of one profile, sorted by extension point.
+"""The plugins of one profile, grouped by extension point.
 
 Semantics: pkg/scheduler/framework/runtime.
 """
@@ -22,14 +22,16 @@ from kube.scheduler.framework.waiting_pods import WaitingPod
 
 _LOG: Final = get_logger(__name__)
 _REUSED_POINTS: Final = ("pre_filter", "filter", "pre_score", "score")
-"""The extension points whose answers are reused for pods that are alike."""
+"""The extension points whose results are reused for equivalent pods."""
 
 PRE_BIND_SECONDS: Final = 600.0
-"""The time for which a pod waits for a PreBind plugin."""
+"""The default timeout for a pod that waits for a PreBind plugin."""
 
 
 class Framework:
-    """Raises LookupError for an unknown plugin, ValueError for a profile without QueueSort or Bind."""
+    """Runs the plugins of one profile. Raises LookupError for an unknown plugin, or ValueError for a profile
+    without a QueueSort or Bind plugin.
+    """
 
     def __init__(self, profile: Profile, registry: Mapping[str, PluginFactory], handle: Handle) -> None:
         self.name = profile.scheduler_name
@@ -42,9 +44,9 @@ class Framework:
         self._handle = handle
         self._made: dict[str, Plugin] = {}
         self._rare: dict[Callable[[Pod], bool], dict[str, RarePlugin]] = {}
-        """The plugins that no pod has needed yet, by the function that says which pods need them."""
+        """The plugins that are not loaded yet, keyed by the predicate that says which pods need them."""
         self._admitted: PodSpec | None = None
-        """The spec of the last pod, which the other pods of its template share."""
+        """The spec of the last pod checked, which other pods from its template share."""
         for name in self.weights:
             factory = registry.get(name)
             if factory is None:
@@ -69,7 +71,9 @@ class Framework:
             )
 
     def admit(self, pod: Pod) -> bool:
-        """Make the plugins that this pod is the first to need. Returns whether there are any."""
+        """Creates the lazily loaded plugins that this pod is the first to need, and returns whether there
+        were any.
+        """
         if pod.spec is self._admitted:
             return False
         needed = [is_needed for is_needed in self._rare if is_needed(pod)]
@@ -102,7 +106,7 @@ class Framework:
         self._observers = self._with("object_changed")
         self._signers = self._with("sign_pod")
         self.gangs: Any = next(iter(self._with("members")), None)
-        """The plugin that knows which pods are scheduled together."""
+        """The gang scheduling plugin, if any."""
         self._is_signed = all(
             any(hasattr(plugin, promise) for promise in ("filter_all", "score_all", "sign_pod"))
             for plugin in self.plugins
@@ -127,7 +131,9 @@ class Framework:
         return self.gangs is not None and self.gangs.is_member(pod)
 
     def sign(self, pod: PodInfo) -> Any:
-        """Equal for pods that get the same answers from all plugins. None if the answers must not be reused."""
+        """Returns a signature that is equal for pods that get the same results from all plugins, or None if
+        the results must not be reused.
+        """
         if not self._is_signed or pod.pod.spec.node_name:
             return None
         signature: Any = pod.facts
@@ -149,9 +155,10 @@ class Framework:
     def run_pre_filter(
         self, state: CycleState, pod: PodInfo
     ) -> tuple[frozenset[str] | None, Status, list[str]]:
-        """Returns the names of the nodes that may fit, or None for all, and the plugins behind it.
+        """Returns the candidate node names (None for all), the status, and the plugins that narrowed the
+        candidates.
 
-        After a rejection that preemption may resolve, the other plugins are asked, too, since preemption
+        After a rejection that preemption may resolve, the remaining plugins still run, because preemption
         needs their state.
         """
         names: frozenset[str] | None = None
@@ -200,7 +207,9 @@ class Framework:
     def wait(
         self, pod: Pod, node_name: str, plugins: Iterable[str], done: Callable[[Status], None]
     ) -> "WaitingPod":
-        """Let the pod wait in ``waiting_pods`` for its plugins. ``done`` gets the result."""
+        """Adds the pod to ``waiting_pods`` until its plugins allow or reject it. ``done`` is called with the
+        result.
+        """
         waiting = WaitingPod(pod, node_name, plugins, done)
         self.waiting_pods[pod.metadata.uid] = waiting
         return waiting
@@ -213,7 +222,9 @@ class Framework:
                 _LOG.error("Unreserve failed", plugin=plugin.name, exc_info=error)
 
     def run_permit(self, state: CycleState, pod: Pod, node_name: str) -> tuple[Status, dict[str, float]]:
-        """Returns a rejection, or the plugins that want the pod to wait, with their time limits in seconds."""
+        """Runs the Permit plugins. Returns a rejection, or success and the timeout in seconds of each plugin
+        that wants the pod to wait.
+        """
         waits: dict[str, float] = {}
         for plugin in self.permit:
             status, timeout = plugin.permit(state, pod, node_name) or (SUCCESS, 0)
@@ -234,7 +245,9 @@ class Framework:
         node_name: str,
         wait: Callable[[Mapping[str, float]], Awaitable[Status]],
     ) -> Status:
-        """``wait`` returns when the given plugins allow the pod, or after their time in seconds."""
+        """Runs the PreBind plugins. ``wait`` takes a timeout in seconds per plugin, and returns when those
+        plugins allow the pod or time out.
+        """
         for plugin in self.pre_bind:
             status = await plugin.pre_bind(state, pod, node_name) or SUCCESS
             if status.code is Code.WAIT:
@@ -261,7 +274,7 @@ class Framework:
         for plugin in self.post_bind:
             try:
                 plugin.post_bind(state, pod, node_name)
-            except Exception as error:  # noqa: BLE001  # the pod is bound
+            except Exception as error:  # noqa: BLE001  # the pod is already bound
                 _LOG.error("PostBind failed", plugin=plugin.name, exc_info=error)
 
 
@@ -277,7 +290,9 @@ def _nothing_left(plugins: list[str]) -> Status:
 
 
 def _attributed(status: Status, point: str, plugin: Plugin) -> Status:
-    """A rejection is passed on, and an error says which plugin it comes from."""
+    """Attaches the plugin's name to a status. An error's message is also prefixed with the extension point
+    and plugin.
+    """
     if status.is_rejected:
         return status.said_by(plugin.name)
     return Status(status.code, (f'running {point} plugin "{plugin.name}": {status.message}',), plugin.name)

@@ -1,4 +1,6 @@
-"""The plugins that select a node: those that filter, sorted by what their answers depend on, and those that score."""
+"""The plugins that select a node: Filter plugins, grouped by what their results depend on, and Score
+plugins.
+"""
 
 from collections.abc import Iterable
 from typing import Any
@@ -20,14 +22,14 @@ class Scorer:
 
 
 class Filters:
-    """The Filter plugins for a pod, sorted by what their answers depend on."""
+    """The Filter plugins for a pod, grouped by what their results depend on."""
 
     def __init__(
         self, filters: Iterable[VectorPlugin], extensions: Iterable[Any], skipped: frozenset[str]
     ) -> None:
         self.extensions = tuple(each for each in extensions if each.name not in skipped)
         names = self.names = frozenset(each.name for each in self.extensions)
-        """The plugins that count pods on all nodes."""
+        """The names of the plugins that count pods across nodes."""
         found = self.all = tuple(each for each in filters if each.name not in skipped)
         self.static = tuple(each for each in found if not each.reads_pods and each.name not in names)
         self.by_row = tuple(each for each in found if each.reads_pods and each.name not in names)

@@ -1,4 +1,4 @@
-"""The answer of a plugin about a pod.
+"""The status that a plugin returns for a pod.
 
 Semantics: k8s.io/kube-scheduler/framework (Code, Status).
 """
@@ -25,22 +25,30 @@ class Code(IntEnum):
     WAIT = 4
     """Permit and PreBind: the pod waits until the plugin allows or rejects it."""
     SKIP = 5
-    """PreFilter and PreScore: Filter or Score of the plugin is not asked. Bind: another plugin binds the pod."""
+    """From PreFilter or PreScore: the plugin's Filter or Score is skipped. From Bind: another plugin binds
+    the pod.
+    """
     PENDING = 6
     """The pod does not fit now, but the plugin expects an event that will help."""
     UNKNOWN = 7
-    """Bind: it is unknown whether the pod was bound. It keeps its room, and the same binding is tried again."""
+    """From Bind: it is unknown whether the pod was bound. Its resources stay reserved, and the same binding
+    is retried.
+    """
 
 
 REJECTIONS: Final = frozenset({Code.UNSCHEDULABLE, Code.UNSCHEDULABLE_AND_UNRESOLVABLE, Code.PENDING})
 
 
 _SUCCESS: Final = Code.SUCCESS
-"""With Python 3.11, ``Code.SUCCESS`` takes ten times as long, and statuses are compared several times for each pod."""
+"""An alias for speed: on Python 3.11, looking up ``Code.SUCCESS`` is ten times slower, and statuses are
+compared several times per pod.
+"""
 
 
 class Status(Struct, frozen=True):
-    """``reasons`` are the words of Kubernetes. The framework fills in ``plugin``."""
+    """A plugin's result. ``reasons`` are user-facing messages, worded as in Kubernetes. The framework fills
+    in ``plugin``.
+    """
 
     code: Code = Code.SUCCESS
     reasons: tuple[str, ...] = field(default=())

@@ -25,7 +25,7 @@ class WaitingPod:
         return tuple(self._pending)
 
     def allow(self, plugin: str) -> None:
-        """The pod continues when the last plugin allows it."""
+        """Records the plugin's approval. The pod continues once all plugins have allowed it."""
         self._pending.pop(plugin, None)
         if not self._pending:
             self._finish(SUCCESS)
@@ -34,11 +34,11 @@ class WaitingPod:
         self._finish(Status(Code.UNSCHEDULABLE, (message,), plugin))
 
     def fail(self, plugin: str, message: str) -> None:
-        """The pod is tried again after a back-off, which no event shortens."""
+        """Fails the wait with an error. The pod is retried after a back-off that events do not shorten."""
         self._finish(Status(Code.ERROR, (message,), plugin))
 
     def preempt(self, plugin: str) -> None:
-        """A more important pod gets the room."""
+        """Fails the wait because a higher-priority pod has preempted this pod."""
         self.fail(plugin, "waiting on permit for pod: preempted")
 
     def _finish(self, status: Status) -> None:

@@ -13,7 +13,7 @@ from kube.scheduler.framework.handle import no_wait
 from kube.scheduler.framework.status import SUCCESS, Code, Status
 
 _WAITS: Final = (0.01, 0.05, 0.25)
-"""The seconds before each retry after a transient error."""
+"""The delay in seconds before each retry after a transient error."""
 
 
 class DefaultBinder:

@@ -37,7 +37,7 @@ from kube.scheduler.preemption.units import Units, victims_on
 from kube.scheduler.trial import Trial
 
 GROUPED: Final = "not eligible due to workload aware preemption enabled"
-"""Room for the pods of a PodGroup is made for all of them at once."""
+"""The message for a pod in a PodGroup, because preemption handles the whole group at once."""
 _RUNS: Final = unresolvable("waiting for the preemption for this pod to be finished")
 _RUNS_FOR_GROUP: Final = unresolvable("waiting for the preemption for this pod group to be finished")
 _CACHE_SIZE: Final = 16
@@ -46,7 +46,9 @@ NOT_HELPFUL: Final = unresolvable("Preemption is not helpful for scheduling")
 
 
 def _is_room_coming(rejected: Diagnosis, node: str) -> bool:
-    """Whether a pod of lower priority is leaving the node for this one. False if the node would not fit even then."""
+    """Returns whether a preempted lower-priority pod is still terminating on the node. Returns False if the
+    pod would not fit there anyway.
+    """
     trial: Trial = rejected.trial
     row = trial.cache.columns.row_of.get(node)
     if row is None or rejected.status_of(row).code is Code.UNSCHEDULABLE_AND_UNRESOLVABLE:
@@ -56,15 +58,17 @@ def _is_room_coming(rejected: Diagnosis, node: str) -> bool:
 
 
 class DefaultPreemptionArgs(Struct, frozen=True):
-    """How many candidates are enough: this part of the nodes where removing pods could help, but at least so many."""
+    """Preemption looks for this percentage of the nodes where it could help, but at least the absolute number
+    of candidates.
+    """
 
     min_candidate_nodes_percentage: int = 10
     min_candidate_nodes_absolute: int = 100
 
 
 class _Known(Struct):
-    """The candidate, or the reason why there is none, for each row, with the version of the row. The search
-    begins at the row ``first``.
+    """Caches (row version, candidate or rejection status) for each row. The search starts at row
+    ``first``.
     """
 
     state: Any
@@ -87,16 +91,20 @@ class DefaultPreemption:
         self._known: LruCache[Any, _Known] = LruCache(_CACHE_SIZE)
 
     def pre_enqueue(self, pod: Pod) -> Status:
-        """A pod is not tried again while its victims are being deleted, since it would choose others."""
+        """Gates a pod while its victims are being deleted, because another attempt would choose more
+        victims.
+        """
         if pod.metadata.uid not in self._handle.preempting:
             return SUCCESS
         return _RUNS if pod.spec.scheduling_group is None else _RUNS_FOR_GROUP
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
-        """The scheduler itself queues the pod when the victims' deletion has begun."""
+        """No events are needed, because the scheduler requeues the pod once the deletion of its victims has
+        begun.
+        """
         return ()
 
-    def post_filter(self, state: CycleState, pod: Pod, rejected: Diagnosis) -> tuple[str | None, Status]:  # noqa: ARG002  # the protocol's
+    def post_filter(self, state: CycleState, pod: Pod, rejected: Diagnosis) -> tuple[str | None, Status]:  # noqa: ARG002  # required by the interface
         trial: Trial = rejected.trial
         self._attempts.inc()
         if pod.spec.scheduling_group is not None and self._groups is not None:
@@ -125,20 +133,24 @@ class DefaultPreemption:
 
     @cached_property
     def _groups(self) -> Lister[PodGroup] | None:
-        """The PodGroups, if the API serves them. It is only read when a pod has a group."""
+        """The PodGroup lister, or None if the API does not serve PodGroups. It is created only when some pod
+        has a group.
+        """
         try:
             return self._handle.lister(PodGroup)
         except LookupError:
             return None
 
     def _units(self, cache: Cache) -> Units | None:
-        """None if no pod has a group, so that each is preempted alone."""
+        """Returns the preemption units, or None if no pod has a group and pods are preempted individually."""
         if not self._handle.gangs or self._groups is None:
             return None
         return Units(self._groups, self._handle.gangs, cache)
 
     def _candidates(self, trial: "Trial", rejected: Diagnosis) -> tuple[list[Candidate], Diagnosis]:
-        """Enough nodes where victims help, beginning anywhere, and why others do not."""
+        """Finds enough candidate nodes, starting at a random row, and returns them with a diagnosis of the
+        rejected nodes.
+        """
         why = Diagnosis(absent=NOT_HELPFUL)
         rows = rejected.rows_with(Code.UNSCHEDULABLE, trial.cache.columns)
         number = len(rows)
@@ -171,12 +183,14 @@ class DefaultPreemption:
         return found, why
 
     def _known_for(self, trial: "Trial") -> "_Known":
-        """What was found for pods that are alike, as long as neither nodes nor budgets have changed."""
+        """Returns the cached results for equivalent pods. They are valid until nodes or PodDisruptionBudgets
+        change.
+        """
         columns = trial.cache.columns
         state = columns.structure, self._budgets.resource_version, len(self._budgets)
         key = trial.signature, priority_of(trial.info.pod)
         known = self._known.get(key) if trial.signature is not None else None
-        # With groups nothing is reused, because their pods on other nodes matter too.
+        # Nothing is reused when PodGroups exist, because their pods on other nodes matter too.
         if known is None or known.state != state or self._handle.gangs:
             known = _Known(state, self._handle.chance.randrange(columns.size))
             if trial.signature is not None:
@@ -184,9 +198,10 @@ class DefaultPreemption:
         return known
 
     def _victims(self, trial: "Trial", row: int) -> Candidate | Status:
-        """Remove all pods of lower priority, and give back as many as possible, the most important first.
+        """Selects victims on a node by removing all lower-priority pods and then reprieving as many as
+        possible, most important first.
 
-        Returns the reason if the pod does not fit even so.
+        Returns a rejection status if the pod does not fit even without those pods.
         """
         units = self._units(trial.cache)
         if units is not None:

@@ -1,4 +1,5 @@
-"""DynamicResources: a pod goes where the devices are that its ResourceClaims ask for, and the claims get them.
+"""DynamicResources: schedules a pod onto a node that can satisfy its ResourceClaims, and allocates the
+devices.
 
 Semantics: pkg/scheduler/framework/plugins/dynamicresources.
 """
@@ -53,22 +54,22 @@ _NO_DEVICES, _ELSEWHERE, _LEFT, _INVALID = _STATUSES
 
 
 class _Claims(Struct, eq=False):
-    """The claims of a pod, and what was found for them."""
+    """The plugin's cycle state: a pod's claims and their allocation results."""
 
     allocated: list[ResourceClaim]
     plans: Plans
     left: ResourceClaim | None
-    """A claim for extended resources that an earlier attempt has left."""
+    """An extended resource claim left over from an earlier attempt."""
     plan: Plan | None = None
-    """That of the chosen node."""
+    """The plan for the chosen node."""
     made: ResourceClaim | None = None
-    """The claim for extended resources, once it is created."""
+    """The extended resource claim, once it has been created."""
     shared: list[str] = field(default_factory=list)
-    """The uids of claims whose devices were just chosen for another pod of the group."""
+    """The UIDs of claims that were just allocated for another pod of the same PodGroup."""
     held: list[str] = field(default_factory=list)
-    """The uids of claims for which the pod relies on a decision that may not be written yet."""
+    """The UIDs of claims whose in-flight allocation this pod holds a reference to."""
     written: dict[str, ResourceClaim] = field(default_factory=dict)
-    """The claims that are reserved for the pod, by uid. The caches show them later."""
+    """The claims that were reserved for the pod, by UID. The informer cache may not show them yet."""
 
     @property
     def waiting(self) -> list[ResourceClaim]:
@@ -110,7 +111,7 @@ class DynamicResources(VectorPlugin):
             self._answers.clear()
 
     def _has_claims(self, pod: Pod, _: Any, __: Any) -> bool:
-        """Nothing else helps a pod before its claims exist."""
+        """Returns whether all of the pod's claims exist. No other event can help the pod until they do."""
         return self.pre_enqueue(pod).is_success
 
     def pre_enqueue(self, pod: Pod) -> Status:
@@ -120,7 +121,7 @@ class DynamicResources(VectorPlugin):
             return unresolvable(str(error))
         return SUCCESS
 
-    # Which nodes fit
+    # Filtering
 
     def sign_pod(self, pod: PodInfo) -> tuple[()] | None:
         return None if pod.pod.spec.resource_claims or self._planner.classes_for(pod) else ()
@@ -153,8 +154,8 @@ class DynamicResources(VectorPlugin):
         state.write(self.name, _Claims(allocated, plans, self._planner.left_for(pod.pod), shared=shared))
         return None, SUCCESS
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:  # noqa: ARG002  # the protocol's
-        """Raises PluginError."""
+    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:  # noqa: ARG002  # required by the interface
+        """Returns a rejection code for each row. Raises PluginError."""
         claims: _Claims = state.read(self.name)
         codes = np.zeros(view.size, np.int64)
         if claims.left is not None:
@@ -175,11 +176,13 @@ class DynamicResources(VectorPlugin):
 
     codes_of = filter_all
 
-    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # the protocol's
+    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
         return _STATUSES[code]
 
     def post_filter(self, state: CycleState, pod: Pod, rejected: Diagnosis) -> tuple[None, Status]:
-        """Take a claim back that no other pod uses, since other devices may suit all claims."""
+        """Deallocates a claim that no other pod uses, because different devices might let all claims be
+        satisfied.
+        """
         claims: _Claims | None = state.data.get(self.name)
         if claims is None:
             return None, unschedulable("no new claims to deallocate")
@@ -197,7 +200,7 @@ class DynamicResources(VectorPlugin):
         return None, unschedulable("still not schedulable")
 
     def post_filter_group(self, gang: "GangTrial") -> tuple[None, Status]:
-        """As ``post_filter``, if the pods of a group don't fit."""
+        """Deallocates an unused claim when a PodGroup doesn't fit, as ``post_filter`` does for one pod."""
         for pod in gang.pods:
             try:
                 claims = [claim for claim in self._pod_claims.of(pod) if claim.status.allocation is not None]
@@ -209,14 +212,14 @@ class DynamicResources(VectorPlugin):
                     return None, unschedulable("ResourceClaim unreserved for PodGroup")
         return None, SUCCESS
 
-    # Which node is best
+    # Scoring
 
-    def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # the protocol's
+    def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # required by the interface
         claims: _Claims | None = state.data.get(self.name)
         plans = () if claims is None else claims.plans.by_key.values()
         return SUCCESS if any(plan.answers.have_alternatives for plan in plans) else SKIP
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:  # noqa: ARG002  # the protocol's
+    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:  # noqa: ARG002  # required by the interface
         claims: _Claims = state.read(self.name)
         scores = (claims.plans.of(row).answers.score(row) for row in view.row_numbers())
         return np.fromiter(scores, np.int64, view.size)
@@ -237,7 +240,8 @@ class DynamicResources(VectorPlugin):
         plan = claims.plans.of(row)
         if not plan.waiting:
             return SUCCESS
-        self._answers.forget_changes(plan.answers)  # devices may have changed while extenders were asked
+        # Devices may have changed while extenders were being called.
+        self._answers.forget_changes(plan.answers)
         found = self._answers.on(row, plan.waiting, plan.answers)
         if found is None:
             return _STATUSES[_NO_DEVICES]
@@ -248,7 +252,7 @@ class DynamicResources(VectorPlugin):
             claims.held.append(claim.metadata.uid)
         return SUCCESS
 
-    def unreserve(self, state: CycleState, pod: Pod, node_name: str) -> None:  # noqa: ARG002  # the protocol's
+    def unreserve(self, state: CycleState, pod: Pod, node_name: str) -> None:  # noqa: ARG002  # required by the interface
         claims: _Claims | None = state.data.get(self.name)
         if claims is not None:
             self._readiness.end(pod)
@@ -290,7 +294,7 @@ class DynamicResources(VectorPlugin):
         latest = [claims.written.get(each.metadata.uid, each) for each in claims.allocated + claims.waiting]
         return self._readiness.wait(pod, latest, node_name)
 
-    def post_bind(self, state: CycleState, pod: Pod, node_name: str) -> None:  # noqa: ARG002  # the protocol's
+    def post_bind(self, state: CycleState, pod: Pod, node_name: str) -> None:  # noqa: ARG002  # required by the interface
         self._readiness.end(pod)
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:

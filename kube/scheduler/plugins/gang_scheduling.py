@@ -1,6 +1,6 @@
 """GangScheduling: the pods of a PodGroup wait until there are enough of them, and are then scheduled together.
 
-Semantics: pkg/scheduler/framework/plugins/gangscheduling. ``gang_cycle`` tries the pods.
+Semantics: pkg/scheduler/framework/plugins/gangscheduling. The scheduling itself is done in ``gang_cycle``.
 """
 
 from collections.abc import Iterator, Mapping
@@ -30,7 +30,7 @@ from kube.scheduler.framework.handle import Handle
 from kube.scheduler.framework.status import SUCCESS, Status, unresolvable
 
 SCHEDULED: Final = "PodGroupInitiallyScheduled"
-"""The condition of a PodGroup. Once it is True, it stays so."""
+"""The PodGroup condition type. Once it is True, it never changes."""
 
 _REASONS: Final = {
     "scheduled": "Scheduled",
@@ -38,10 +38,10 @@ _REASONS: Final = {
     "waiting_on_preemption": "Unschedulable",
     "error": "SchedulerError",
 }
-"""The results of attempts, as metrics name them, and the reason in the condition."""
+"""Maps each attempt result, as labelled in metrics, to the condition's reason."""
 
 _Joined = tuple[Pod | None, Mapping[str, Pod], int, bool]
-"""A new pod, the pods of its group and their number, and whether they are enough."""
+"""Caches (newly added pod, its group's members, their count, whether the group has enough members)."""
 _NO_POD: Final[_Joined] = None, {}, 0, False
 
 
@@ -72,18 +72,18 @@ class GangScheduling:
         return self._handle.gangs.get(group_key(pod) or "", {})
 
     def minimum(self, pod: Pod) -> int:
-        """How many pods of the group must have a node at the same time."""
+        """Returns how many pods of the group must be scheduled at the same time."""
         group = self.group_of(pod)
         gang = None if group is None else group.spec.scheduling_policy.gang
         return 1 if gang is None else gang.min_count
 
     def priority(self, pod: Pod) -> int:
-        """That of the pod's group."""
+        """Returns the priority of the pod's group."""
         group = self.group_of(pod)
         return 0 if group is None else group.spec.priority or 0
 
     def fault(self, pod: Pod) -> str:
-        """Why the pods of the pod's group can't be scheduled together, or ""."""
+        """Returns the reason that the group's pods can't be scheduled together, or an empty string."""
         spec, priority = pod.spec, self.priority(pod)
         alike = "all pods in a single pod group should have the same"
         for other in (each.spec for each in self.members(pod).values()):
@@ -116,7 +116,9 @@ class GangScheduling:
         yield ClusterEventWithHint(ClusterEvent(Resource.POD_GROUP, changes), self._is_own_group)
 
     def _is_completed_by_pod(self, pod: Pod, _old: Any, new: Pod) -> bool:
-        """All waiting pods ask this about each new one, so the answer for the gang is only found once."""
+        """Returns whether the new pod completes the waiting pod's gang. The result is cached, because this
+        runs for every waiting pod.
+        """
         joined, members, count, is_complete = self._joined
         if new is not joined or len(members) != count:
             members = self.members(new)
@@ -129,11 +131,11 @@ class GangScheduling:
 
     @staticmethod
     def _is_own_group(pod: Pod, old: PodGroup | None, new: PodGroup) -> bool:
-        """An update may lower ``minCount``."""
+        """Returns whether the pod's own group was added or its spec changed, which may lower ``minCount``."""
         is_changed = old is None or old.spec != new.spec
         return is_changed and meta_namespace_key(new) == group_key(pod)
 
-    # The state of the group
+    # PodGroup status
 
     def report(self, pod: Pod, result: str, message: str = "") -> None:
         """Count an attempt, and write the condition of the pod's group if it changes."""

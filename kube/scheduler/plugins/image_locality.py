@@ -1,4 +1,4 @@
-"""ImageLocality: prefers nodes that already have the images of the pod, above all large and common ones."""
+"""ImageLocality: prefers nodes that already have the pod's images, especially large and widespread images."""
 
 from typing import Final
 
@@ -18,7 +18,7 @@ MAX_CONTAINER_THRESHOLD: Final = 1000 * _MB
 class ImageLocality(VectorPlugin):
     name = "ImageLocality"
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # the protocol's
+    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # required by the interface
         columns = view.columns
         highest = MAX_CONTAINER_THRESHOLD * len(pod.facts.images)
         sums: Ints | None = None

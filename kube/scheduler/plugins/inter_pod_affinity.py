@@ -1,8 +1,8 @@
-"""InterPodAffinity: places pods near to other pods, or away from them.
+"""InterPodAffinity: places pods near other pods or away from them.
 
-Near means the same value of a topology key: the same host, zone or other domain. Required terms decide where a pod fits,
-also those of the pods that are already placed; preferred terms give scores. Semantics:
-pkg/scheduler/framework/plugins/interpodaffinity.
+Pods are near each other if their nodes have the same value for a topology key, such as the host or zone.
+Required terms, including those of existing pods, decide where a pod fits; preferred terms give scores.
+Semantics: pkg/scheduler/framework/plugins/interpodaffinity.
 """
 
 from typing import Any, Final
@@ -37,11 +37,15 @@ _NODE: Final = ClusterEvent(Resource.NODE, Action.ADD | Action.UPDATE_NODE_LABEL
 
 
 class InterPodAffinityArgs(Struct, frozen=True):
-    """``hard_pod_affinity_weight``: the score for each placed pod that requires to be near to the new one."""
+    """``hard_pod_affinity_weight`` is the score added for each existing pod whose required affinity matches
+    the incoming pod.
+    """
 
     hard_pod_affinity_weight: int = 1
     ignore_preferred_terms_of_existing_pods: bool = False
-    """Placed pods give scores only to a pod with preferred terms of its own."""
+    """If true, existing pods' terms affect the score only if the incoming pod has preferred terms of its
+    own.
+    """
 
     def __post_init__(self) -> None:
         weight = self.hard_pod_affinity_weight
@@ -59,13 +63,17 @@ class InterPodAffinity(VectorPlugin):
         self._terms = handle.columns.affinity
 
     def pre_enqueue(self, pod: Pod) -> Status:
-        """Read the terms early, so that the namespaces are known when it is the pod's turn."""
+        """Parses the pod's terms early, so that the namespace watch is ready by the time the pod is
+        scheduled.
+        """
         if pod.spec.affinity is not None:
             self._terms.of(pod)
         return SUCCESS
 
     def sign_pod(self, pod: PodInfo) -> Any:
-        """Pods are alike if they have the same terms, and if the same terms of placed pods select them."""
+        """Pods are equivalent if they have the same terms and are matched by the same terms of existing
+        pods.
+        """
         known = self._terms
         if pod.pod.spec.affinity is None and not known.by_label:
             return ()
@@ -91,16 +99,16 @@ class InterPodAffinity(VectorPlugin):
         state.write(self.name, neighbours)
         return None, SUCCESS
 
-    def add_pod(self, state: CycleState, pod: PodInfo, added: Pod, row: int) -> bool:  # noqa: ARG002  # the protocol's
+    def add_pod(self, state: CycleState, pod: PodInfo, added: Pod, row: int) -> bool:  # noqa: ARG002  # required by the interface
         found: Neighbours = state.read(self.name)
         return found.change(added, row, 1)
 
-    def remove_pod(self, state: CycleState, pod: PodInfo, removed: Pod, row: int) -> bool:  # noqa: ARG002  # the protocol's
+    def remove_pod(self, state: CycleState, pod: PodInfo, removed: Pod, row: int) -> bool:  # noqa: ARG002  # required by the interface
         found: Neighbours = state.read(self.name)
         return found.change(removed, row, -1)
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # the protocol's
-        """If there are several reasons against a node, the one with the lowest code is given."""
+    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # required by the interface
+        """Returns a rejection code for each row. If several reasons apply, the lowest code wins."""
         found: Neighbours = state.read(self.name)
         codes = np.zeros(view.size, np.int64)
         for by_key, code in ((found.hostile, _BANNED), (found.unwanted, _UNWELCOME)):
@@ -114,9 +122,9 @@ class InterPodAffinity(VectorPlugin):
             codes[lacks[domains.of_row[view.rows]]] = _ALONE
         return codes
 
-    codes_of = filter_all  # type: ignore[assignment]  # it is only asked about rows that were rejected
+    codes_of = filter_all  # type: ignore[assignment]  # only called for rejected rows
 
-    def filter_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:  # noqa: ARG002  # the protocol's
+    def filter_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:  # noqa: ARG002  # required by the interface
         found: Neighbours = state.read(self.name)
         is_first = found.is_first
         for domains in found.wanted.values():
@@ -129,13 +137,13 @@ class InterPodAffinity(VectorPlugin):
                     return code
         return 0
 
-    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # the protocol's
+    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
         return _STATUSES[code]
 
-    def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # the protocol's
+    def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # required by the interface
         return SUCCESS if self.name in state.data and state.read(self.name).liked else SKIP
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # the protocol's
+    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # required by the interface
         total: Ints | None = None
         for domains in state.read(self.name).liked.values():
             part = domains.numbers[domains.of_row[view.rows]]
@@ -143,7 +151,7 @@ class InterPodAffinity(VectorPlugin):
         return total
 
     def normalize_score(self, scores: Ints) -> Ints:
-        """From 0 for the lowest sum of weights to 100 for the highest."""
+        """Scales the scores linearly, from 0 for the lowest to 100 for the highest."""
         lowest, highest = scores.min(), scores.max()
         if lowest == highest:
             return np.zeros(len(scores), np.int64)
@@ -160,8 +168,8 @@ class InterPodAffinity(VectorPlugin):
         )
 
     def _pod_changed(self, pod: Pod, old: Pod | None, new: Pod | None) -> bool:
-        """Whether a placed pod is now wanted, or no longer in the way. If a pod is gone that was wanted, this one may be the
-        first of its group, which can go to any node.
+        """Returns whether an assigned pod now satisfies the pod's affinity or no longer conflicts with it.
+        Removing a matching pod also counts, because the first pod of a self-affine group can go to any node.
         """
         before, after = self._is_wanted(pod, old), self._is_wanted(pod, new)
         return (
@@ -185,10 +193,10 @@ class InterPodAffinity(VectorPlugin):
         )
 
     def _node_changed(self, pod: Pod, old: Node | None, new: Node) -> bool:
-        """Whether the node has come to a domain, or has left one that the pod must avoid."""
+        """Returns whether the node joined a topology domain, or left a domain that the pod must avoid."""
         terms = self._terms.of(pod)
         if terms is None:
-            # The anti-affinity of other pods keeps this one away, and a new node has none of them.
+            # The pod was rejected by other pods' anti-affinity, and a new node has no pods.
             return old is None
         before, after = {} if old is None else old.metadata.labels, new.metadata.labels
         changed = {

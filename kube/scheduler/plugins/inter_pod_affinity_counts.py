@@ -1,4 +1,4 @@
-"""The numbers behind InterPodAffinity: what the placed pods mean for one kind of pod, for each topology domain."""
+"""The per-domain counts of matching pods that InterPodAffinity keeps for one kind of pod."""
 
 from collections.abc import Iterable, Mapping
 from functools import partial
@@ -15,10 +15,11 @@ _NEVER: Final = 1 << 40
 
 
 class Domains:
-    """A number for each domain of a topology key. Nodes without the key have the number 0.
+    """A count for each domain of a topology key. Nodes without the key are in domain 0, whose count is always
+    0.
 
-    ``reach``: if a domain with at least so many nodes gets a number instead of 0, or 0 instead of a number, this matters
-    for other nodes than the pod's own.
+    ``reach`` is the minimum domain size at which a count changing to or from 0 affects nodes other than the
+    pod's own.
     """
 
     def __init__(self, column: LabelColumn, reach: int) -> None:
@@ -28,7 +29,7 @@ class Domains:
         self.numbers: Ints = np.zeros(len(column.values), np.int64)
 
     def add(self, row: int, number: int) -> bool:
-        """Returns whether this matters for other nodes."""
+        """Adds to the count of the row's domain, and returns whether that affects other nodes."""
         domain = self.of_row.item(row)
         if not domain:
             return False
@@ -37,7 +38,7 @@ class Domains:
         return (not before or not after) and self._column.sizes[domain] >= self._reach
 
     def add_all(self, rows: Mapping[int, int], weight: int) -> None:
-        """``rows``: how often the weight is added to the domain of each row."""
+        """Adds ``weight`` to each row's domain, multiplied by the row's pod count in ``rows``."""
         size = len(rows)
         domains = self.of_row[np.fromiter(rows, np.int64, size)]
         np.add.at(self.numbers, domains, np.fromiter(rows.values(), np.int64, size) * weight)
@@ -45,11 +46,13 @@ class Domains:
 
 
 Share = tuple[Domains, int]
-"""What a pod adds to the domain in which it is."""
+"""The counts that a pod contributes to, and the weight that it adds to its domain."""
 
 
 class Neighbours:
-    """Made once for each kind of pod, and then changed with every pod that comes or goes."""
+    """The affinity counts for one kind of pod. They are built once and then updated as pods are added or
+    removed.
+    """
 
     def __init__(
         self, columns: Columns, pod: Pod, *, hard_weight: int, ignores_preferences_of_others: bool
@@ -57,17 +60,17 @@ class Neighbours:
         self._columns = columns
         self._known = known = columns.affinity
         self.wanted: dict[str, Domains] = {}
-        """The pods that all required terms select, by topology key."""
+        """Counts the pods that match all required affinity terms, by topology key."""
         self.unwanted: dict[str, Domains] = {}
-        """The pods that required anti-affinity selects."""
+        """Counts the pods that match a required anti-affinity term."""
         self.hostile: dict[str, Domains] = {}
-        """The pods whose required anti-affinity selects this pod."""
+        """Counts the pods whose required anti-affinity matches this pod."""
         self.liked: dict[str, Domains] = {}
-        """The sum of the weights."""
+        """Sums the weights of the preferred terms that match."""
         self._of_selected: list[tuple[tuple[Term, ...], list[Share]]] = []
-        """What a pod adds if all of these terms select it."""
+        """Pairs this pod's terms with the contributions of any pod that matches all of those terms."""
         self._of_owners: dict[Key, list[Share]] = {}
-        """What a pod adds because of its own terms."""
+        """The contributions of existing pods whose own terms match this pod, keyed by those terms."""
         terms = known.of(pod)
         self._matches_itself = terms is not None and known.select_all(terms.affinity, pod)
         if terms is not None:
@@ -82,15 +85,15 @@ class Neighbours:
 
     @property
     def is_first(self) -> bool:
-        """Whether this is the first pod of a group that wants to be together. It may go to every node that has the topology
-        keys.
+        """Whether this is the first pod of a group with affinity to itself. Such a pod may go to any node
+        that has the topology keys.
         """
         return self._matches_itself and not any(each.numbers.any() for each in self.wanted.values())
 
     def _share(self, by_key: dict[str, Domains], term: Term, weight: int = 1) -> Share:
         key = term.topology_key
         if key not in by_key:
-            # The rule for the first pod of a group looks at all domains.
+            # The first-pod rule depends on all domains, so every change to ``wanted`` affects other nodes.
             reach = 1 if by_key is self.wanted else _NEVER if by_key is self.liked else 2
             by_key[key] = Domains(self._columns.labels.column(key), reach)
         return by_key[key], weight
@@ -108,7 +111,7 @@ class Neighbours:
                     domains.add_all(rows, weight)
 
     def _rows(self, terms: tuple[Term, ...]) -> Iterable[Mapping[int, int]]:
-        """For each group of pods that all these terms select, the number of its pods on each row."""
+        """Yields the per-row pod counts of each pod group that matches all of these terms."""
         first, groups = terms[0], self._columns.groups
         names = groups.namespaces if first.namespace_selector.selectable else first.namespaces
         for namespace in names:
@@ -116,7 +119,7 @@ class Neighbours:
                 yield from groups.matching(namespace, partial(self._known.select_all, terms))
 
     def change(self, pod: Pod, row: int, number: int) -> bool:
-        """Count a pod that has come (1) or gone (-1). Returns whether this matters for other nodes than its own."""
+        """Counts an added (1) or removed (-1) pod. Returns whether that affects nodes other than its own."""
         reaches_far = False
         for terms, shares in self._of_selected:
             if self._known.select_all(terms, pod):

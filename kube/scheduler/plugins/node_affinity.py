@@ -23,7 +23,7 @@ _CONFLICT: Final = unresolvable("pod affinity terms conflict")
 
 
 class NodeAffinity(VectorPlugin):
-    """``added`` is an affinity that all pods of a profile have beside their own."""
+    """``added`` is a node affinity that applies to all pods of the profile, in addition to their own."""
 
     name = "NodeAffinity"
     rejection = unresolvable("node(s) didn't match Pod's node affinity/selector")
@@ -33,7 +33,7 @@ class NodeAffinity(VectorPlugin):
         self._required = added.required_during_scheduling_ignored_during_execution
         self._preferred = added.preferred_during_scheduling_ignored_during_execution
 
-    def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[frozenset[str] | None, Status]:  # noqa: ARG002  # the protocol's
+    def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[frozenset[str] | None, Status]:  # noqa: ARG002  # required by the interface
         facts = pod.facts
         if facts.affinity is None:
             return None, SUCCESS if facts.node_selector or self._required is not None else SKIP
@@ -47,16 +47,16 @@ class NodeAffinity(VectorPlugin):
             return None, SUCCESS
         return (frozenset(names), SUCCESS) if names else (None, _CONFLICT)
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> AnyArray | None:  # noqa: ARG002  # the protocol's
+    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> AnyArray | None:  # noqa: ARG002  # required by the interface
         rejected = self._filter(pod, view)
         if self._required is None:
             return rejected
         enforced = match_selector(self._required, view.columns)[view.rows]
         return np.where(enforced, 0 if rejected is None else rejected, _NOT_ENFORCED)
 
-    codes_of = filter_all  # type: ignore[assignment]  # it is only asked about rows that were rejected
+    codes_of = filter_all  # type: ignore[assignment]  # only called for rejected rows
 
-    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # the protocol's
+    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
         return _ENFORCED if code == _NOT_ENFORCED else self.rejection
 
     @staticmethod
@@ -72,10 +72,10 @@ class NodeAffinity(VectorPlugin):
             fits = matched if fits is None else fits & matched
         return None if fits is None else ~fits[view.rows]
 
-    def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # the protocol's
+    def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # required by the interface
         return SUCCESS if pod.facts.preferred or self._preferred else SKIP
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # the protocol's
+    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # required by the interface
         columns = view.columns
         scores: Ints | None = None
         for preferred in (*pod.facts.preferred, *self._preferred):
@@ -97,7 +97,7 @@ class NodeAffinity(VectorPlugin):
 
 
 def _names_of(term: NodeSelectorTerm) -> frozenset[str] | None:
-    """The only node names that the term can match; None if it does not select by name."""
+    """Returns the node names that the term is restricted to, or None if it does not select by name."""
     names: frozenset[str] | None = None
     for field in term.match_fields:
         if field.key == NAME_FIELD and field.operator == "In":

@@ -1,6 +1,6 @@
-"""NodeDeclaredFeatures: a node must say that it supports what the pod asks of the kubelet (KEP-5328).
+"""NodeDeclaredFeatures: a node must declare the kubelet features that the pod needs (KEP-5328).
 
-Of the features that nodes declare, only one matters before a pod has a node. Semantics:
+Only one of the declared features matters for scheduling. Semantics:
 pkg/scheduler/framework/plugins/nodedeclaredfeatures.
 """
 
@@ -26,12 +26,12 @@ class NodeDeclaredFeatures(VectorPlugin):
     rejection = unresolvable("node(s) didn't match Pod's required features")
 
     def __init__(self, handle: Handle) -> None:
-        """Nothing of ``handle`` is needed."""
+        """The plugin does not use ``handle``."""
 
     def sign_pod(self, pod: PodInfo) -> bool:
         return could_restart_all(pod.pod.spec)
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools | None:  # noqa: ARG002  # the protocol's
+    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools | None:  # noqa: ARG002  # required by the interface
         if not could_restart_all(pod.pod.spec):
             return None
         nodes = view.columns.nodes

@@ -14,7 +14,7 @@ class NodeName(VectorPlugin):
     name = "NodeName"
     rejection = unresolvable("node(s) didn't match the requested node name")
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools | None:  # noqa: ARG002  # the protocol's
+    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools | None:  # noqa: ARG002  # required by the interface
         wanted = pod.pod.spec.node_name
         if not wanted:
             return None

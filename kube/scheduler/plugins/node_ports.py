@@ -14,10 +14,10 @@ class NodePorts(VectorPlugin):
     reads_pods = True
     rejection = unschedulable("node(s) didn't have free ports for the requested pod ports")
 
-    def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[frozenset[str] | None, Status]:  # noqa: ARG002  # the protocol's
+    def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[frozenset[str] | None, Status]:  # noqa: ARG002  # required by the interface
         return None, SUCCESS if pod.facts.host_ports else SKIP
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools | None:  # noqa: ARG002  # the protocol's
+    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools | None:  # noqa: ARG002  # required by the interface
         rejected: Bools | None = None
         for port in pod.facts.host_ports:
             for column in view.columns.ports.conflicting(port):
@@ -25,7 +25,7 @@ class NodePorts(VectorPlugin):
                 rejected = taken if rejected is None else rejected | taken
         return rejected
 
-    def filter_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:  # noqa: ARG002  # the protocol's
+    def filter_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:  # noqa: ARG002  # required by the interface
         conflicting = columns.ports.conflicting
         return int(any(column.item(row) for port in pod.facts.host_ports for column in conflicting(port)))
 

@@ -1,8 +1,8 @@
 """NodeResourcesBalancedAllocation: prefers nodes whose resources are used more evenly with the pod than
 without.
 
-Evenness is 100 minus the standard deviation of the used percentages. The difference is scaled to 50 to 100.
-Semantics: pkg/scheduler/framework/plugins/noderesources/balanced_allocation.go.
+The balance is 100 minus the standard deviation of the usage percentages. The change in balance is scaled to
+the range 50 to 100. Semantics: pkg/scheduler/framework/plugins/noderesources/balanced_allocation.go.
 """
 
 import math
@@ -50,7 +50,7 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
         self._usage = Usage()
         self._before: Ints = np.zeros(0, np.int64)
 
-    def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # the protocol's
+    def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # required by the interface
         """A pod without requests does not change the balance."""
         facts = pod.facts
         return SUCCESS if any(name in facts.requests for name in self._names) else SKIP
@@ -65,7 +65,7 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
         return self._score_any(state, pod, view)
 
     def _refresh_before(self, rows: list[int] | None) -> None:
-        """Compute the evenness without the pod, minus a constant part of the score."""
+        """Computes each row's balance without the pod, subtracted from a constant part of the score."""
         usage = self._usage
         if rows is None:
             fractions = [
@@ -80,7 +80,9 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
             )
 
     def _gain(self, facts: PodFacts, view: View) -> Ints:
-        """The score if all nodes have all of the resources, and all of them count for every pod."""
+        """The fast scoring path, used when every node has all of the resources and they count for every
+        pod.
+        """
         rows = view.rows
         after = []
         for i, name in enumerate(self._names):

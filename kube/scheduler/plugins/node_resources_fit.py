@@ -1,5 +1,5 @@
-"""NodeResourcesFit: the node must have room for the requests of the pod; the score depends on the resources
-in use.
+"""NodeResourcesFit: filters out nodes without enough free resources for the pod, and scores nodes by their
+resource usage.
 
 Semantics: pkg/scheduler/framework/plugins/noderesources (fit.go, least_allocated.go, most_allocated.go,
 requested_to_capacity_ratio.go).
@@ -37,27 +37,31 @@ _PODS_BIT: Final = 1
 _UNRESOLVABLE_BIT: Final = 2
 _FIRST_REQUEST_BIT: Final = 4
 _BITS: Final = 61
-"""The number of requests whose bits fit into 64. The codes of a pod with more requests are Python integers."""
+"""The number of requests whose bits fit in a 64-bit code. Pods with more requests use Python integers as
+codes.
+"""
 _FIRST: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 _NODE: Final = ClusterEvent(Resource.NODE, Action.ADD | Action.UPDATE_NODE_ALLOCATABLE)
 _POD_GONE: Final = ClusterEvent(Resource.ASSIGNED_POD, Action.DELETE | Action.UPDATE_POD_SCALE_DOWN)
 _DEVICE_CLASS: Final = ClusterEvent(Resource.DEVICE_CLASS, Action.ADD | Action.UPDATE_OTHER)
 _REQUESTS: Final = "NodeResourcesFit requests"
-"""The key of the columns and amounts that ``filter_row`` compares for a pod."""
+"""The cycle state key for the columns and amounts that ``filter_row`` compares."""
 _POD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, Action.UPDATE_POD_SCALE_DOWN)
 
 Strategy = Literal["LeastAllocated", "MostAllocated", "RequestedToCapacityRatio"]
 
 
 class UtilizationShapePoint(Struct, frozen=True):
-    """The score from 0 to 10 at a utilization in percent."""
+    """A point on the scoring curve: a score from 0 to 10 at a utilization in percent."""
 
     utilization: int
     score: int
 
 
 class NodeResourcesFitArgs(Struct, frozen=True):
-    """``shape`` is for RequestedToCapacityRatio, sorted. Only extended resources can be ignored."""
+    """``shape`` is the sorted scoring curve for RequestedToCapacityRatio. Only extended resources can be
+    ignored.
+    """
 
     strategy: Strategy = "LeastAllocated"
     resources: tuple[ResourceSpec, ...] = DEFAULT_RESOURCES
@@ -79,7 +83,9 @@ class NodeResourcesFit(VectorPlugin):
     reads_only_amounts = True
 
     def __init__(self, args: NodeResourcesFitArgs | None = None, devices: Container[str] = ()) -> None:
-        """``devices`` are resources that DynamicResources looks for on nodes without an amount of them."""
+        """``devices`` are the DRA-backed extended resources, which DynamicResources handles on nodes that
+        have no allocatable amount of them.
+        """
         self._devices = devices
         self._args = args or NodeResourcesFitArgs()
         self._resources = self._args.resources
@@ -102,7 +108,7 @@ class NodeResourcesFit(VectorPlugin):
             )
         ]
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools | None:  # noqa: ARG002  # the protocol's
+    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools | None:  # noqa: ARG002  # required by the interface
         columns, rows = view.columns, view.rows
         rejected: Bools = columns.pod_count[rows] >= columns.allowed_pods[rows]
         for name, amount in self._requests(pod.facts):
@@ -113,8 +119,10 @@ class NodeResourcesFit(VectorPlugin):
             rejected |= lacking
         return rejected
 
-    def codes_of(self, state: CycleState, pod: PodInfo, view: View) -> AnyArray:  # noqa: ARG002  # the protocol's
-        """A bit for too many pods, one if even the empty node is too small, and one for each request."""
+    def codes_of(self, state: CycleState, pod: PodInfo, view: View) -> AnyArray:  # noqa: ARG002  # required by the interface
+        """Returns a bitmask per row: one bit for too many pods, one if even the empty node is too small, and
+        one for each insufficient resource.
+        """
         columns, rows = view.columns, view.rows
         requests = self._requests(pod.facts)
         kind = np.int64 if len(requests) <= _BITS else np.object_
@@ -143,7 +151,7 @@ class NodeResourcesFit(VectorPlugin):
                 return 1
         return 0
 
-    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # the protocol's
+    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
         reasons = [TOO_MANY_PODS] if code & _PODS_BIT else []
         for i, (name, _) in enumerate(self._requests(pod.facts)):
             if code & (_FIRST_REQUEST_BIT << i):
@@ -153,7 +161,7 @@ class NodeResourcesFit(VectorPlugin):
 
     # Score
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # the protocol's
+    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # required by the interface
         usage, columns = self._usage, view.columns
         if self._is_default and columns.exact and max(pod.facts.requests.values(), default=0) < EXACT_LIMIT:
             cpu, memory = columns.resource(CPU)[0], columns.resource(MEMORY)[0]
@@ -163,7 +171,7 @@ class NodeResourcesFit(VectorPlugin):
         return self._score_any(pod.facts, view)
 
     def _least_of_two(self, facts: PodFacts, view: View) -> Ints:
-        """The default strategy, if all nodes have processor time and memory."""
+        """The fast path for the default strategy, used when every node has allocatable CPU and memory."""
         rows = view.rows
         total: Ints | None = None
         for i, added in enumerate((facts.non_zero_milli_cpu, facts.non_zero_memory)):
@@ -204,7 +212,9 @@ class NodeResourcesFit(VectorPlugin):
         return self._average(score, total if weights is None else weights + total)
 
     def _part(self, allocatable: Ints, free: Ints, *, exact: bool) -> Ints:
-        """The score of one resource from 0 to 100; undefined where a node has none of it."""
+        """Returns one resource's score from 0 to 100. The score is undefined on nodes that lack the
+        resource.
+        """
         divisor = np.maximum(allocatable, 1)
         match self._args.strategy:
             case "LeastAllocated":
@@ -224,7 +234,7 @@ class NodeResourcesFit(VectorPlugin):
         return result
 
     def _shape(self, utilization: int) -> int:
-        """The score on the line through the points of the shape, from 0 to 100."""
+        """Interpolates the shape linearly and returns a score from 0 to 100."""
         shape, scale = self._args.shape, MAX_NODE_SCORE // MAX_SHAPE_SCORE
         for i, point in enumerate(shape):
             if utilization <= point.utilization:
@@ -276,14 +286,16 @@ class NodeResourcesFit(VectorPlugin):
         )
 
     def _pod_changed(self, pod: Pod, old: Pod, new: Pod | None) -> bool:
-        """A deleted pod makes room in any case. A pod that has shrunk must have freed a requested resource."""
+        """Returns whether resources were freed. A deletion always counts; a scale-down counts if it freed a
+        resource that the pod requests.
+        """
         if new is None:
             return True
         before, after = PodFacts(old).requests, PodFacts(new).requests
         return any(before.get(name, 0) > after.get(name, 0) for name, _ in self._requests(PodFacts(pod)))
 
     def _class_changed(self, pod: Pod, _old: Any, _new: Any) -> bool:
-        """Whether a resource of the pod may be available as devices now."""
+        """Returns whether one of the pod's resources may now be available as DRA devices."""
         return any(name in self._devices for name in PodFacts(pod).requests)
 
     def _node_changed(self, pod: Pod, old: Node | None, node: Node) -> bool:

@@ -20,7 +20,7 @@ class NodeUnschedulable(VectorPlugin):
     name = "NodeUnschedulable"
     rejection = unresolvable("node(s) were unschedulable")
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools | None:  # noqa: ARG002  # the protocol's
+    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools | None:  # noqa: ARG002  # required by the interface
         columns = view.columns
         if not columns.unschedulable_count or tolerates_taint(pod.facts.tolerations, _TAINT):
             return None

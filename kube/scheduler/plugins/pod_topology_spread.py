@@ -39,10 +39,12 @@ _NODE: Final = ClusterEvent(
 
 
 class Spread:
-    """The number of pods in each domain for one constraint. Domain 0 is the nodes without the topology key."""
+    """The number of pods in each domain for one constraint. Domain 0 holds the nodes without the topology
+    key.
+    """
 
     def __init__(self, constraint: Constraint, namespace: str, columns: Columns, counted: Bools) -> None:
-        """``counted``: the rows whose pods count for their domain."""
+        """``counted`` is a mask of the rows whose pods count toward their domain."""
         self.constraint = constraint
         self._namespace = namespace
         self._counted = counted
@@ -60,9 +62,13 @@ class Spread:
         """The number of pods in each domain."""
         exists = np.bincount(domains, minlength=number) > 0
         self._sizes = Counter(self.pods[exists].tolist())
-        """How many domains have so many pods. Domains without a counted node never have the fewest."""
+        """Maps each pod count to the number of domains with that count. Domains without a counted node are
+        excluded from the minimum.
+        """
         self._least: int | None = None
-        """The lowest number of pods in a domain. None if there are too few domains; then it counts as 0."""
+        """The minimum pod count over all domains. None if there are fewer than minDomains, in which case the
+        minimum counts as 0.
+        """
         if constraint.is_hard:
             if self._sizes.total() >= constraint.min_domains:
                 self._least = min(self._sizes)
@@ -70,7 +76,9 @@ class Spread:
             """The index in _STATUSES for the nodes of each domain."""
 
     def selects(self, pod: Pod) -> bool:
-        """Pods that are being deleted do not count, and an empty selector counts no pod."""
+        """Returns whether the pod counts for the constraint. Terminating pods do not count, and an empty
+        selector matches no pods.
+        """
         selector, metadata = self.constraint.selector, pod.metadata
         return (
             metadata.deletion_timestamp is None and not selector.empty and selector.matches(metadata.labels)
@@ -78,7 +86,7 @@ class Spread:
 
     @property
     def _most(self) -> int:
-        """The most pods of a domain that takes one more."""
+        """The highest pod count at which a domain can still accept this pod."""
         return self.constraint.max_skew + (self._least or 0) - self.constraint.matches_itself
 
     def _judge(self) -> Ints:
@@ -99,7 +107,9 @@ class Spread:
         return self.constraint.is_hard and self._judge_again(domain, before, after)
 
     def _judge_again(self, domain: int, before: int, after: int) -> bool:
-        """Update the verdicts after one pod more or less. Returns whether they have changed for other rows."""
+        """Updates the verdicts after a domain's count changed by one. Returns whether they changed for other
+        rows.
+        """
         sizes, most = self._sizes, self._most
         sizes[after] += 1
         sizes[before] -= 1
@@ -108,7 +118,8 @@ class Spread:
         if self._least is not None and (after < self._least or self._least not in sizes):
             self._least = after
         now = self._most
-        # The limit moves by one at most, so only domains with as many pods as the larger limit get another verdict.
+        # The limit moves by at most one, so only domains whose count equals the larger limit can get a new
+        # verdict.
         if now != most and max(now, most) in sizes:
             old, self.verdicts = self.verdicts, self._judge()
             changed = np.flatnonzero(old != self.verdicts).tolist()
@@ -157,10 +168,10 @@ class PodTopologySpread(VectorPlugin):
         state.write(self.name, (spreads[True], spreads[False], constraints.needs_all_keys))
         return None, SUCCESS
 
-    def add_pod(self, state: CycleState, pod: PodInfo, added: Pod, row: int) -> bool:  # noqa: ARG002  # the protocol's
+    def add_pod(self, state: CycleState, pod: PodInfo, added: Pod, row: int) -> bool:  # noqa: ARG002  # required by the interface
         return self._change(state, added, row, 1)
 
-    def remove_pod(self, state: CycleState, pod: PodInfo, removed: Pod, row: int) -> bool:  # noqa: ARG002  # the protocol's
+    def remove_pod(self, state: CycleState, pod: PodInfo, removed: Pod, row: int) -> bool:  # noqa: ARG002  # required by the interface
         return self._change(state, removed, row, -1)
 
     def _change(self, state: CycleState, pod: Pod, row: int, number: int) -> bool:
@@ -172,33 +183,35 @@ class PodTopologySpread(VectorPlugin):
 
     # Filter
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # the protocol's
-        """If a node violates several constraints, the first one gives the reason."""
+    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # required by the interface
+        """Returns a rejection code for each row. If a node violates several constraints, the first violation
+        gives the reason.
+        """
         codes: Ints | None = None
         for spread in state.read(self.name)[0]:
             found = spread.verdicts.take(spread.domains[view.rows])
             codes = found if codes is None else np.where(codes, codes, found)
         return codes
 
-    codes_of = filter_all  # type: ignore[assignment]  # it is only asked about rows that were rejected
+    codes_of = filter_all  # type: ignore[assignment]  # only called for rejected rows
 
-    def filter_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:  # noqa: ARG002  # the protocol's
+    def filter_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:  # noqa: ARG002  # required by the interface
         for spread in state.read(self.name)[0]:
             code: int = spread.verdicts.item(spread.domains.item(row))
             if code:
                 return code
         return 0
 
-    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # the protocol's
+    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
         return _STATUSES[code]
 
     # Score
 
-    def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # the protocol's
+    def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # required by the interface
         return SUCCESS if self.name in state.data and state.read(self.name)[1] else SKIP
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:  # noqa: ARG002  # the protocol's
-        """The weighted number of pods in the domains of each row; the rows are those that fit."""
+    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:  # noqa: ARG002  # required by the interface
+        """Returns the weighted number of matching pods in each feasible row's domains."""
         _, soft, needs_all_keys = state.read(self.name)
         domains = [spread.domains[view.rows] for spread in soft]
         scored: Bools | None = None
@@ -245,7 +258,7 @@ class PodTopologySpread(VectorPlugin):
         return [] if constraints is None else [each for each in constraints.items if each.is_hard]
 
     def _pod_changed(self, pod: Pod, old: Pod | None, new: Pod | None) -> bool:
-        """Whether a pod has started or stopped to match a selector."""
+        """Returns whether a pod started or stopped matching the selector of a hard constraint."""
         if any(each is not None and each.metadata.namespace != pod.metadata.namespace for each in (old, new)):
             return False
 
@@ -266,7 +279,7 @@ class PodTopologySpread(VectorPlugin):
         keys = [each.topology_key for each in self._hard(pod)]
 
         def domains(node: Node | None) -> tuple[list[str], tuple[Taint, ...]] | None:
-            """None for a node without all topology keys."""
+            """Returns the node's topology values and taints, or None if it lacks a topology key."""
             if node is None or any(key not in node.metadata.labels for key in keys):
                 return None
             return [node.metadata.labels[key] for key in keys], node.spec.taints

@@ -1,4 +1,4 @@
-"""The built-in plugins by name. A program can pass a table with more plugins to the scheduler."""
+"""The built-in plugins by name. A program can pass the scheduler a registry with additional plugins."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -23,7 +23,9 @@ from kube.scheduler.plugins.taint_toleration import TaintToleration
 
 
 def uses_devices(pod: Pod) -> bool:
-    """An extended resource may stand for devices, too. Its name has a domain."""
+    """Returns whether the pod may need DRA devices: it has ResourceClaims, or requests an extended resource
+    (a name with a domain).
+    """
     return bool(pod.spec.resource_claims) or any(
         "/" in name
         for container in (*pod.spec.containers, *pod.spec.init_containers)

@@ -27,10 +27,10 @@ DEFAULT_RESOURCES: Final = (ResourceSpec(CPU), ResourceSpec(MEMORY))
 def scored_columns(
     facts: PodFacts, columns: Columns, resources: tuple[ResourceSpec, ...], *, use_requested: bool
 ) -> list[tuple[int, Ints, Ints, int]]:
-    """For each resource that counts: weight, allocatable and requested amounts, and the request of the pod.
+    """Returns (weight, allocatable column, requested column, pod's request) for each scored resource.
 
-    Extended resources count only if the pod requests them. Without ``use_requested``, a container without
-    requests for processor time or memory counts with default amounts.
+    Extended resources count only if the pod requests them. Unless ``use_requested`` is true, a container
+    without CPU or memory requests counts with default amounts.
     """
     found = []
     for spec in resources:
@@ -49,7 +49,7 @@ def scored_columns(
 def scored_cells(
     facts: PodFacts, columns: Columns, resources: tuple[ResourceSpec, ...], *, use_requested: bool
 ) -> list[tuple[int, memoryview, memoryview, int]]:
-    """Like ``scored_columns``, for reading single rows."""
+    """Returns the same values as ``scored_columns``, as views that are fast for reading single rows."""
     found = scored_columns(facts, columns, resources, use_requested=use_requested)
     return [(weight, cells(whole), cells(used), added) for weight, whole, used, added in found]
 
@@ -57,7 +57,8 @@ def scored_cells(
 def percent(part: Ints, whole: Ints, *, exact: bool) -> Ints:
     """The part in percent of the whole, rounded down.
 
-    If all amounts are ``exact``, below EXACT_LIMIT, floats give the right result in a quarter of the time.
+    ``exact`` means that all amounts are below EXACT_LIMIT, where float division is correct and four times as
+    fast.
     """
     if exact:
         return (part * 100 / whole).astype(np.int64)

@@ -1,4 +1,4 @@
-"""The topology spread constraints of a pod: its own, or else the default ones.
+"""Finds a pod's topology spread constraints, falling back to the default constraints.
 
 Semantics: pkg/scheduler/framework/plugins/podtopologyspread/common.go and plugins/helper/spread.go.
 """
@@ -30,7 +30,7 @@ SYSTEM_DEFAULTS: Final = (
 
 
 class PodTopologySpreadArgs(Struct, frozen=True):
-    """``default_constraints`` belong to the defaulting type "List". They have no selector."""
+    """``default_constraints`` require the defaulting type "List" and must not have a selector."""
 
     defaulting_type: Literal["System", "List"] = "System"
     default_constraints: tuple[TopologySpreadConstraint, ...] = ()
@@ -43,7 +43,9 @@ class PodTopologySpreadArgs(Struct, frozen=True):
 
 
 class Constraint(Struct, frozen=True):
-    """``matches_itself``: whether the selector matches the pod with the constraint."""
+    """A parsed spread constraint. ``matches_itself`` is true if the selector matches the pod that has the
+    constraint.
+    """
 
     topology_key: str
     max_skew: int
@@ -56,7 +58,9 @@ class Constraint(Struct, frozen=True):
 
 
 class Constraints(Struct, frozen=True, cache_hash=True):
-    """Equal for pods that are spread alike. ``needs_all_keys``: other nodes get no score."""
+    """A pod's spread constraints, usable as a cache key. If ``needs_all_keys`` is true, nodes that lack any
+    topology key get no score.
+    """
 
     namespace: str
     items: tuple[Constraint, ...]
@@ -80,10 +84,10 @@ class ConstraintReader:
             }
         self._versions: list[str] = []
         self._known: LruCache[Any, Constraints | None] = LruCache(_CACHE_SIZE)
-        """Results for the current versions of the caches."""
+        """Cached results, valid for the listers' current resource versions."""
 
     def of(self, pod: Pod) -> Constraints | None:
-        """None for a pod without constraints. Raises SelectorError."""
+        """Returns the pod's constraints, or None if it has no constraints. Raises SelectorError."""
         metadata, own = pod.metadata, pod.spec.topology_spread_constraints
         if not own and not metadata.labels and not metadata.owner_references:
             return None
@@ -114,7 +118,9 @@ class ConstraintReader:
         return Constraints(namespace, tuple(items), needs_all_keys=not self._is_system)
 
     def _default_selector(self, pod: Pod) -> Selector:
-        """The selectors of the pod's Services and of its controller combined; empty if it has neither."""
+        """Combines the selectors of the pod's Services and its controller. The result is empty if it has
+        neither.
+        """
         metadata = pod.metadata
         labels = metadata.labels.items()
         wanted: dict[str, str] = {}
@@ -132,7 +138,9 @@ class ConstraintReader:
 
 
 def _parsed(constraint: TopologySpreadConstraint, selector: Selector, pod: Pod) -> Constraint:
-    """The API server merges matchLabelKeys into the selector, except for pods from before it did so."""
+    """Parses a constraint. The API server merges matchLabelKeys into the selector, but pods that predate this
+    behaviour still need it done here.
+    """
     labels = pod.metadata.labels
     keys: Iterable[str] = constraint.match_label_keys
     selector = selector.add(*from_set({key: labels[key] for key in keys if key in labels}).requirements)

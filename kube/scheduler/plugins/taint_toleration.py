@@ -28,7 +28,7 @@ class TaintToleration(VectorPlugin):
     name = "TaintToleration"
     rejection = unresolvable("node(s) had untolerated taint(s)")
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools | None:  # noqa: ARG002  # the protocol's
+    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools | None:  # noqa: ARG002  # required by the interface
         taints = view.columns.taints
         if taints.none:
             return None
@@ -38,7 +38,7 @@ class TaintToleration(VectorPlugin):
             return None
         return np.array(rejected)[taints.column[view.rows]]
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # the protocol's
+    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # required by the interface
         """The number of PreferNoSchedule taints that the pod does not tolerate."""
         taints = view.columns.taints
         if taints.none:

@@ -23,7 +23,9 @@ NO_VICTIMS: Final = unresolvable("No preemption victims found for incoming pod")
 
 
 class Candidate(Struct, frozen=True):
-    """``victims`` are sorted, the most important first; ``violations`` of them have a budget that forbids it."""
+    """A node and its victims, most important first. ``violations`` is the number of victims whose eviction
+    violates a PodDisruptionBudget.
+    """
 
     node: str
     victims: tuple[Pod, ...]
@@ -35,7 +37,7 @@ def priority_of(pod: Pod) -> int:
 
 
 def started(pod: Pod) -> str:
-    """A pod that has not started counts as the youngest."""
+    """Returns the pod's start time as a sort key. A pod that has not started sorts as the youngest."""
     return pod.status.start_time or "~"
 
 
@@ -46,7 +48,7 @@ def most_important_first(pods: Iterable[Pod]) -> list[Pod]:
 def split_by_budget(
     pods: Sequence[Pod], budgets: Sequence[PodDisruptionBudget]
 ) -> tuple[list[Pod], list[Pod]]:
-    """The pods whose loss would violate a budget, and the others."""
+    """Splits pods into those whose eviction would violate a PodDisruptionBudget, and the rest."""
     allowed = [budget.status.disruptions_allowed for budget in budgets]
     violating: list[Pod] = []
     others: list[Pod] = []
@@ -61,8 +63,8 @@ def split_by_budget(
 
 
 def _protects(budget: PodDisruptionBudget, pod: Pod) -> bool:
-    """Not if the API server has already counted the pod's disruption, nor if the selector is empty or
-    invalid.
+    """Returns whether the PodDisruptionBudget covers the pod. It does not if the pod's disruption is already
+    counted, or the selector is empty or invalid.
     """
     metadata = pod.metadata
     if budget.metadata.namespace != metadata.namespace or metadata.name in budget.status.disrupted_pods:
@@ -74,8 +76,8 @@ def _protects(budget: PodDisruptionBudget, pod: Pod) -> bool:
 
 
 def best(candidates: Iterable[Candidate]) -> Candidate:
-    """The fewest violations, then the lowest priority of the first victim, the lowest sum of priorities, the
-    fewest victims, and the youngest ones.
+    """Picks the candidate with the fewest PodDisruptionBudget violations. Ties go to the lowest top victim
+    priority, the lowest priority sum, the fewest victims, and then the youngest victims.
     """
     candidates = list(candidates)
 
@@ -91,7 +93,7 @@ def best(candidates: Iterable[Candidate]) -> Candidate:
 
 
 def is_preempted(pod: Pod) -> bool:
-    """Whether the pod is leaving its node for a more important one."""
+    """Returns whether the pod is terminating because the scheduler preempted it."""
     condition = find_condition(pod.status.conditions, DISRUPTION_TARGET)
     return (
         pod.metadata.deletion_timestamp is not None

@@ -1,7 +1,8 @@
-"""Makes room for a whole PodGroup: finds pods on any nodes without which enough pods of the group fit.
+"""Preemption for a whole PodGroup: finds victims on any nodes so that enough pods of the group fit.
 
-First all pods of lower priority are removed, and the group is placed. Then they are reprieved one after the other, unless a
-pod of the group would no longer fit on its node. Semantics: pkg/scheduler/framework/preemption/podgrouppreemption.go.
+All lower-priority pods are removed first, and the group is placed. The removed pods are then reprieved one by
+one, unless that would stop a pod of the group from fitting on its node. Semantics:
+pkg/scheduler/framework/preemption/podgrouppreemption.go.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -24,23 +25,25 @@ _NO_VICTIMS: Final = unresolvable("No preemption victims found for incoming pree
 
 
 class Room(Struct, frozen=True):
-    """The victims, and the node for each pod of the group that fits then, by its uid."""
+    """The victims, and the node for each pod of the group that fits after the preemption, by pod UID."""
 
     victims: tuple[Pod, ...]
     nodes: Mapping[str, str]
 
 
 class GangTrial(Struct, frozen=True):
-    """A PodGroup that does not fit."""
+    """The inputs for preemption on behalf of a PodGroup that does not fit."""
 
     cycle: SchedulingCycle
     pods: Sequence[Pod]
-    """Those without a node."""
+    """The group's unassigned pods."""
     priority: int
     nominated: Mapping[str, str]
-    """The nodes where an earlier preemption makes room for the group, by the pods' uids."""
+    """The nodes that an earlier preemption nominated, by pod UID."""
     attempt: Callable[[], tuple[list[tuple[Pod, Placed]], str]]
-    """Place the group. Returns the pods that are assumed on nodes, and why these are not enough, or ""."""
+    """Tries to place the group. Returns the pods that were assumed on nodes, and the reason that they are not
+    enough, or an empty string.
+    """
 
 
 class _Member(Struct, frozen=True):
@@ -48,7 +51,7 @@ class _Member(Struct, frozen=True):
     row: int
     trial: Trial
     reaches_far: bool
-    """Whether pods on other nodes matter for this one."""
+    """Whether pods on other nodes affect where this pod fits."""
 
 
 class GangPreemption:
@@ -58,11 +61,11 @@ class GangPreemption:
         self._units = units
         self._budgets = budgets
         self._gone: dict[Unit, None] = {}
-        """The units that are removed at the moment."""
+        """The units that are currently removed from the cache."""
         self._members: list[_Member] = []
 
     def run(self) -> tuple[Room | None, Status]:
-        """Leaves everything as it was."""
+        """Finds victims for the group, leaving the cache unchanged."""
         gang = self._gang
         if any(pod.spec.preemption_policy == "Never" for pod in gang.pods):
             return None, unschedulable(NEVER)
@@ -75,7 +78,7 @@ class GangPreemption:
         return self._search(lower)
 
     def _is_leaving(self, unit: Unit) -> bool:
-        """Whether an earlier preemption for the group has not ended yet."""
+        """Returns whether the unit is still terminating after an earlier preemption for this group."""
         nominated = self._gang.nominated
         return bool(nominated) and any(
             is_preempted(pod)

@@ -26,12 +26,16 @@ class Unit(Struct, frozen=True, eq=False):
 
     @property
     def rank(self) -> tuple[int, bool, int, str]:
-        """Lower for more important units: those of groups, then larger ones, then older ones."""
+        """A sort key that is lower for more important units: by priority, then grouped units, then larger
+        units, then older units.
+        """
         return -self.priority, not self.is_grouped, -len(self.pods), min(map(started, self.pods))
 
 
 class Units:
-    """``members`` has the pods of each group: see ``Handle.gangs``."""
+    """Groups pods into preemption units. ``members`` maps each PodGroup to its pods, as ``Handle.gangs``
+    does.
+    """
 
     def __init__(
         self, groups: Lister[PodGroup], members: Mapping[str, Mapping[str, Pod]], cache: Cache
@@ -41,7 +45,9 @@ class Units:
         self._cache = cache
 
     def of(self, pods: Iterable[Pod]) -> list[Unit]:
-        """The units to which these placed pods belong, each once and with its pods on other nodes."""
+        """Returns the distinct units that these assigned pods belong to, including the units' pods on other
+        nodes.
+        """
         found: list[Unit] = []
         whole = set[str]()
         for pod in pods:
@@ -74,10 +80,10 @@ def spare(
     remove: Callable[[Unit], None],
     fits: Callable[[Unit], bool],
 ) -> tuple[list[Unit], int]:
-    """Reprieve as many of the removed units as possible, first those whose loss would violate a budget, and the most
-    important first. Returns the others, and how many of their pods have a budget that forbids it.
+    """Reprieves as many removed units as possible, starting with those protected by a PodDisruptionBudget,
+    most important first. Returns the remaining victims and the number of violations.
 
-    ``fits``: whether there is still enough room after this unit is reprieved.
+    ``fits`` returns whether the preemptor still fits after a unit is reprieved.
     """
     ranked = sorted(units, key=lambda unit: unit.rank)
     violating, _ = split_by_budget([pod for unit in ranked for pod in unit.pods], budgets)
@@ -100,7 +106,9 @@ def spare(
 def victims_on(
     trial: Trial, row: int, units: Units, budgets: Sequence[PodDisruptionBudget]
 ) -> Candidate | Status:
-    """Like DefaultPreemption without groups, for a node where pods of groups may run."""
+    """Selects victims on one node as DefaultPreemption does, but in units, because the node may run pods of
+    PodGroups.
+    """
     priority, row_of = trial.info.pod.spec.priority or 0, trial.cache.columns.row_of
     lower = [unit for unit in units.of(trial.pods(row)) if unit.priority < priority]
     if not lower:

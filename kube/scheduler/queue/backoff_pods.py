@@ -1,4 +1,4 @@
-"""The pods that back off after failed attempts, for a time that grows with their number."""
+"""The pods that are backing off after failed attempts. The back-off grows with the number of attempts."""
 
 from collections.abc import Iterator, Mapping
 
@@ -7,16 +7,20 @@ from kube.scheduler.queue.queued_pod import QueuedPod
 
 
 class BackoffPods:
-    """Has the place BACKOFF of the queue."""
+    """The back-off part of the scheduling queue."""
 
     def __init__(self, pods: Mapping[str, QueuedPod], first: float, longest: float) -> None:
-        """``pods``: those of the whole queue, by uid. The times are in seconds."""
+        """``pods`` holds all pods in the queue, by UID. ``first`` and ``longest`` are the initial and maximum
+        back-off in seconds.
+        """
         self._first = first
         self._longest = longest
         self._rejected = PodHeap(pods)
-        """By the end of the back-off. An idle scheduler takes these pods before."""
+        """Rejected pods, ordered by back-off expiry. An idle scheduler may pop them early."""
         self._after_error = PodHeap(pods)
-        """The same for pods that had an error. They always wait until then."""
+        """Pods whose attempt failed with an error, ordered by back-off expiry. They always wait for the full
+        back-off.
+        """
 
     def end_of(self, queued: QueuedPod) -> float:
         count = queued.errors or queued.rejections
@@ -32,7 +36,7 @@ class BackoffPods:
         return self._rejected.pop()
 
     def pop_until(self, now: float) -> Iterator[QueuedPod]:
-        """The pods whose back-off is over."""
+        """Pops and yields the pods whose back-off has expired."""
         for heap in (self._rejected, self._after_error):
             while (end := heap.first_key()) is not None and end <= now:
                 queued = heap.pop()

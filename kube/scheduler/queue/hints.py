@@ -10,24 +10,28 @@ from kube.scheduler.framework.events import ClusterEvent, ClusterEventWithHint
 _LOG: Final = get_logger(__name__)
 
 Hints = Mapping[str, tuple[ClusterEventWithHint, ...]]
-"""The registered events of each plugin. Every event may help a pod that another plugin has rejected."""
+"""The events that each plugin registered. A pod rejected by a plugin that is not listed is requeued on every
+event.
+"""
 
 Listeners = tuple[tuple[str, ClusterEventWithHint], ...]
-"""What plugins, by name, have registered for an event."""
+"""The (plugin name, event with hint) pairs that are registered for an event."""
 
 
 class QueueingHints:
     def __init__(self, by_scheduler: Mapping[str, Hints]) -> None:
-        """``by_scheduler``: the plugins of each profile, since their arguments can differ."""
+        """``by_scheduler`` holds the hints of each profile separately, because plugin arguments can differ
+        between profiles.
+        """
         self._by_scheduler: dict[str, Hints] = {}
         self._listeners: dict[tuple[str, frozenset[str], ClusterEvent], Listeners] = {}
         self.resources: frozenset[str] = frozenset()
-        """Everything of which a plugin has registered an event."""
+        """The resources for which any plugin has registered an event."""
         for scheduler, hints in by_scheduler.items():
             self.register(scheduler, hints)
 
     def register(self, scheduler: str, hints: Hints) -> None:
-        """Replace the events of a profile, which has got more plugins."""
+        """Replaces a profile's registered events, for example after it loads more plugins."""
         self._by_scheduler[scheduler] = hints
         self._listeners.clear()
         self.resources |= {each.event.resource for events in hints.values() for each in events}
@@ -41,7 +45,9 @@ class QueueingHints:
         )
 
     def listeners(self, scheduler: str, rejectors: frozenset[str], event: ClusterEvent) -> Listeners:
-        """Empty if the event can't help any pod that these plugins have rejected."""
+        """Returns the rejecting plugins' hints for an event. The result is empty if the event can't help pods
+        that they rejected.
+        """
         key = scheduler, rejectors, event
         found = self._listeners.get(key)
         if found is None:
@@ -62,12 +68,12 @@ class QueueingHints:
 
     @staticmethod
     def _says_queue(each: ClusterEventWithHint, plugin: str, pod: Pod, old: Any, new: Any) -> bool:
-        """If a hint fails, the pod is queued, so that it does not wait for ever."""
+        """Runs one hint. If it raises, the pod is requeued so that it does not wait forever."""
         if each.hint is None:
             return True
         try:
             return bool(each.hint(pod, old, new))
-        except Exception as error:  # noqa: BLE001  # whatever a plugin raises
+        except Exception as error:  # noqa: BLE001  # plugins can raise anything
             name = f"{pod.metadata.namespace}/{pod.metadata.name}"
             _LOG.error("queueing hint failed", plugin=plugin, pod=name, exc_info=error)
             return True

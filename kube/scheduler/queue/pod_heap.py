@@ -8,10 +8,12 @@ from kube.scheduler.queue.queued_pod import QueuedPod
 
 
 class PodHeap:
-    """A pod that moves gets a new ticket, which makes its old entries void. They are dropped when they come up."""
+    """A heap with lazy deletion. A pod that moves gets a new ticket, and its stale entries are dropped when
+    they reach the top.
+    """
 
     def __init__(self, pods: Mapping[str, QueuedPod]) -> None:
-        """``pods``: those of the whole queue, by uid."""
+        """``pods`` holds all pods in the queue, by UID."""
         self._pods = pods
         self._entries: list[tuple[Any, int, str]] = []
 
@@ -19,7 +21,7 @@ class PodHeap:
         heapq.heappush(self._entries, (key, queued.ticket, queued.pod.metadata.uid))
 
     def first_key(self) -> Any:
-        """None if the heap is empty."""
+        """Returns the smallest key, or None if the heap is empty."""
         entries = self._entries
         while entries:
             key, ticket, uid = entries[0]
@@ -38,5 +40,5 @@ class PodHeap:
         return None
 
     def tickets(self) -> Iterator[int]:
-        """The tickets of all entries, of void ones too."""
+        """Returns the tickets of all entries, including stale entries."""
         return (ticket for _, ticket, _ in self._entries)

@@ -1,4 +1,4 @@
-"""A pod without a node, and its place in the scheduling queue."""
+"""An unscheduled pod and its state in the scheduling queue."""
 
 from enum import StrEnum
 from typing import Any
@@ -17,34 +17,34 @@ class Place(StrEnum):
 
 
 ACTIVE, BACKOFF, UNSCHEDULABLE, GATED, IN_FLIGHT = Place
-"""For the code that every pod runs through: with Python 3.11, ``Place.ACTIVE`` takes ten times as long."""
+"""Aliases for hot paths: on Python 3.11, looking up ``Place.ACTIVE`` is ten times slower."""
 
 
 class QueuedPod(Struct, eq=False):
     pod: Pod
     timestamp: float
-    """The time when the pod came to its current place."""
+    """The time at which the pod entered its current part of the queue."""
     began: float = 0.0
-    """The time when the pod could be scheduled for the first time."""
+    """The time at which the pod first became eligible for scheduling."""
     was_flushed: bool = False
-    """Whether no event has queued the pod again, but only the time that it had waited."""
+    """Whether the pod was requeued by the unschedulable timeout rather than by an event."""
     attempts: int = 0
     rejections: int = 0
-    """The number of attempts that ended because no node fitted."""
+    """The number of attempts in which the pod fit on no node."""
     errors: int = 0
     """The number of errors since the last rejection. After an error, nothing shortens the back-off."""
     binding: Any = None
     """A binding with an unknown result. The next attempt repeats it instead of choosing a node."""
     error: Exception | None = None
-    """The error of a plugin while the pod was made active. The next attempt fails with it."""
+    """An error that a plugin raised while the pod was being activated. The next attempt fails with it."""
     events: int = 0
     """The number of events that the queue had seen when the attempt began."""
     rejectors: frozenset[str] = frozenset()
     """The plugins that rejected the pod in the last attempt, and the one that gates it."""
     pending: frozenset[str] = frozenset()
-    """Those of them that expect an event, after which the pod is tried without a back-off."""
+    """The rejecting plugins that returned Pending. Their events requeue the pod without a back-off."""
     gate: str = ""
     """The PreEnqueue plugin that keeps the pod out of the active queue."""
     place: Place = IN_FLIGHT
     ticket: int = 0
-    """The number of the valid heap entry. Other entries of this pod are skipped."""
+    """Identifies the pod's current heap entry. Entries with other tickets are stale."""

@@ -1,8 +1,8 @@
 """The scheduling queue with three parts: active pods, pods that back off, and unschedulable pods.
 
-The back-off grows with the failed attempts, by default from 1 s to 10 s. An idle scheduler takes pods
-earlier, unless an error caused the back-off (KEP-5142). Unschedulable pods wait for an event that helps them
-(KEP-4247), but at most 5 minutes. ``now`` is in seconds on a monotonic clock. Semantics:
+The back-off grows with each failed attempt, by default from 1 s to 10 s. An idle scheduler pops pods early,
+unless an error caused the back-off (KEP-5142). Unschedulable pods wait for an event that may help them
+(KEP-4247), for at most 5 minutes. ``now`` is in seconds on a monotonic clock. Semantics:
 pkg/scheduler/backend/queue.
 """
 
@@ -25,23 +25,27 @@ INITIAL_BACKOFF: Final = 1.0
 MAX_BACKOFF: Final = 10.0
 MAX_IN_UNSCHEDULABLE: Final = 300.0
 MAX_EARLY: Final = 100
-"""After so many rejections since the last event, even an idle scheduler lets the pods back off. If it tried all waiting
-pods after each event, the work would grow with the square of their number.
+"""After this many rejections since the last event, even an idle scheduler stops popping pods early. Retrying
+all waiting pods after each event would take quadratic time.
 """
 _MAX_EVENTS: Final = 256
-"""An attempt that began before so many events is repeated after its back-off, without asking for hints."""
+"""The number of recent events that are kept. A pod that misses more during an attempt is retried after its
+back-off, without consulting hints.
+"""
 _MAX_EVENT_BYTES: Final = 64 << 10
-"""So is an attempt during which a larger object was replaced or deleted, because the event would keep it alive."""
+"""An event whose old object is larger than this is not kept, to save memory. Pods in flight are then retried
+after their back-off.
+"""
 
 _PARKED: Final = (UNSCHEDULABLE, GATED)
-"""The places where pods wait for events."""
+"""The parts of the queue in which pods wait for events."""
 
 SortKey = Callable[[Pod, float], Any]
 PreEnqueue = Callable[[Pod], Status]
 
 
 class SchedulingQueue:
-    """Every pod has one place."""
+    """The scheduling queue. Each pod is in exactly one part of it."""
 
     def __init__(
         self,
@@ -52,7 +56,7 @@ class SchedulingQueue:
         initial_backoff: float = INITIAL_BACKOFF,
         max_backoff: float = MAX_BACKOFF,
     ) -> None:
-        """``hints`` has those of each profile. The times are in seconds."""
+        """``hints`` maps each profile name to its queueing hints. The back-off times are in seconds."""
         self._sort_key = sort_key
         self._pre_enqueue = pre_enqueue
         self.hints = QueueingHints(hints)
@@ -65,12 +69,12 @@ class SchedulingQueue:
         self._tickets = count(1)
         self._events = 0
         self._recent: deque[tuple[ClusterEvent, Any, Any]] = deque(maxlen=_MAX_EVENTS)
-        """The last events that came while a pod was in flight."""
+        """The most recent events that arrived while a pod was in flight."""
         self._rejections = 0
-        """Since the last event."""
+        """The number of rejections since the last event."""
         self.counts = dict.fromkeys(Place, 0)
         self.incoming = Counter[tuple[str, str]]()
-        """How many pods came into each part, by (queue, event)."""
+        """Counts the pods that entered each part of the queue, by (queue, event)."""
 
     def __len__(self) -> int:
         return len(self._pods)
@@ -89,7 +93,7 @@ class SchedulingQueue:
         """Whether any pod waits for an event."""
         return bool(self._unschedulable)
 
-    # From the API
+    # Updates from the API
 
     def add(self, pod: Pod, now: float) -> None:
         known = self._pods.get(pod.metadata.uid)
@@ -101,7 +105,7 @@ class SchedulingQueue:
         self._enqueue(queued, "UnschedulablePodAdd")
 
     def update(self, pod: Pod, events: tuple[ClusterEvent, ...], now: float) -> None:
-        """The waiting pod itself was changed; ``events`` describe the changes."""
+        """Handles an update to a queued pod. ``events`` describe the changes."""
         queued = self._pods[pod.metadata.uid]
         old = queued.pod
         self._replace(queued, pod)
@@ -115,8 +119,8 @@ class SchedulingQueue:
             self._requeue(queued, "UnschedulablePodUpdate", now)
 
     def note(self, pod: Pod, *, may_help: bool) -> None:
-        """A pod that is being bound was changed. A further attempt will use the new state, and will not wait
-        for an event if the change may help.
+        """Records an update to an in-flight pod. A retry uses the new state, and does not wait for an event
+        if ``may_help`` is true.
         """
         queued = self._pods.get(pod.metadata.uid)
         if queued is not None:
@@ -131,7 +135,7 @@ class SchedulingQueue:
             queued.pod = pod
 
     def delete(self, uid: str) -> None:
-        """The pod is gone or has a node. An unknown pod is ignored."""
+        """Removes a pod that was deleted or assigned. Unknown pods are ignored."""
         queued = self._pods.pop(uid, None)
         if queued is not None:
             self._move(queued, None)
@@ -148,7 +152,9 @@ class SchedulingQueue:
         return None if queued is None else self._begin(queued)
 
     def take(self, uid: str) -> QueuedPod | None:
-        """Like ``pop``, for a given pod, even out of turn. None if it is gated, or was popped already."""
+        """Pops a specific pod, regardless of its position. Returns None if it is gated or already in
+        flight.
+        """
         queued = self._pods.get(uid)
         if queued is None or queued.place in (GATED, IN_FLIGHT) or queued.binding is not None:
             return None
@@ -168,11 +174,11 @@ class SchedulingQueue:
         *,
         pending: frozenset[str] = frozenset(),
     ) -> None:
-        """Queue a pod again after a failed attempt. ``rejectors`` are the plugins that rejected it; empty
+        """Requeues a pod after a failed attempt. ``rejectors`` are the plugins that rejected it, and is empty
         after an error.
 
-        The pod only backs off after an error, or if an event during the attempt may help it. A deleted pod is
-        ignored.
+        The pod goes to the back-off queue after an error, or if an event during the attempt may help it;
+        otherwise it waits as unschedulable. A deleted pod is ignored.
         """
         if self._pods.get(queued.pod.metadata.uid) is not queued:
             return
@@ -209,12 +215,12 @@ class SchedulingQueue:
             self._back_off(queued, "ForceActivate")
 
     def ask_gate(self, uid: str, now: float) -> None:
-        """What kept this pod out of the active queue may be over."""
+        """Runs PreEnqueue again for a gated pod, because its gate may have been lifted."""
         queued = self._pods.get(uid)
         if queued is not None and queued.place is GATED:
             self._requeue(queued, "AssignedPodDelete", now)
 
-    # Moves
+    # Moving pods between parts of the queue
 
     def move_all(
         self,
@@ -225,7 +231,9 @@ class SchedulingQueue:
         *,
         only: Callable[[Pod], bool] | None = None,
     ) -> int:
-        """Queue the pods that an event may help, if ``only`` allows it. Returns their number."""
+        """Requeues the pods that an event may help and that pass the ``only`` filter. Returns their
+        number.
+        """
         self._rejections = 0
         self._events += 1
         if self.counts[IN_FLIGHT] and (old is None or size_of(old) <= _MAX_EVENT_BYTES):
@@ -244,7 +252,7 @@ class SchedulingQueue:
         return moved
 
     def flush_backoff(self, now: float) -> int:
-        """Activate the pods whose back-off is over."""
+        """Activates the pods whose back-off has expired."""
         moved = 0
         for queued in self._backoff.pop_until(now):
             self._enqueue(queued, "BackoffComplete")
@@ -260,7 +268,7 @@ class SchedulingQueue:
         return len(found)
 
     def next_deadline(self) -> float | None:
-        """The time of the next change that needs no event."""
+        """Returns the time at which the next back-off or unschedulable timeout expires."""
         end, oldest = self._backoff.next_end(), self._unschedulable.oldest()
         if oldest is None:
             return end
@@ -268,7 +276,7 @@ class SchedulingQueue:
         return flush if end is None else min(end, flush)
 
     def faults(self) -> Iterator[str]:
-        """Contradictions in the queue: pods that would never be scheduled, and wrong counts."""
+        """Yields inconsistencies in the queue: pods that would never be scheduled, and wrong counts."""
         heaps = (self._active, self._failed, self._backoff)
         tickets = {ticket for heap in heaps for ticket in heap.tickets()}
         counts = dict.fromkeys(Place, 0)
@@ -303,11 +311,13 @@ class SchedulingQueue:
             self._activate(queued, why)
 
     def _is_gated(self, queued: QueuedPod, why: str) -> bool:
-        """Ask the PreEnqueue plugins, and put the pod aside if one rejects it."""
+        """Runs the PreEnqueue plugins. If one of them rejects the pod, marks the pod as gated and returns
+        True.
+        """
         queued.error = None
         try:
             status = self._pre_enqueue(queued.pod)
-        except Exception as error:  # noqa: BLE001  # whatever a plugin raises
+        except Exception as error:  # noqa: BLE001  # plugins can raise anything
             queued.error = error
             return False
         if status.is_success:
@@ -321,7 +331,7 @@ class SchedulingQueue:
         if queued.error is None:
             try:
                 key = self._sort_key(queued.pod, queued.timestamp)
-            except Exception as error:  # noqa: BLE001  # whatever a plugin raises
+            except Exception as error:  # noqa: BLE001  # plugins can raise anything
                 queued.error = error
         self._move(queued, ACTIVE)
         if queued.error is not None:

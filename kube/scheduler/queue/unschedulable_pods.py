@@ -1,6 +1,6 @@
 """The pods that wait for an event in the cluster, grouped by the plugins that rejected them.
 
-So an event is compared with each group once, and only the groups that it may help are searched.
+An event is compared with each group once, and only the groups that it may help are searched.
 """
 
 from collections.abc import Iterator, Mapping
@@ -14,18 +14,18 @@ from kube.scheduler.queue.queued_pod import Place, QueuedPod
 
 _KINDS: Final = (Resource.PERSISTENT_VOLUME_CLAIM, Resource.RESOURCE_CLAIM)
 _Claim = tuple[str, str, str]
-"""Kind, namespace and name."""
+"""The (kind, namespace, name) of a PVC or ResourceClaim."""
 _Group = tuple[str, str, frozenset[str]]
 
 
 class UnschedulablePods:
-    """Has the places UNSCHEDULABLE and GATED of the queue."""
+    """The unschedulable and gated parts of the scheduling queue."""
 
     def __init__(self, hints: QueueingHints) -> None:
         self._hints = hints
         self._groups: dict[_Group, dict[str, QueuedPod]] = {}
         self._by_age: dict[str, QueuedPod] = {}
-        """Those that are not gated, the one that has waited longest first."""
+        """The pods that are not gated, longest waiting first."""
         self._users = ClaimUsers()
 
     def __bool__(self) -> bool:
@@ -42,7 +42,7 @@ class UnschedulablePods:
         self._users.add(queued)
 
     def remove(self, queued: QueuedPod) -> None:
-        """To be called before the pod's place, gate or rejectors change."""
+        """Removes a pod. Must be called before its ``place``, ``gate`` or ``rejectors`` change."""
         uid, key = queued.pod.metadata.uid, _group_of(queued)
         group = self._groups[key]
         del group[uid]
@@ -58,13 +58,13 @@ class UnschedulablePods:
         return [queued for queued in self._by_age.values() if queued.timestamp < time]
 
     def replace(self, queued: QueuedPod, pod: Pod) -> None:
-        """The new state of a pod may use other claims."""
+        """Replaces the pod object and reindexes it, because the new version may use different claims."""
         self._users.remove(queued)
         queued.pod = pod
         self._users.add(queued)
 
     def helped_by(self, event: ClusterEvent, old: Any, new: Any) -> Iterator[QueuedPod]:
-        """The caller may move the pods while it iterates."""
+        """Yields the pods that an event may make schedulable. The caller may move them while iterating."""
         hints = self._hints
         users = self._users.of(event, old if new is None else new)
         for (scheduler, gate, rejectors), group in tuple(self._groups.items()):
@@ -91,7 +91,9 @@ def _group_of(queued: QueuedPod) -> _Group:
 
 
 class ClaimUsers:
-    """Which waiting pods use a claim: most changes of a claim can help no others."""
+    """Indexes waiting pods by the PVCs and ResourceClaims that they use, because most claim changes can help
+    only those pods.
+    """
 
     def __init__(self) -> None:
         self._users: dict[_Claim, dict[str, QueuedPod]] = {}
@@ -101,7 +103,7 @@ class ClaimUsers:
             self._users.setdefault(claim, {})[queued.pod.metadata.uid] = queued
 
     def remove(self, queued: QueuedPod) -> None:
-        """To be called before the pod is replaced by its new state."""
+        """Removes a pod from the index. Must be called before the pod object is replaced."""
         for claim in _used_by(queued.pod):
             users = self._users.get(claim, {})
             users.pop(queued.pod.metadata.uid, None)
@@ -109,7 +111,7 @@ class ClaimUsers:
                 self._users.pop(claim, None)
 
     def of(self, event: ClusterEvent, obj: Any) -> Mapping[str, QueuedPod] | None:
-        """By uid. None if the event's object is no claim."""
+        """Returns the pods that use the event's claim, by UID, or None if the object is not a claim."""
         if event.resource not in _KINDS:
             return None
         return self._users.get((event.resource, obj.metadata.namespace, obj.metadata.name), {})

@@ -1,1 +1,1 @@
-"""The types of volumes. A new type gets a module here, and a row in ``registry``."""
+"""The volume plugins. A new volume type needs a module here and an entry in ``registry``."""

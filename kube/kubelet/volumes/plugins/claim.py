@@ -1,4 +1,5 @@
-"""The volume types persistentVolumeClaim and ephemeral, for PersistentVolumes that are folders or devices of the node.
+"""The persistentVolumeClaim and ephemeral volume types, for PersistentVolumes that are directories or devices
+on the node.
 
 Semantics: pkg/volume/{hostpath,local}.
 """
@@ -39,7 +40,9 @@ async def set_up(volume: Volume, context: SetUp) -> Source:
 
 
 class Claimed(NamedTuple):
-    """The folder or device of a claim's volume. ``is_managed``: a pod's fsGroup changes the group and the modes of its files."""
+    """The directory or device behind a PVC. ``is_managed`` means that a pod's fsGroup is applied to its
+    files.
+    """
 
     path: Path
     read_only: bool
@@ -56,7 +59,9 @@ async def claimed_folder(
     *,
     extra_mounts: tuple[ExtraMount, ...] = (),
 ) -> Claimed:
-    """Raises ApiError, OSError, ValueError, RuntimeServiceError."""
+    """Resolves a bound PVC to its directory or device. Raises ApiError, OSError, ValueError or
+    RuntimeServiceError.
+    """
     claim = await client.get(PersistentVolumeClaim, claim_name, namespace=namespace)
     if claim.status.phase != "Bound" or not claim.spec.volume_name:
         raise ValueError(f"PVC {namespace}/{claim_name} is not bound")
@@ -64,7 +69,7 @@ async def claimed_folder(
     spec, read_only = volume.spec, set(claim.spec.access_modes) == {"ReadOnlyMany"}
     if provisioned is not None and (name := folder_name(volume)):
         if (former := provisioned.of_earlier_version(name)) is not None:
-            return Claimed(former, read_only, is_managed=True)  # its pods can write only through fsGroup
+            return Claimed(former, read_only, is_managed=True)  # pods can write to it only through fsGroup
         return Claimed(provisioned.make(name), read_only)
     if spec.host_path is not None:
         path, is_locked = find_on_host(spec.host_path.path, extra_mounts)

@@ -12,7 +12,7 @@ async def set_up(volume: Volume, context: SetUp) -> Source:
     assert source is not None
     if source.medium not in ("", "Memory"):
         raise ValueError(f'unknown storage medium "{source.medium}": this node has only "" and "Memory"')
-    if not folder.exists():  # after a restart, the modes that containers have set must stay
+    if not folder.exists():  # after a restart, keep the modes that containers have set
         folder.mkdir(parents=True)
         folder.chmod(0o777)
         give_to_group(folder, None if source.medium else group)
@@ -28,7 +28,9 @@ async def set_up(volume: Volume, context: SetUp) -> Source:
 
 
 def _memory_size(source: EmptyDirVolumeSource, context: SetUp) -> int:
-    """The least of the volume's limit, the pod's limit and the node's memory, in bytes."""
+    """Returns the smallest of the volume's size limit, the pod's memory limit and the node's memory, in
+    bytes.
+    """
     sizes = [
         value(each) for each in (source.size_limit, context.allocatable.get("memory")) if each is not None
     ]

@@ -17,7 +17,7 @@ _TYPES: Final = {
     "CharDevice": ("-c", "character device"),
     "BlockDevice": ("-b", "block device"),
 }
-"""By type, the test of the shell for it, and its name in errors."""
+"""Maps each hostPath type to its shell test flag and its name in error messages."""
 _FIND_TYPE: Final = "".join(f'[ {flag} "$1" ] && echo {type_}; ' for type_, (flag, _) in _TYPES.items()) + (
     '[ -e "$1" ] || echo missing'
 )
@@ -34,7 +34,9 @@ async def set_up(volume: Volume, context: SetUp) -> Source:
 
 
 def find_on_host(path: str, mounts: Iterable[ExtraMount]) -> tuple[str, bool]:
-    """Return where a path of the node is on this host, and whether it is read-only. The innermost mount counts."""
+    """Returns the host path for a path inside the node, and whether it is read-only. The innermost mount
+    wins.
+    """
     for mount in sorted(mounts, key=lambda each: len(each.node_path), reverse=True):
         if Path(path).is_relative_to(mount.node_path):
             return str(mount.host_path / Path(path).relative_to(mount.node_path)), mount.read_only
@@ -42,8 +44,8 @@ def find_on_host(path: str, mounts: Iterable[ExtraMount]) -> tuple[str, bool]:
 
 
 async def host_path(source: HostPathVolumeSource, run: Run) -> Path:
-    """The node sees other folders below /run than this process, so a program of the node checks the path. Raises
-    ValueError if it is of another type, RuntimeServiceError if it can't be created.
+    """Checks or creates a hostPath. The check runs inside the node, whose /run differs from this process's.
+    Raises ValueError for the wrong type, or RuntimeServiceError if the path can't be created.
     """
     path, type_ = source.path, source.type or ""
     if type_:

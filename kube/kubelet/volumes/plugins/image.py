@@ -1,4 +1,4 @@
-"""The volume type image. The image has been pulled together with that of the container."""
+"""The image volume type. Its image has already been pulled along with the container's image."""
 
 from kube.api.types.core_v1 import Volume
 from kube.cri.interface import ImageSpec

@@ -1,4 +1,4 @@
-"""What the plugin of a volume type gets and returns."""
+"""The argument and result types of volume plugins."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
@@ -16,8 +16,8 @@ Run = Callable[..., Awaitable[bytes]]
 
 
 class SetUp(NamedTuple):
-    """``folder`` is for this volume alone, and is removed with the pod. ``group`` is the pod's fsGroup, and
-    ``allocatable`` has the node's amounts.
+    """The inputs for setting up one volume. ``folder`` is the volume's own directory, which is removed with
+    the pod. ``group`` is the pod's fsGroup, and ``allocatable`` holds the node's allocatable resources.
     """
 
     pod: Pod
@@ -31,8 +31,8 @@ class SetUp(NamedTuple):
 
 
 class Source(NamedTuple):
-    """What containers mount of a volume: a path of this host, or an image. ``is_device``: the path is a raw block
-    device.
+    """What containers mount for a volume: a host path or an image. ``is_device`` means that the path is a raw
+    block device.
     """
 
     path: Path | None = None

@@ -34,7 +34,7 @@ class Projections:
         self._certificates = PodCertificates(client, reader.clock.now)
 
     async def files(self, volume: Volume, facts: PodFacts) -> tuple[Files, float]:
-        """The files, and the wall time at which the first of its tokens expires.
+        """Returns the volume's files, and the wall time at which its earliest token expires.
 
         Raises ApiError, and ValueError for a field that does not exist.
         """
@@ -57,13 +57,15 @@ class Projections:
         return files, expires
 
     def forget(self, uid: str) -> None:
-        """A pod has ended."""
+        """Drops the certificates of a pod that was removed."""
         self._certificates.forget(uid)
 
     async def _source(
         self, source: VolumeProjection, mode: int | None, facts: PodFacts, place: tuple[str, int]
     ) -> tuple[Files, float]:
-        """``place`` has the volume's name, and the number of the source in it."""
+        """Returns the files and expiry time of one projected source. ``place`` is the volume name and the
+        source's index.
+        """
         if source.config_map is not None:
             data = await read_data(self._reader, ConfigMap, source.config_map.name, facts.pod)
             return selected(data, source.config_map.items, mode), inf

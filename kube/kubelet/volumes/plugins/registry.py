@@ -1,4 +1,6 @@
-"""Finds the plugin of a volume. The manager itself calls ``projected``, because those volumes change later."""
+"""Finds the plugin for a volume. Projected volumes are handled by the volume manager itself, because they are
+refreshed later.
+"""
 
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
@@ -15,11 +17,13 @@ PLUGINS: Final[Mapping[str, Callable[[Volume, SetUp], Awaitable[Source]]]] = {
     "image": image.set_up,
     "persistent_volume_claim": claim.set_up,
 }
-"""By the field of ``Volume`` that has the type."""
+"""Maps each ``Volume`` source field to its plugin."""
 
 
 async def set_up(volume: Volume, context: SetUp) -> Source:
-    """Raises ApiError, OSError, RuntimeServiceError, ValueError."""
+    """Sets up a volume with the plugin for its type. Raises ApiError, OSError, RuntimeServiceError or
+    ValueError.
+    """
     for field, plugin in PLUGINS.items():
         if getattr(volume, field) is not None:
             return await plugin(volume, context)

@@ -1,4 +1,4 @@
-"""Says why a volume of a type without a plugin can't be mounted."""
+"""Builds the error for a volume type that has no plugin."""
 
 from typing import Final
 
@@ -11,7 +11,7 @@ _REMEDY: Final = "use a claim of the class standard, a hostPath or an emptyDir"
 
 
 def unsupported(volume: Volume | PersistentVolumeSpec) -> ValueError:
-    """The error to raise. It begins with upstream's words."""
+    """Returns the error to raise. Its message begins with upstream's wording."""
     if (served := volume.csi or migrated_plugin(volume)) is not None:
         return ValueError(
             f"driver name {served.driver} not found in the list of registered CSI drivers. "

@@ -1,1 +1,1 @@
-"""The plugins for volumes (``binding``, ``limits``, ``restrictions`` and ``zone``), and their parts."""
+"""The volume plugins (``binding``, ``limits``, ``restrictions`` and ``zone``) and their helpers."""

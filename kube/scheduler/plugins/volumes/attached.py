@@ -18,14 +18,16 @@ from kube.scheduler.cache.columns import Columns, Ints
 from kube.scheduler.framework.handle import Handle
 
 _NOT_COUNTED: Final = ("kubernetes.io/azure-file", "kubernetes.io/vsphere-volume")
-"""The migrated plugins whose volumes upstream doesn't count."""
+"""The migrated in-tree plugins whose volumes upstream doesn't count."""
 
 Volumes = Mapping[str, str]
-"""The driver of each volume, by driver and the driver's name for the volume."""
+"""Maps each ``DRIVER/VOLUME_HANDLE`` to its driver."""
 
 
 class AttachedVolumes:
-    """The counts of changed rows are recomputed lazily, when they are read."""
+    """Counts the attached CSI volumes per node. The counts of changed rows are recomputed lazily, when they
+    are read.
+    """
 
     def __init__(self, handle: Handle) -> None:
         self._columns: Columns = handle.columns
@@ -33,11 +35,11 @@ class AttachedVolumes:
         self._volumes: Lister[PersistentVolume] = handle.lister(PersistentVolume)
         self._classes: Lister[StorageClass] = handle.lister(StorageClass)
         self._attachments: dict[str, dict[str, VolumeAttachment]] = {}
-        """By node and name."""
+        """The VolumeAttachments, by node name and attachment name."""
         self._pods = handle.columns.volumes
         self._stale = self._pods.follow()
         self._names: list[str] = []
-        """The node of each row when it was counted."""
+        """The node name that each row had when it was last counted."""
         self._by_pods: dict[int, Volumes] = {}
         """The volumes that pods of a row use."""
         self._counted: dict[int, dict[str, int]] = {}
@@ -46,7 +48,7 @@ class AttachedVolumes:
             self.note(None, attachment)
 
     def note(self, old: Any, new: Any) -> None:
-        """Find the rows that a change of a claim, a volume or an attachment concerns."""
+        """Marks the rows that a change to a PVC, PersistentVolume or VolumeAttachment affects as stale."""
         obj = old if new is None else new
         if isinstance(obj, VolumeAttachment):
             attachments = self._attachments.setdefault(obj.spec.node_name, {})
@@ -61,12 +63,14 @@ class AttachedVolumes:
             self._stale.update(self._pods.rows_of(key_of(reference.namespace, reference.name)))
 
     def totals(self, driver: str) -> Ints | None:
-        """The number of the driver's volumes on each row; None if no node has any."""
+        """Returns the number of the driver's volumes on each row, or None if no node has any."""
         self._refresh()
         return self._total(driver) if driver in self._totals else None
 
     def _total(self, driver: str) -> Ints:
-        """The array is extended when the columns have grown, since new nodes may have no volumes to count."""
+        """Returns the driver's count array, extended to the columns' capacity because new nodes may have no
+        volumes to count.
+        """
         total = self._totals.get(driver)
         if total is None or len(total) < self._columns.capacity:
             longer: Ints = np.zeros(self._columns.capacity, np.int64)
@@ -106,7 +110,7 @@ class AttachedVolumes:
             self._by_pods[row], self._counted[row] = found, counts
 
     def _attached(self, attachment: VolumeAttachment) -> tuple[str, str]:
-        """The volume and its driver; both empty for volumes that don't count."""
+        """Returns an attachment's volume key and driver, or two empty strings if the volume doesn't count."""
         driver, name = attachment.spec.attacher, attachment.spec.source.persistent_volume_name
         volume = self._volumes.get("", name or "")
         if not driver or volume is None or volume.spec.csi is None:
@@ -114,7 +118,7 @@ class AttachedVolumes:
         return f"{driver}/{volume.spec.csi.volume_handle}", driver
 
     def of_pod(self, pod: Pod) -> Volumes:
-        """A claim that does not exist yet has no volume."""
+        """Returns the pod's CSI volumes. PVCs that do not exist yet are skipped."""
         found: dict[str, str] = {}
         for volume in pod.spec.volumes:
             name = ""
@@ -141,12 +145,12 @@ class AttachedVolumes:
 
 
 def _of_inline(volume: Volume, namespace: str) -> tuple[str, str]:
-    """For a disk of one of Kubernetes' own plugins that a pod names itself."""
+    """Returns the CSI driver and volume handle of an inline in-tree volume."""
     return _of_volume(of_inline(volume, namespace), volume)
 
 
 def _of_volume(volume: PersistentVolume | None, source: Any) -> tuple[str, str]:
-    """The CSI driver and its name for the volume. ``source`` may name an old plugin."""
+    """Returns the CSI driver and volume handle. ``source`` may refer to a migrated in-tree plugin."""
     plugin = migrated_plugin(source)
     if volume is None or volume.spec.csi is None or (plugin is not None and plugin.name in _NOT_COUNTED):
         return "", ""

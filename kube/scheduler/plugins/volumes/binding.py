@@ -1,4 +1,5 @@
-"""VolumeBinding: a pod goes where its volumes are, and claims that wait for a pod get their volumes there.
+"""VolumeBinding: schedules a pod where its volumes are accessible, and binds or provisions
+WaitForFirstConsumer PVCs for that node.
 
 Semantics: pkg/scheduler/framework/plugins/volumebinding.
 """
@@ -34,14 +35,14 @@ class VolumeBinding(VectorPlugin):
         self._handle = handle
         self._known = Volumes(handle)
         self._plans: dict[str, Plan] = {}
-        """By the uid of the pod."""
+        """The binding plans, by pod UID."""
         self._waiting: dict[str, dict[str, Plan]] = {}
-        """The pods that wait for a claim, by its key and their uid."""
+        """The plans of the pods that are waiting for each PVC, by PVC key and pod UID."""
 
-    # Which nodes fit
+    # Filtering
 
     def sign_pod(self, pod: PodInfo) -> tuple[str, ...] | None:
-        """Pods are alike if all their claims get new volumes of the same classes."""
+        """Pods are equivalent if all their PVCs get newly provisioned volumes of the same StorageClasses."""
         if not pod.facts.uses_storage:
             return ()
         classes: list[str] = []
@@ -71,24 +72,25 @@ class VolumeBinding(VectorPlugin):
         state.write(self.name, verdict)
         return None, SUCCESS
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:  # noqa: ARG002  # the protocol's
+    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:  # noqa: ARG002  # required by the interface
         verdict: Verdict = state.read(self.name)
         return verdict.codes[view.rows]
 
     codes_of = filter_all
 
-    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # the protocol's
+    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
         return unresolvable(*(reason for bit, reason in REASONS if code & bit))
 
-    def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # the protocol's
+    def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # required by the interface
         verdict: Verdict | None = state.data.get(self.name)
         return SKIP if verdict is None or not verdict.options else SUCCESS
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # the protocol's
-        verdict: Verdict | None = state.data.get(self.name)  # a profile may have switched off the other steps
+    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # required by the interface
+        # A profile may have disabled the other extension points.
+        verdict: Verdict | None = state.data.get(self.name)
         return None if verdict is None else self._known.scores(verdict, view.columns)[view.rows]
 
-    # Binding the claims
+    # Binding the PVCs
 
     def reserve(self, state: CycleState, pod: Pod, node_name: str) -> Status:
         verdict: Verdict | None = state.data.get(self.name)
@@ -110,13 +112,15 @@ class VolumeBinding(VectorPlugin):
         return SUCCESS
 
     def _options(self, verdict: Verdict, pod: Pod) -> Options:
-        """A pod may share the verdict for a similar pod. Then its claims get new volumes, as those of that pod do."""
+        """Returns the volume options for the pod's PVCs. If the verdict was cached for an equivalent pod, all
+        the PVCs get new volumes.
+        """
         if verdict.pod.metadata.uid == pod.metadata.uid:
             return verdict.options
         found = (self._known.claims.get(pod.metadata.namespace, name) for name in dict(claims_of(pod)))
         return [(claim, []) for claim in found if claim is not None]
 
-    def unreserve(self, state: CycleState, pod: Pod, node_name: str) -> None:  # noqa: ARG002  # the protocol's
+    def unreserve(self, state: CycleState, pod: Pod, node_name: str) -> None:  # noqa: ARG002  # required by the interface
         plan = self._plans.pop(pod.metadata.uid, None)
         if plan is None:
             return
@@ -124,10 +128,10 @@ class VolumeBinding(VectorPlugin):
         for choices, key in plan.held:
             choices.pop(key, None)
 
-    def post_bind(self, state: CycleState, pod: Pod, node_name: str) -> None:  # noqa: ARG002  # the protocol's
+    def post_bind(self, state: CycleState, pod: Pod, node_name: str) -> None:  # noqa: ARG002  # required by the interface
         self._plans.pop(pod.metadata.uid, None)
 
-    async def pre_bind(self, state: CycleState, pod: Pod, node_name: str) -> Status:  # noqa: ARG002  # the protocol's
+    async def pre_bind(self, state: CycleState, pod: Pod, node_name: str) -> Status:  # noqa: ARG002  # required by the interface
         plan = self._plans.get(pod.metadata.uid)
         if plan is None:
             return SUCCESS
@@ -143,7 +147,9 @@ class VolumeBinding(VectorPlugin):
         return status
 
     async def _write(self, plan: Plan, claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> None:
-        """Give the claim its volume, or ask for one at the node. Raises ApiError."""
+        """Binds the chosen volume to the PVC, or requests provisioning on the selected node. Raises
+        ApiError.
+        """
         client, metadata = self._handle.client, claim.metadata
         assert client is not None, "a scheduler without a client cannot bind volumes"
         if volume is not None:
@@ -161,7 +167,7 @@ class VolumeBinding(VectorPlugin):
         self._known.claims.when_reached(patched.metadata.resource_version, forget)
 
     def object_changed(self, old: Any, new: Any) -> None:
-        """Index free volumes, and recheck the pods that wait for a claim or for its volume."""
+        """Indexes free volumes, and rechecks the pods that are waiting for the changed PVC or volume."""
         keys: list[str] = []
         for obj in (old, new):
             if isinstance(obj, PersistentVolumeClaim):
@@ -202,7 +208,7 @@ class VolumeBinding(VectorPlugin):
 
 
 def _fault(pod: Pod, name: str, claim: PersistentVolumeClaim | None, *, is_ephemeral: bool) -> str:
-    """Why no node can run the pod because of this claim, or ""."""
+    """Returns the reason that this PVC makes the pod unschedulable on every node, or an empty string."""
     namespace = pod.metadata.namespace
     if claim is None:
         if is_ephemeral:

@@ -1,4 +1,4 @@
-"""Finds, for the plugin VolumeBinding, the nodes where the claims of a pod have or get a volume."""
+"""Finds the nodes on which a pod's PVCs have or can get a volume, for the VolumeBinding plugin."""
 
 from collections.abc import Iterable, Sequence
 from typing import Final
@@ -47,22 +47,28 @@ _AFFINITY, _NOT_FOUND, _NO_VOLUME, _NO_ROOM = (bit for bit, _ in REASONS)
 Options = list[tuple[PersistentVolumeClaim, list[tuple[PersistentVolume, Bools]]]]
 
 _Bucket = tuple[str, str, str]
-"""The class of volumes, and the namespace and name of the claim that they are meant for; empty for free ones."""
+"""An index key: the StorageClass, and the namespace and name of the PVC that a volume is reserved for (empty
+if it is free).
+"""
 
 
 class Verdict(Struct, eq=False):
-    """Why each node is rejected for ``pod`` and pods like it (0 if it fits), and the choices of the claims."""
+    """The filter result for ``pod`` and equivalent pods: a rejection code per node (0 if it fits), and the
+    volume options of its PVCs.
+    """
 
     pod: Pod
     codes: Ints
     options: Options = field(default_factory=list)
-    """For each claim of ``pod`` without a volume, the volumes that it could get, each with the rows where it would get
-    that one. On other rows it gets a new one.
+    """For each unbound PVC, the existing volumes that it could bind to, each with the rows where that volume
+    is chosen. On other rows, a new volume is provisioned.
     """
 
 
 class Volumes:
-    """The caches of claims, volumes and classes, and the scheduler's choices that they do not show yet."""
+    """The caches of PVCs, PersistentVolumes and StorageClasses, plus the scheduler's decisions that the
+    caches do not show yet.
+    """
 
     def __init__(self, handle: Handle) -> None:
         self.claims: Lister[PersistentVolumeClaim] = handle.lister(PersistentVolumeClaim)
@@ -70,11 +76,13 @@ class Volumes:
         self.classes: Lister[StorageClass] = handle.lister(StorageClass)
         self._capacities = StorageCapacities(handle)
         self.selected: dict[str, str] = {}
-        """The node chosen for a claim, by the claim's uid, until the cache shows it."""
+        """Maps each PVC UID to its selected node, until the cache shows the selection."""
         self.taken: dict[str, str] = {}
-        """The uid of the claim that gets a volume, by the volume's name, until the cache shows it."""
+        """Maps each volume name to the UID of the PVC that it was chosen for, until the cache shows the
+        binding.
+        """
         self._buckets: dict[_Bucket, dict[str, PersistentVolume]] = {}
-        """The volumes that a claim can get, by name."""
+        """The volumes that PVCs can bind to, by bucket and name."""
         for volume in self.volumes:
             self.note(None, volume)
 
@@ -87,7 +95,9 @@ class Volumes:
             self._buckets.setdefault(_bucket_of(new), {})[new.metadata.name] = new
 
     def gets_new_volume(self, claim: PersistentVolumeClaim) -> bool:
-        """Whether the claim has neither a volume nor a node, no volume is free, and a new one can have any size."""
+        """Returns whether the PVC will get a new volume: it has no volume or selected node, no existing
+        volume is available, and its driver reports no capacity limits.
+        """
         metadata, storage_class = claim.metadata, self.classes.get("", class_of_claim(claim))
         return (
             claim.status.phase == PENDING
@@ -102,7 +112,7 @@ class Volumes:
         )
 
     def judge(self, pod: Pod, claims: Sequence[PersistentVolumeClaim], columns: Columns) -> Verdict | None:
-        """Returns None if a claim without a volume does not wait for a pod."""
+        """Evaluates the pod's PVCs on all nodes. Returns None if an unbound PVC uses immediate binding."""
         waiting = [claim for claim in claims if not is_fully_bound(claim)]
         if not all(map(self._waits_for_pod, waiting)):
             return None
@@ -110,7 +120,8 @@ class Volumes:
         for claim in claims:
             if claim not in waiting:
                 self._judge_bound(verdict, claim, columns)
-        # A node is refused for the first claim that can't get a volume there. Those with a node come first.
+        # A node is rejected for the first PVC that can't get a volume there. PVCs with a selected node are
+        # checked first.
         nodes = [(claim, self._selected_node(claim)) for claim in waiting]
         for _, name in nodes:
             if name:
@@ -121,7 +132,9 @@ class Volumes:
         return verdict
 
     def scores(self, verdict: Verdict, columns: Columns) -> Ints:
-        """A row where a claim gets an existing volume is scored by such volumes alone."""
+        """Returns each row's score. If any PVC binds to an existing volume on a row, only existing volumes
+        count for that row.
+        """
         existing, new = Utilization(columns.size), Utilization(columns.size)
         for claim, options in verdict.options:
             name, size = class_of_claim(claim), request(claim) // NANO
@@ -157,7 +170,9 @@ class Volumes:
         columns: Columns,
         taken: dict[str, Bools],
     ) -> None:
-        """``taken`` has the rows where another claim of the pod gets the volume."""
+        """Evaluates an unbound PVC. ``taken`` maps each volume name to the rows where another PVC of the pod
+        gets that volume.
+        """
         options: list[tuple[PersistentVolume, Bools]] = []
         left = verdict.codes & (_NOT_FOUND | _NO_ROOM) == 0
         for volume in candidates:
@@ -177,10 +192,10 @@ class Volumes:
         verdict.options.append((claim, options))
 
     def _candidates(self, claim: PersistentVolumeClaim) -> Sequence[PersistentVolume]:
-        """The free volumes, smallest first, or the one that is meant for the claim.
+        """Returns the volume reserved for the PVC, or else the free volumes, smallest first.
 
-        A volume that was chosen for another pod with this claim is meant for it, although the cache does not show
-        that yet. Otherwise the pods of one claim would go to the nodes of different volumes.
+        A volume chosen for another pod with the same PVC counts as reserved even before the cache shows it.
+        Otherwise, pods that share a PVC could go to the nodes of different volumes.
         """
         uid = claim.metadata.uid
         found = [

@@ -1,4 +1,4 @@
-"""Whether a change of a claim may help a pod, for all plugins that read claims."""
+"""The queueing hint for PVC changes, shared by all plugins that read PVCs."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWi
 
 
 def claim_event(actions: Action) -> ClusterEventWithHint:
-    """The claim helps only the pods that use it."""
+    """Returns a PVC event whose hint requeues only the pods that use the PVC."""
     event = ClusterEvent(Resource.PERSISTENT_VOLUME_CLAIM, actions)
     return ClusterEventWithHint(event, _is_own_claim, lambda _, __: True)
 

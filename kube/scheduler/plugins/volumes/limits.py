@@ -25,7 +25,7 @@ from kube.scheduler.plugins.volumes.hints import claim_event
 _NO_LIMIT: Final = 1 << 31
 _FULL: Final = 1
 _MISSING: Final = 2
-"""The code of a row that lacks the first of the pod's required drivers. Those for the others follow."""
+"""The code for a row that lacks the pod's first required driver. Further drivers use the following codes."""
 
 
 class NodeVolumeLimits(VectorPlugin):
@@ -36,9 +36,9 @@ class NodeVolumeLimits(VectorPlugin):
     def __init__(self, handle: Handle) -> None:
         self._attached = AttachedVolumes(handle)
         self._limits: dict[str, dict[str, int]] = {}
-        """By node and driver."""
+        """The volume limits, by node name and driver."""
         self._columns: dict[str, Ints] = {}
-        """The limit of each row, by driver, as long as no node and no limit changes."""
+        """Caches each driver's per-row limits until a node or a limit changes."""
         self._structure = -1
         self._drivers: Lister[CSIDriver] = handle.lister(CSIDriver)
         self._nodes: Lister[CSINode] = handle.lister(CSINode)
@@ -70,7 +70,7 @@ class NodeVolumeLimits(VectorPlugin):
         state.write(self.name, self._attached.of_pod(pod.pod))
         return None, SUCCESS
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:  # noqa: ARG002  # the protocol's
+    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:  # noqa: ARG002  # required by the interface
         wanted: Volumes = state.read(self.name)
         codes = np.where(self._full(wanted, view), _FULL, 0)
         for code, driver in enumerate(self._required(wanted), _MISSING):
@@ -79,14 +79,14 @@ class NodeVolumeLimits(VectorPlugin):
 
     codes_of = filter_all
 
-    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # the protocol's
+    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
         if code == _FULL:
             return self.rejection
         driver = self._required(state.read(self.name))[code - _MISSING]
         return unschedulable(f"{driver} CSI driver is not installed on the node")
 
     def _required(self, wanted: Volumes) -> list[str]:
-        """The drivers of these volumes that a node must have."""
+        """Returns the drivers of these volumes that must be installed on the node."""
         found = (self._drivers.get("", name) for name in sorted(set(wanted.values())))
         return [each.metadata.name for each in found if each and each.spec.prevent_pod_scheduling_if_missing]
 

@@ -1,4 +1,4 @@
-"""The volumes that VolumeBinding has chosen for a pod, and whether its claims have got them.
+"""The volumes that VolumeBinding chose for a pod, and the progress of binding its PVCs.
 
 Semantics: checkBindings of pkg/scheduler/framework/plugins/volumebinding.
 """
@@ -19,19 +19,23 @@ WAIT: Final = Status(Code.WAIT)
 
 
 class Plan(Struct, eq=False):
-    """The node for a pod, and its claims that are not bound, each with its volume, or None for a new one."""
+    """A pod's chosen node and its unbound PVCs, each with the chosen volume, or None if a new volume is
+    provisioned.
+    """
 
     pod: Pod
     node: str
     chosen: list[tuple[PersistentVolumeClaim, PersistentVolume | None]]
     held: list[tuple[dict[str, str], str]] = field(default_factory=list)
-    """The entries that this pod has added to ``Volumes.selected`` and ``taken``. Other pods of a claim add none."""
+    """The entries that this pod added to ``Volumes.selected`` and ``Volumes.taken``. Later pods with the same
+    PVC add nothing.
+    """
     versions: dict[str, str] = field(default_factory=dict)
-    """The versions that PreBind has written: of claims by their keys, and of volumes by their names."""
+    """The resource versions that PreBind wrote, by PVC key or volume name."""
 
 
 def progress(plan: Plan, known: Volumes, columns: Columns) -> Status:
-    """Whether all claims are bound, or one can't be, or the pod must wait."""
+    """Returns success if all PVCs are bound, an error if a PVC can't be bound, or else WAIT."""
     for claim, volume in plan.chosen:
         status = SUCCESS if volume is None else _of_volume(plan, known, volume.metadata.name)
         if status is SUCCESS:
@@ -42,7 +46,7 @@ def progress(plan: Plan, known: Volumes, columns: Columns) -> Status:
 
 
 def _of_volume(plan: Plan, known: Volumes, name: str) -> Status:
-    """Whether a free volume that was chosen still belongs to a claim."""
+    """Checks that a chosen volume is still bound to a PVC."""
     if not known.volumes.reached(plan.versions[name]):
         return WAIT
     volume = known.volumes.get("", name)
@@ -53,7 +57,9 @@ def _of_volume(plan: Plan, known: Volumes, name: str) -> Status:
 
 
 def _of_claim(plan: Plan, known: Volumes, columns: Columns, old: PersistentVolumeClaim) -> Status:
-    """Whether the claim is bound to a volume that the node can use. A provisioner may make it elsewhere."""
+    """Checks that the PVC is bound to a volume that the node can use. A provisioner may have created it
+    elsewhere.
+    """
     key = meta_namespace_key(old)
     if not known.claims.reached(plan.versions.get(key, "0")):
         return WAIT

@@ -1,4 +1,5 @@
-"""VolumeRestrictions: a claim with the access mode ReadWriteOncePod belongs to one pod, and some disks to one node.
+"""VolumeRestrictions: a ReadWriteOncePod PVC can be used by only one pod, and some disks can't be shared by
+pods on a node.
 
 Semantics: pkg/scheduler/framework/plugins/volumerestrictions.
 """
@@ -32,7 +33,7 @@ _DISK, _CLAIM = _STATUSES
 
 
 class _Claims(Struct):
-    """The names of the pod's claims that only one pod may use, and how often other pods use them."""
+    """The names of the pod's ReadWriteOncePod PVCs, and the number of uses by other pods."""
 
     names: frozenset[str]
     users: int
@@ -53,7 +54,7 @@ class VolumeRestrictions(VectorPlugin):
         return None if own or isinstance(own, str) or any(map(_disks, pod.pod.spec.volumes)) else ()
 
     def _own_claims(self, pod: Pod) -> frozenset[str] | str:
-        """The names of the claims that only one pod may use, or the reason why that is unknown."""
+        """Returns the names of the pod's ReadWriteOncePod PVCs, or an error message if a PVC is missing."""
         own = []
         for name in _claim_names(pod):
             claim = self._claims.get(pod.metadata.namespace, name)
@@ -74,10 +75,10 @@ class VolumeRestrictions(VectorPlugin):
         state.write(self.name, _Claims(own, users))
         return None, SUCCESS
 
-    def add_pod(self, state: CycleState, pod: PodInfo, added: Pod, row: int) -> bool:  # noqa: ARG002  # the protocol's
+    def add_pod(self, state: CycleState, pod: PodInfo, added: Pod, row: int) -> bool:  # noqa: ARG002  # required by the interface
         return self._count(state, pod, added, 1)
 
-    def remove_pod(self, state: CycleState, pod: PodInfo, removed: Pod, row: int) -> bool:  # noqa: ARG002  # the protocol's
+    def remove_pod(self, state: CycleState, pod: PodInfo, removed: Pod, row: int) -> bool:  # noqa: ARG002  # required by the interface
         return self._count(state, pod, removed, -1)
 
     def _count(self, state: CycleState, pod: PodInfo, other: Pod, sign: int) -> bool:
@@ -100,7 +101,7 @@ class VolumeRestrictions(VectorPlugin):
 
     codes_of = filter_all
 
-    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # the protocol's
+    def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
         return _STATUSES[code]
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
@@ -112,15 +113,18 @@ class VolumeRestrictions(VectorPlugin):
 
 
 def _claim_names(pod: Pod) -> Iterable[str]:
-    """Claims that are made for one pod are left out, because no other pod can use them."""
+    """Returns the pod's PVC names. Generic ephemeral volumes are skipped, because no other pod can use
+    them.
+    """
     sources = (volume.persistent_volume_claim for volume in pod.spec.volumes)
     return [source.claim_name for source in sources if source is not None]
 
 
 def _disks(volume: Volume) -> list[tuple[Any, bool]]:
-    """The identities of the volume's disk, and whether pods of one node may share it if all only read.
+    """Returns the identities of the volume's disk, each with whether this mount is read-only and can be
+    shared on a node.
 
-    Two disks of RBD are the same if they have one monitor in common, so such a disk has an identity for each.
+    Two RBD disks are the same if they share any monitor, so an RBD disk has one identity per monitor.
     """
     if (gce := volume.gce_persistent_disk) is not None:
         return [(("gce", gce.pd_name), gce.read_only)]
@@ -134,7 +138,7 @@ def _disks(volume: Volume) -> list[tuple[Any, bool]]:
 
 
 def _have_conflict(pod: Pod, other: Pod) -> bool:
-    """Whether both use the same disk, and one of them writes."""
+    """Returns whether both pods use the same disk and at least one of them writes to it."""
     taken = [disk for volume in other.spec.volumes for disk in _disks(volume)]
     return any(
         identity == theirs and not (shared and also_shared)
@@ -145,7 +149,7 @@ def _have_conflict(pod: Pod, other: Pod) -> bool:
 
 
 def _gives_back(pod: Pod, deleted: Pod, _: Any) -> bool:
-    """Whether the deleted pod used a claim or a disk that this pod needs."""
+    """Returns whether the deleted pod used a PVC or a disk that this pod needs."""
     return pod.metadata.namespace == deleted.metadata.namespace and (
         _have_conflict(pod, deleted) or not set(_claim_names(pod)).isdisjoint(_claim_names(deleted))
     )

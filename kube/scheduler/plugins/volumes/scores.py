@@ -1,4 +1,4 @@
-"""Prefers the nodes where a pod's claims leave the most room in their volumes, or in the storage for new ones.
+"""Scores nodes by how much free space a pod's PVCs leave in their volumes, or in the storage for new volumes.
 
 Semantics: Score of pkg/scheduler/framework/plugins/volumebinding with its default shape; KEP-4049.
 """
@@ -10,11 +10,11 @@ from kube.scheduler.cache.columns import Bools, Ints
 from kube.scheduler.framework.status import MAX_NODE_SCORE
 
 Sizes = NDArray[np.float64]
-"""Bytes for each row. A hundred times such a number does not always fit into 64 bits."""
+"""A size in bytes per row, as floats because a size times 100 may not fit in 64 bits."""
 
 
 class Utilization:
-    """What claims request on each row, and what they have there, by storage class."""
+    """The storage that PVCs request and the capacity that they get on each row, by StorageClass."""
 
     def __init__(self, rows: int) -> None:
         self._rows = rows
@@ -23,7 +23,7 @@ class Utilization:
     def add(
         self, storage_class: str, rows: Bools, requested: int, size: int | Sizes, *, is_shared: bool
     ) -> None:
-        """Shared room counts once, however many claims take from it."""
+        """Adds a PVC's request. Shared capacity counts only once, however many PVCs use it."""
         if storage_class not in self._classes:
             count = self._rows
             self._classes[storage_class] = np.zeros(count, np.bool_), np.zeros(count), np.zeros(count)
@@ -33,7 +33,9 @@ class Utilization:
         np.copyto(sizes, size if is_shared else sizes + size, where=rows)
 
     def scores(self) -> tuple[Ints, Bools]:
-        """The average over the classes of the percentage that stays free, and the rows that have any class."""
+        """Returns the free percentage averaged over the classes, and a mask of the rows that have any
+        class.
+        """
         total, count = np.zeros(self._rows, np.int64), np.zeros(self._rows, np.int64)
         for used, requests, sizes in self._classes.values():
             fits = used & (sizes > 0) & (requests <= sizes)

@@ -1,4 +1,4 @@
-"""The nodes where CSI drivers report enough room for a new volume (KEP-1472)."""
+"""Finds the nodes where CSI drivers report enough capacity for a new volume (KEP-1472)."""
 
 import numpy as np
 
@@ -20,19 +20,21 @@ class StorageCapacities:
         self._capacities: Lister[CSIStorageCapacity] = handle.lister(CSIStorageCapacity)
 
     def are_reported(self, storage_class: StorageClass) -> bool:
-        """Whether the driver of the class takes part."""
+        """Returns whether the class's CSI driver reports storage capacity."""
         driver = self._drivers.get("", storage_class.provisioner)
         return driver is not None and bool(driver.spec.storage_capacity)
 
     def suffice(self, claim: PersistentVolumeClaim, storage_class: StorageClass, columns: Columns) -> Bools:
-        """The rows of the nodes that reach enough room."""
+        """Returns a mask of the rows with access to enough capacity for the PVC."""
         found = np.zeros(columns.size, np.bool_)
         for capacity in self._sufficient(claim, storage_class):
             found |= _match(capacity.node_topology, columns)
         return found
 
     def room(self, claim: PersistentVolumeClaim, storage_class: StorageClass, columns: Columns) -> Sizes:
-        """For each row, the bytes of the largest storage in its reach that can hold the claim."""
+        """Returns, for each row, the size in bytes of the largest accessible storage that can hold the
+        PVC.
+        """
         found = np.zeros(columns.size)
         for each in self._sufficient(claim, storage_class):
             if each.capacity is not None:
@@ -53,7 +55,9 @@ def limit(capacity: CSIStorageCapacity) -> int:
 
 
 def _match(selector: LabelSelector | None, columns: Columns) -> Bools:
-    """A missing selector matches no node, and an empty one all."""
+    """Returns a mask of the rows that match. A missing selector matches no node, and an empty selector
+    matches every node.
+    """
     if selector is None:
         return np.zeros(columns.size, np.bool_)
     labels = (

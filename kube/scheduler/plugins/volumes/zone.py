@@ -1,4 +1,4 @@
-"""VolumeZone: a pod goes to a node in the zone and region that the labels of its volumes name.
+"""VolumeZone: restricts a pod to nodes in the zone and region given by its volumes' labels.
 
 Semantics: pkg/scheduler/framework/plugins/volumezone.
 """
@@ -28,10 +28,10 @@ LABELS: Final = {
     ZONE_LABEL: ZONE_LABEL,
     REGION_LABEL: REGION_LABEL,
 }
-"""The labels of a volume that nodes must match, and the label of a node that counts if it lacks the same one."""
+"""Maps each volume topology label to the node label that is used if the node lacks the same label."""
 
 Zones = tuple[str, frozenset[str]]
-"""One of these labels, and the values that nodes may have."""
+"""A topology label and the values that a node may have for it."""
 
 
 class VolumeZone(VectorPlugin):
@@ -44,7 +44,7 @@ class VolumeZone(VectorPlugin):
         self._classes: Lister[StorageClass] = handle.lister(StorageClass)
 
     def sign_pod(self, pod: PodInfo) -> tuple[()] | None:
-        """Only claims that have a volume restrict the pod."""
+        """Only PVCs that are bound to a volume restrict the pod."""
         return () if not pod.facts.uses_storage or self._zones_of(pod.pod) == [] else None
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[None, Status]:
@@ -55,7 +55,7 @@ class VolumeZone(VectorPlugin):
         return None, SUCCESS if zones else SKIP
 
     def _zones_of(self, pod: Pod) -> list[Zones] | str:
-        """The zones of the pod's volumes, or why no node can have them."""
+        """Returns the zones of the pod's volumes, or the reason that the pod is unschedulable."""
         zones: list[Zones] = []
         for source in (volume.persistent_volume_claim for volume in pod.spec.volumes):
             if source is None:
@@ -73,7 +73,7 @@ class VolumeZone(VectorPlugin):
         return zones
 
     def _fault_of_class(self, claim: PersistentVolumeClaim) -> str:
-        """Why a claim without a volume will not get one for the pod, or ""."""
+        """Returns the reason that an unbound PVC will not get a volume for the pod, or an empty string."""
         name = class_of_claim(claim)
         if not name:
             return "PersistentVolumeClaim had no pv name and storageClass name"
@@ -82,7 +82,7 @@ class VolumeZone(VectorPlugin):
             return f'storageclass.storage.k8s.io "{name}" not found'
         return "" if found.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER else "PersistentVolume had no name"
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools:  # noqa: ARG002  # the protocol's
+    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools:  # noqa: ARG002  # required by the interface
         columns = view.columns
         has_zone = np.zeros(columns.size, np.bool_)
         for label in LABELS:
@@ -104,7 +104,9 @@ class VolumeZone(VectorPlugin):
 
 
 def zones_of(volume: PersistentVolume) -> Iterator[Zones]:
-    """A label with several values has ``__`` between them. One with an empty value is ignored."""
+    """Yields the volume's topology labels. Multiple values are separated by ``__``, and a label with an empty
+    value is ignored.
+    """
     for label in LABELS:
         text = volume.metadata.labels.get(label)
         values = frozenset(() if text is None else map(str.strip, text.split("__")))
@@ -113,7 +115,7 @@ def zones_of(volume: PersistentVolume) -> Iterator[Zones]:
 
 
 def _match(label: str, values: frozenset[str], columns: Columns) -> Bools:
-    """The rows of the nodes in one of the zones."""
+    """Returns a mask of the rows whose nodes have one of the label values."""
 
     def rows(label: str) -> tuple[Bools, Bools]:
         column = columns.labels.column(label)
