@@ -107,6 +107,6 @@ def _answers(netlink: socket.socket) -> Iterator[bytes]:
             if kind == _ERROR:
                 (number,) = struct.unpack_from("=i", body)
                 if number not in (0, -2):
-                    raise OSError(-number, "the kernel refuses a request for connection tracking")
+                    raise OSError(-number, "the kernel rejected a conntrack request")
                 return
             yield body

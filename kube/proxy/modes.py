@@ -48,7 +48,7 @@ async def proxiers(network: Network, clock: Clock, chance: random.Random, mode: 
             why = "only Linux has nftables"
         if mode == "nftables":
             raise ProxierError(why)
-        _LOG.warning("services work without nftables, which is slower", why=why)
+        _LOG.warning("nftables is unavailable, using the slower userspace proxy", why=why)
 
     return Proxiers("userspace", lambda _: ServiceHealth(UserspaceProxier(network, clock, chance), network))
 

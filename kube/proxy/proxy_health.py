@@ -57,7 +57,9 @@ class ProxyHealth:
                 try:
                     self._servers.append(await serve(self._network, ip.strip("[]"), int(port), page))
                 except OSError as error:
-                    _LOG.warning("kube-proxy has no health check", address=address, error=str(error))
+                    _LOG.warning(
+                        "failed to start a kube-proxy health server", address=address, error=str(error)
+                    )
 
     def close(self) -> None:
         for server in self._servers:

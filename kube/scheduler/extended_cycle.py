@@ -24,7 +24,7 @@ from kube.scheduler.schedule_one import Placed, Rejected, SchedulingCycle
 MIN_FEASIBLE: Final = 100
 """With fewer nodes than this, all feasible nodes are sent to the extenders."""
 _MIN_PERCENTAGE: Final = 5
-_LEFT_OUT: Final = unschedulable("node(s) were left out by an extender")
+_LEFT_OUT: Final = unschedulable("node(s) were filtered out by an extender")
 
 
 class ExtendedCycle:

@@ -126,7 +126,9 @@ class Extenders:
                         score = int(entry.get("score", 0))
                         scores[entry["host"]] += score * extender.weight * (MAX_NODE_SCORE // MAX_PRIORITY)
             except (ExtenderError, TypeError, ValueError) as error:
-                _LOG.warning("an extender gives no scores", extender=extender.url_prefix, error=str(error))
+                _LOG.warning(
+                    "failed to get scores from an extender", extender=extender.url_prefix, error=str(error)
+                )
         return scores
 
     async def preempt(self, pod: Pod, candidates: Sequence[Candidate]) -> list[Candidate]:
@@ -186,7 +188,7 @@ def _skip(extender: Extender, error: ExtenderError) -> None:
     """Raises the error unless the extender's errors are to be ignored."""
     if not extender.ignorable:
         raise error
-    _LOG.warning("an extender is skipped", extender=extender.url_prefix, error=str(error))
+    _LOG.warning("skipping an ignorable extender that failed", extender=extender.url_prefix, error=str(error))
 
 
 def _manages(extender: Extender, pod: Pod) -> bool:
@@ -272,7 +274,7 @@ def _decoded(body: bytes, kind: type[Any]) -> Any:
     try:
         return msgspec.json.decode(body, type=prepared(kind))
     except msgspec.MsgspecError as error:
-        raise ExtenderError(f"the answer cannot be read: {error}") from None
+        raise ExtenderError(f"cannot decode the response: {error}") from None
 
 
 def _lowered(answer: Mapping[str, Any]) -> dict[str, Any]:

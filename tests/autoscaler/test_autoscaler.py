@@ -313,13 +313,13 @@ async def test_added_nodes_run_again_after_a_restart(tmp_path):
     [
         ({"min": 11}, {}, "11 is above max"),
         ({"count": 11}, {}, "11 is above max"),
-        ({"max": None, "min": 1}, {}, "give max, too"),
+        ({"max": None, "min": 1}, {}, "set max as well"),
         ({"max": None, "count": 0}, {}, "at least 1 node"),
         ({"boot": "20m"}, {}, "gives up on a node after 15m"),
         ({"boot": "soon"}, {}, "soon is not a duration"),
         ({}, {"expander": "cheap"}, "not 'cheap'"),
-        ({}, {"expander": "price"}, "needs the price of the group a"),
-        ({}, {"scale-down-unneeded-time": "1m..2m"}, "a fixed time"),
+        ({}, {"expander": "price"}, "requires a price for the group a"),
+        ({}, {"scale-down-unneeded-time": "1m..2m"}, "a fixed duration"),
     ],
 )
 async def test_mistakes_are_named(group, autoscaler, message):

@@ -63,7 +63,7 @@ class EvictionManager:
         try:
             await self.synchronize()
         except (RuntimeServiceError, OSError) as error:
-            self._host.log.warning("pressure could not be measured", error=str(error))
+            self._host.log.warning("failed to measure node pressure", error=str(error))
         self._host.after(PERIOD, self.start)
 
     async def synchronize(self) -> None:

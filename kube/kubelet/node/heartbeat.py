@@ -159,7 +159,7 @@ class Heartbeat:
             try:
                 await self._beat()
             except (ApiError, RuntimeServiceError) as error:
-                self._complain("heartbeat not written", error)
+                self._complain("failed to send heartbeat", error)
                 self._lease = None
                 again = RETRY.delay(self._failures, self._chance)
                 next_ = self._state.clock.monotonic() + min(again, self._interval)

@@ -29,7 +29,7 @@ class ImageCollection:
         try:
             await self._gc.collect(await self._in_use())
         except (ImageGCError, RuntimeServiceError, OSError) as error:
-            self._host.log.warning("images could not be collected", error=str(error))
+            self._host.log.warning("image garbage collection failed", error=str(error))
             if isinstance(error, ImageGCError):
                 self._state.warn(about, error.reason, str(error))
             if self._has_failed:

@@ -37,7 +37,9 @@ class MirrorPod(StatusManager):
         except ApiError as error:
             if not (errors.is_forbidden(error) or errors.is_invalid(error)):
                 raise
-            self._log.warning("static pod is not shown", pod=pod.metadata.name, error=str(error))
+            self._log.warning(
+                "the API server rejected the mirror pod", pod=pod.metadata.name, error=str(error)
+            )
         return replace(pod, status=status)
 
     async def _reconcile(self, pod: Pod) -> Pod:

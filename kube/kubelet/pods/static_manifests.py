@@ -32,7 +32,7 @@ def read_static_pod(content: bytes, path: str, node: str) -> Pod:
     except ApiError as error:
         raise ValueError(str(error)) from None
     if len(found) != 1 or not isinstance(found[0], Pod):
-        raise ValueError(f"{path} must have one Pod")
+        raise ValueError(f"{path} must contain exactly one Pod")
     pod = found[0]
     if not pod.metadata.name:
         raise ValueError("invalid pod: name is needed for the pod")

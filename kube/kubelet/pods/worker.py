@@ -382,9 +382,9 @@ class PodWorker:
         uid = pod.metadata.uid
         if _revision(self.pod) < _revision(pod):
             mine, newest = self.pod.metadata.resource_version, pod.metadata.resource_version
-            return [f"pod {uid} is known at version {mine}, and is at {newest}"]
+            return [f"pod {uid} is cached at version {mine}, but the API has version {newest}"]
         if self._written is not None and own_part(self._written) != own_part(self.pod.status):
-            return [f"pod {uid} has another status than the one that was written"]
+            return [f"pod {uid} has a different status than the kubelet wrote"]
         return []
 
     # Background work, retries and timers

@@ -121,7 +121,7 @@ class RealHelper(FilesHelper[MountedVolumes]):
         for name, value in config.envs:
             if "\0" in value:  # runc would reject the value, and crun would truncate it
                 raise ValueError(
-                    f"the variable {name} contains a null byte: mount its value as a file instead"
+                    f"the environment variable {name} contains a null byte: mount its value as a file instead"
                 )
         config = replace(config, devices=await self._volumes.devices(container, facts, self._node.objects))
         image = await self._images.image_status(ImageSpec(container.image))

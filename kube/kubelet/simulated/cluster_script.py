@@ -44,7 +44,7 @@ class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
             for group in self.nodes:
                 if group.max is not None and group.price is None:
                     raise FieldError(
-                        "autoscaler", f"the expander price needs the price of the group {group.name}"
+                        "autoscaler", f"the price expander requires a price for the group {group.name}"
                     )
 
     @classmethod

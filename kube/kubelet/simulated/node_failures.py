@@ -64,14 +64,14 @@ class NodeFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
 
     def __post_init__(self) -> None:
         if self.at is None and self.every is None:
-            raise FieldError("at", "a failure needs the time at, or every, or both")
+            raise FieldError("at", "a failure must set at, every, or both")
         for name, encoded in (("at", "at"), ("every", "every"), ("duration", "for"), ("delay", "delay")):
             if getattr(self, name) is not None:
                 force_setattr(self, name, read_time(encoded, getattr(self, name)))
         if self.every == 0:
-            raise FieldError("every", "the time between two failures is longer than 0 s")
+            raise FieldError("every", "the time between two failures must be greater than 0s")
         if not 0 <= self.probability <= 1:
-            raise FieldError("probability", f"a probability is from 0 to 1, not {self.probability:g}")
+            raise FieldError("probability", f"a probability must be from 0 to 1, not {self.probability:g}")
 
     def concerns(self, name: str, labels: Mapping[str, str]) -> bool:
         wanted = {**self.labels, ZONE_LABEL: self.zone} if self.zone else self.labels

@@ -89,12 +89,12 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         if isinstance(self.boot, int | float) and self.boot >= MAX_BOOT:
             raise FieldError("boot", "the autoscaler gives up on a node after 15m, so it must boot sooner")
         if self.price is not None and not 0 <= self.price < inf:
-            raise FieldError("price", f"the price of a node for an hour is 0 or more, not {self.price}")
+            raise FieldError("price", f"the hourly price of a node must be 0 or more, not {self.price}")
         if self.max is None:
             for name in filter(lambda name: getattr(self, name), ("min", "boot", "priority")):
-                raise FieldError(name, "it is for a group that grows and shrinks: give max, too")
+                raise FieldError(name, "this field applies only to an autoscaled group: set max as well")
             if self.count < 1 and not self.adopt:
-                raise FieldError("count", "a group without max has at least 1 node")
+                raise FieldError("count", "a group without max must have at least 1 node")
         else:
             for name in filter(lambda name: getattr(self, name) > self.max, ("min", "count")):
                 raise FieldError(name, f"{getattr(self, name)} is above max, which is {self.max}")
@@ -151,11 +151,13 @@ class AutoscalerOptions(Struct, frozen=True, kw_only=True, forbid_unknown_fields
     def __post_init__(self) -> None:
         for name in self.expanders:
             if name not in EXPANDERS:
-                raise FieldError("expander", f"an expander is one of {', '.join(EXPANDERS)}, not {name!r}")
+                raise FieldError(
+                    "expander", f"the expander must be one of {', '.join(EXPANDERS)}, not {name!r}"
+                )
         for name in ("scale_down_unneeded_time", "scale_down_delay_after_add"):
             key = name.replace("_", "-")
             if isinstance(seconds := read_time(key, getattr(self, name)), Distribution):
-                raise FieldError(key, "it is a fixed time such as 10m")
+                raise FieldError(key, "must be a fixed duration such as 10m")
             force_setattr(self, name, seconds)
 
     @property

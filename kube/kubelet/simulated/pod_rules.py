@@ -49,7 +49,7 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def __post_init__(self) -> None:
         given = self.labels
         if not isinstance(given, str | Mapping):
-            raise FieldError("labels", "labels with their values are expected, or a selector such as app=web")
+            raise FieldError("labels", "expected a mapping of labels, or a selector such as app=web")
         text = (
             given if isinstance(given, str) else ",".join([f"{key}={value}" for key, value in given.items()])
         )

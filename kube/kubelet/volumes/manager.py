@@ -339,7 +339,7 @@ class MountedVolumes(VolumeManager):
             source = await self._volume(wanted.name, facts, objects)
             if source is None or not source.is_device:
                 raise ValueError(
-                    f"volume {wanted.name} is specified in volumeDevices, but is no local volume with volumeMode Block"
+                    f"volume {wanted.name} is specified in volumeDevices, but is not a local volume with volumeMode Block"
                 )
             devices.append(Device(wanted.device_path, str(source.path), "r" if source.read_only else "rwm"))
         return tuple(devices)

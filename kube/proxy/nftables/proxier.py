@@ -67,7 +67,7 @@ class NftablesProxier:
             try:
                 await self._run(differences(self._name, applied, self._ruleset.table))
             except ProxierError as error:
-                _LOG.warning("nftables refused a change, and gets all rules again", error=str(error))
+                _LOG.warning("nftables rejected an update, replacing the whole table", error=str(error))
                 applied = None
         if applied is None:
             await self._run(replacement(self._name, self._ruleset.table))
@@ -116,7 +116,9 @@ class NftablesProxier:
             error = await process.stderr.read()
             self._process = None
             await process.wait()
-            raise ProxierError(error.decode(errors="replace").strip() or "nftables has ended") from None
+            raise ProxierError(
+                error.decode(errors="replace").strip() or "the nftables process exited"
+            ) from None
         if error:
             raise ProxierError(error.decode(errors="replace").partition("\n")[0])
 
@@ -137,4 +139,4 @@ class NftablesProxier:
             # Use a thread, because busy nodes have many flows.
             await asyncio.to_thread(end_udp_flows, self._netlink, version, services)
         except (OSError, RuntimeServiceError) as error:
-            _LOG.warning("UDP clients may go on sending to endpoints that are gone", error=str(error))
+            _LOG.warning("failed to delete stale UDP conntrack entries", error=str(error))

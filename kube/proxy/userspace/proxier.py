@@ -108,7 +108,7 @@ class UserspaceProxier:
             kind, listener = socket.SOCK_DGRAM, UdpListener(self._network, choose, self._tasks, self._clock)
         else:
             _LOG.warning(
-                "without nftables, services have no such protocol", protocol=protocol, ip=ip, port=port
+                "the userspace proxy does not support this protocol", protocol=protocol, ip=ip, port=port
             )
             return
         made = await self._network.open_socket(socket.AF_INET6 if ":" in ip else socket.AF_INET, kind)
@@ -116,7 +116,7 @@ class UserspaceProxier:
             await listener.listen(made, (ip, port))
         except OSError as error:
             made.close()
-            _LOG.warning("an address of a service does not work", ip=ip, port=port, error=str(error))
+            _LOG.warning("failed to listen on a Service address", ip=ip, port=port, error=str(error))
         else:
             server.listeners[listening] = listener
 
@@ -127,7 +127,7 @@ class UserspaceProxier:
             return ("::",) if is_ipv6 else ("0.0.0.0",)
         output, error = await self._ip("-json", "-6" if is_ipv6 else "-4", "address")
         if error:
-            _LOG.warning("node ports do not work", error=error)
+            _LOG.warning("failed to list the addresses for node ports", error=error)
             return ()
         found = [each["local"] for link in json.loads(output) for each in link.get("addr_info", ())]
         ranges = [ip_network(cidr) for cidr in settings.node_port_cidrs]
@@ -137,7 +137,7 @@ class UserspaceProxier:
         """Adds or deletes a local route for the CIDR, which lets programs listen on any address in it."""
         _, error = await self._ip("-6" if ":" in cidr else "-4", "route", verb, "local", cidr, "dev", "lo")
         if error:
-            _LOG.warning("ClusterIPs do not work", cidr=cidr, error=error)
+            _LOG.warning("failed to update the local route for ClusterIPs", cidr=cidr, error=error)
 
     async def _ip(self, *command: str) -> tuple[bytes, str]:
         """Runs the ``ip`` command and returns its stdout and stderr."""

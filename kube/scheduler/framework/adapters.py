@@ -53,7 +53,7 @@ class PerNodePlugin(VectorPlugin):
             return 0
         if not isinstance(status, Status):
             raise PluginError(
-                f'plugin "{self.name}" answers with {status!r}: filter returns SUCCESS or unschedulable("the reason")'
+                f'plugin "{self.name}" returned {status!r}: filter must return SUCCESS or unschedulable("the reason")'
             )
         if status.is_success:
             return 0

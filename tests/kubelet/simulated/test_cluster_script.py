@@ -59,21 +59,21 @@ def test_groups_become_nodes():
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("nodes:\n- count: 0\n", "f:2: nodes[0].count: a group without max has at least 1 node"),
+        ("nodes:\n- count: 0\n", "f:2: nodes[0].count: a group without max must have at least 1 node"),
         ("nodes:\n- capacity: {cpu: many}\n", "f:2: nodes[0].capacity.cpu: many is not an amount such as 16, 500m or 64Gi"),
         ("nodes:\n- capacity: {CPU: 4}\n", "f:2: nodes[0].capacity.CPU: no pod can request CPU: did you mean cpu?"),
         ("nodes:\n- capacity: {gpu: 4}\n", "f:2: nodes[0].capacity.gpu: no pod can request gpu: a device has a name such"),
         ("nodes:\n- annotations: {a b: c}\n", "f:2: nodes[0].annotations: annotation 'a b': name part must"),
         ("nodes:\n- taints: ['a b:NoExecute']\n", "f:2: nodes[0].taints: taint 'a b': name part must"),
-        ("pods:\n- labels: [app, web]\n", "f:2: pods[0].labels: labels with their values are expected"),
+        ("pods:\n- labels: [app, web]\n", "f:2: pods[0].labels: expected a mapping of labels"),
         ("nodes:\n- name: Web\n", "f:2: nodes[0].name: a lowercase RFC 1123 subdomain"),
         ("nodes:\n- zones: [a/b]\n", "f:2: nodes[0].zones: label 'topology"),
         ("nodes:\n- taints: [x]\n", "f:2: nodes[0].taints: x is not KEY=VALUE:EFFECT"),
         ("nodes:\n- name: a\n- name: a\n", "f:1: nodes: two groups have the name a"),
-        ("failures:\n- for: 5m\n", "f:2: failures[0].at: a failure needs"),
+        ("failures:\n- for: 5m\n", "f:2: failures[0].at: a failure must set"),
         ("failures:\n- at: 5m\n  for: soon\n", "f:3: failures[0].for: soon is not a duration"),
         ("failures:\n- at: 5m\n  kind: fire\n", "f:3: failures[0].kind: "),
-        ("failures:\n- {at: 5m, probability: 2}\n", "f:2: failures[0].probability: a probability is from 0 to 1"),
+        ("failures:\n- {at: 5m, probability: 2}\n", "f:2: failures[0].probability: a probability must be from 0 to 1"),
     ],
 )  # fmt: skip
 def test_mistakes_name_file_line_and_field(text, message, tmp_path, monkeypatch):

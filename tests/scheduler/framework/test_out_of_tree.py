@@ -187,7 +187,7 @@ def test_another_answer_than_a_status_is_explained():
     made.pod_changed(None, pod(), 0.0)
     failed = made.schedule_one(0.0)
     assert isinstance(failed, Failed)
-    why = 'plugin "Mistaken" answers with False: filter returns SUCCESS or unschedulable("the reason")'
+    why = 'plugin "Mistaken" returned False: filter must return SUCCESS or unschedulable("the reason")'
     assert failed.note == why
 
 

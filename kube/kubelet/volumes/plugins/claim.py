@@ -85,6 +85,6 @@ def _local(path: Path, *, read_only: bool, is_device: bool) -> Claimed:
         raise ValueError(f"path {path} does not exist")
     if path.is_block_device() and not is_device:
         raise ValueError(
-            f"this node does not format or mount the device {path}: mount it, and name its folder"
+            f"this node does not format or mount the device {path}: mount it yourself and use its mount point as the path"
         )
     return Claimed(path, read_only, is_managed=not is_device, is_device=is_device)

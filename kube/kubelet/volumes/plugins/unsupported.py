@@ -7,7 +7,7 @@ from msgspec.structs import fields
 from kube.api.helpers.csi_migration import migrated_plugin
 from kube.api.types.core_v1 import PersistentVolumeSpec, Volume
 
-_REMEDY: Final = "use a claim of the class standard, a hostPath or an emptyDir"
+_REMEDY: Final = "use a PVC with the StorageClass standard, a hostPath or an emptyDir"
 
 
 def unsupported(volume: Volume | PersistentVolumeSpec) -> ValueError:

@@ -175,7 +175,7 @@ async def test_a_pod_does_not_run_without_what_it_needs_and_says_why(cluster: Cl
         ("plugin", "FailedCreatePodSandBox", "unregistered device example.com/gpu"),
         ("inline", "FailedMount", "driver name keys.example.com not found"),
         ("claim", "FailedMount", "driver name disks.example.com not found"),
-        ("zero", "Failed", "the variable KEY contains a null byte"),
+        ("zero", "Failed", "the environment variable KEY contains a null byte"),
     ):
         await warns(cluster, name, reason, words)
         await says(partial(why, client, name, namespace="default", decide=False), words)

@@ -52,7 +52,7 @@ def test_a_file_can_be_saved_in_any_way(data: bytes) -> None:
         ("duration: 1h\n", "", ":2: duration is missing"),
         ("count: 60", "cuont: 60", ":4: nodes[0].cuont: there is no such field: did you mean count?"),
         ("count: 60", "x: 1", ":4: nodes[0].x: there is no such field: the fields here are name, count, "),
-        ("count: 60", "count: 0", ":4: nodes[0].count: a group without max has at least 1 node"),
+        ("count: 60", "count: 0", ":4: nodes[0].count: a group without max must have at least 1 node"),
         ("count: 60", "count: 6000000", ":4: nodes[0].count: an integer of at most 100000 is expected"),
         ("count: 60", "count: many", ":4: nodes[0].count: an integer is expected, not a string"),
         (
