@@ -1,4 +1,4 @@
-"""Asks whether a pod would fit on a node without some of the node's pods."""
+"""Checks whether a pod would fit on a node if some of the node's pods were removed."""
 
 import numpy as np
 
@@ -12,7 +12,9 @@ from kube.scheduler.framework.status import SUCCESS, Status
 
 
 class Trial:
-    """A caller that removes pods must add them again before other code reads the cache."""
+    """Simulates pod removals in the scheduler cache. The caller must add removed pods back before other code
+    reads the cache.
+    """
 
     def __init__(self, framework: Framework, cache: Cache, state: CycleState, info: PodInfo) -> None:
         self.info = info
@@ -22,10 +24,12 @@ class Trial:
         self._filters = framework.filters_without(state.skip_filter)
         self._reading_pods = (*self._filters.by_row, *self._filters.by_pods)
         self.signature = None if self._filters.extensions else framework.sign(info)
-        """Equal for pods that get the same answers about a node, whatever other nodes have. None if there are none."""
+        """Cache key: pods with equal signatures get the same filter result on a node, regardless of other
+        nodes. None if results can't be shared.
+        """
 
     def has_lower_priority(self) -> bool:
-        """Whether any pod has a lower priority, on whichever node."""
+        """Returns whether any pod in the cluster has a lower priority than the pod being scheduled."""
         return any(priority < (self.info.pod.spec.priority or 0) for priority in self.cache.priorities)
 
     def node(self, row: int) -> str:
@@ -49,7 +53,7 @@ class Trial:
             plugin.add_pod(self.state, self.info, pod, row)
 
     def status(self, row: int) -> Status:
-        """The reason of the first plugin that rejects the node."""
+        """Returns the status of the first filter plugin that rejects the node, or success."""
         state, info = self.state, self.info
         for plugin in self._filters.all:
             if plugin.filter_row(state, info, self._columns, row):
@@ -59,7 +63,9 @@ class Trial:
         return SUCCESS
 
     def still_fits(self, row: int) -> bool:
-        """After ``status`` was a success, only the node's pods have changed."""
+        """Reruns only the filters that depend on the node's pods. Valid only after ``status`` has succeeded
+        for the node.
+        """
         state, info, columns = self.state, self.info, self._columns
         for plugin in self._reading_pods:  # noqa: SIM110  # any() takes twice as long
             if plugin.filter_row(state, info, columns, row):

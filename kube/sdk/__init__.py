@@ -1,4 +1,5 @@
-"""The ``Client`` that programs get. It converts what they pass for ``kube.client``, and explains failed waits with ``kube.why``.
+"""The public ``Client``. It converts user input for ``kube.client`` and uses ``kube.why`` to explain failed
+waits.
 
 The cluster's own components use ``kube.client.typed`` instead.
 """

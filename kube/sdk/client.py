@@ -1,4 +1,6 @@
-"""The client for programs, over any transport. It adds watches, waits and the streams of pods to ``ObjectClient``."""
+"""The public client, which works over any transport. It extends ``ObjectClient`` with watches, waits, logs,
+exec and port forwarding.
+"""
 
 import os
 import shlex
@@ -44,7 +46,7 @@ else:
     answer = OnDemand("kube.why.answer")
     answer_text = OnDemand("kube.why.text")
     evidence = OnDemand("kube.why.evidence")
-    report = OnDemand("kube.why.report")  # only failures need it
+    report = OnDemand("kube.why.report")  # needed only to explain failures
     served_config = OnDemand("kube.why.served_config")
 
 Predicate = Callable[[T], object] | str
@@ -55,13 +57,13 @@ _OTHER_SPELLINGS: Final = {
     "patch_status": 'patch(obj, changes, subresource="status")',
     "replace": "update(obj)",
 }
-"""Methods of other clients, and what to call here."""
+"""Maps method names from other Kubernetes clients to the equivalent call in this client."""
 
 
 @checked(**mistakes.TOLERATED)
 class Client(ObjectClient):
-    """A client of the Kubernetes API, in process or over HTTPS. It takes typed objects, dicts and manifests, watches,
-    waits, and reaches into pods.
+    """A Kubernetes API client, in process or over HTTPS. It accepts typed objects, dicts and manifests, and
+    supports watches, waits, logs, exec and port forwarding.
 
     Methods raise LookupError for an unknown kind, and TypeError for an argument of the wrong type. ``watch`` without a
     namespace covers all namespaces, as ``list`` does.
@@ -78,8 +80,9 @@ class Client(ObjectClient):
         clock: Clock | None = None,
         documents: Mapping[str, bytes] | None = None,
     ) -> None:
-        """For a transport in process, ``streams`` returns the way to the pods, ``clock`` is the cluster's, and ``documents``
-        has the server's pages by path, such as /configz.
+        """The last three parameters are for in-process transports: ``streams`` returns the pod streaming
+        backend, ``clock`` is the cluster's clock, and ``documents`` maps paths such as /configz to response
+        bodies.
         """
         if not hasattr(transport, "call"):
             raise TypeError("a Client needs a transport: use Cluster.client or Client.from_kubeconfig()")
@@ -90,7 +93,7 @@ class Client(ObjectClient):
         self._local_streams = streams
         self._documents = documents or {}
 
-    if not TYPE_CHECKING:  # so that type checkers report misspelt names
+    if not TYPE_CHECKING:  # hide __getattr__ so that type checkers report misspelled attributes
 
         def __getattr__(self, name: str) -> Any:
             near = get_close_matches(name, [each for each in dir(type(self)) if each[0] != "_"], 1)
@@ -105,23 +108,25 @@ class Client(ObjectClient):
         context: str | None = None,
         resources: ResourceTable | None = None,
     ) -> Self:
-        """A client over HTTP for a kubeconfig or its file, by default those of ``$KUBECONFIG`` or the home
-        directory.
+        """Returns an HTTP client for a kubeconfig object or file. The default is ``$KUBECONFIG`` or the
+        kubeconfig in the home directory.
 
-        Raises KubeconfigError.
+        Raises KubeconfigError if the kubeconfig is missing or invalid.
         """
         config = path if isinstance(path, Kubeconfig) else kubeconfig.load(path)
         connection = config.checked_connection(context)
         return cls(HTTPTransport(connection), resources=resources, namespace=connection.namespace)
 
     async def learn_custom_resources(self) -> None:
-        """Read the definitions of custom resources, for ``resource`` and ``Informer``. Requests discover kinds themselves."""
+        """Loads the CRDs so that ``resource`` and ``Informer`` know their kinds. Ordinary requests discover
+        kinds automatically.
+        """
         kinds = CustomKinds(self.resources)
         for definition in (await self.list(CustomResourceDefinition)).items:
             kinds.change(None, definition)
 
     async def aclose(self) -> None:
-        """Close the transport: every watch ends, and new watches and waits raise ConnectionFailedError."""
+        """Closes the transport. Open watches stop, and new watches and waits raise ConnectionFailedError."""
         await self.transport.aclose()
 
     async def __aenter__(self) -> Self:
@@ -131,14 +136,14 @@ class Client(ObjectClient):
         await self.aclose()
 
     async def version(self) -> dict[str, str]:
-        """The server's /version, with ``major``, ``minor`` and ``gitVersion``."""
-        from kube.apiserver.endpoints.health import version_document  # noqa: PLC0415  # few programs ask
+        """Returns the server's /version response, which includes ``major``, ``minor`` and ``gitVersion``."""
+        from kube.apiserver.endpoints.health import version_document  # noqa: PLC0415  # rarely needed
 
         page = version_document() if self._http is None else await self._http.get_raw("/version")
         return cast("dict[str, str]", msgspec.json.decode(page))
 
     async def _read_path(self, path: str) -> bytes:
-        """In process, it raises KeyError for a page that the server lacks."""
+        """Returns the response body for a path. An in-process client raises KeyError for an unknown path."""
         return self._documents[path] if self._http is None else cast("bytes", await self._http.get_raw(path))
 
     # Watching and waiting
@@ -156,8 +161,8 @@ class Client(ObjectClient):
         send_initial_events: bool | None = None,
         buffer: int = DEFAULT_BUFFER,
     ) -> Watch[T]:
-        """The events after ``resource_version``. Without it, existing objects come first as ADDED. See
-        :class:`Watch`.
+        """Watches for events after ``resource_version``. If it is omitted, existing objects are sent first as
+        ADDED events. See :class:`Watch`.
         """
         options = options_of(
             label_selector=label_selector,
@@ -184,7 +189,7 @@ class Client(ObjectClient):
         *,
         namespace: str | None = None,
         condition: str | None = None,
-        timeout: Span | None = 30.0,  # noqa: ASYNC109  # kubectl wait's own option
+        timeout: Span | None = 30.0,  # noqa: ASYNC109  # mirrors kubectl wait --timeout
     ) -> T: ...
     @overload
     async def wait_for(
@@ -195,7 +200,7 @@ class Client(ObjectClient):
         label_selector: Selector,
         namespace: str | None = None,
         condition: str | None = None,
-        timeout: Span | None = 30.0,  # noqa: ASYNC109  # as above
+        timeout: Span | None = 30.0,  # noqa: ASYNC109  # mirrors kubectl wait --timeout
     ) -> tuple[T, ...]: ...
     async def wait_for(
         self,
@@ -206,15 +211,16 @@ class Client(ObjectClient):
         label_selector: Selector | None = None,
         namespace: str | None = None,
         condition: str | None = None,
-        timeout: Span | None = 30.0,  # noqa: ASYNC109  # as above
+        timeout: Span | None = 30.0,  # noqa: ASYNC109  # mirrors kubectl wait --timeout
     ) -> T | tuple[T, ...]:
-        """Wait until the object exists and ``predicate`` holds, which may be ``async``, or until it has the condition or
-        phase with that name: ``wait_for("deployment/web", "Available")`` or ``wait_for(pod, "Running")``. Without
-        either, wait until it is ready.
+        """Waits until the object exists and satisfies ``predicate``. The predicate is a function (which may
+        be ``async``) or the name of a condition or phase: ``wait_for("deployment/web", "Available")`` or
+        ``wait_for(pod, "Running")``. By default, waits until the object is ready.
 
-        With ``label_selector`` in place of a name, wait until at least one object matches and all of them qualify, and
-        return them all. The wait outlasts restarts of the server. After ``timeout``, a TimeoutError says what it saw
-        last, and why the object's pods do not run.
+        With ``label_selector`` instead of a name, waits until at least one object matches and all matches
+        satisfy the predicate, and returns them all. The wait survives server restarts. After ``timeout``,
+        raises a TimeoutError that describes the last observed state and why the object's pods are not
+        running.
         """
         __tracebackhide__ = True
         is_many = label_selector is not None
@@ -244,9 +250,9 @@ class Client(ObjectClient):
         name: str = "",
         *,
         namespace: str | None = None,
-        timeout: Span | None = 30.0,  # noqa: ASYNC109  # as above
+        timeout: Span | None = 30.0,  # noqa: ASYNC109  # mirrors kubectl wait --timeout
     ) -> None:
-        """Wait until the object is gone, even if a new one has taken its name.
+        """Waits until the object is deleted. A new object with the same name does not prolong the wait.
 
         Raises TimeoutError after ``timeout``.
         """
@@ -271,7 +277,9 @@ class Client(ObjectClient):
         return error
 
     async def why(self, kind: Target[Any], name: str = "", *, namespace: str | None = None) -> str:
-        """What ``kube why`` prints about a pod or a workload: ``why(pod)`` or ``why("deployment/web")``."""
+        """Returns the output of ``kube why`` for a pod or a workload: ``why(pod)`` or
+        ``why("deployment/web")``.
+        """
 
         def read_log(pod: Pod, container: str, is_previous: bool) -> Coroutine[Any, Any, str]:
             return self.logs(pod, container=container, previous=is_previous, tail_lines=5)
@@ -293,11 +301,12 @@ class Client(ObjectClient):
     async def events(
         self, kind: Target[Any], name: str = "", *, namespace: str | None = None
     ) -> tuple[Event, ...]:
-        """The Events about an object, the oldest first: ``events(obj)`` or ``events("pod", "web")``."""
+        """Returns the Events for an object, oldest first: ``events(obj)`` or ``events("pod", "web")``."""
         resource, name, namespace = await self._target(kind, name, namespace)
         selector = f"involvedObject.kind={resource.kind},{fields.equals('involvedObject.name', name)}"
         found = await self.list(Event, namespace=namespace, field_selector=selector)
-        # An earlier object may have had the name. Kubelets give the name of a node in place of its uid.
+        # Filter by UID, because an earlier object may have had the same name. Kubelets use the node name as
+        # the UID.
         uid = _uid_of(kind)
         own = (each for each in found if not uid or each.involved_object.uid in ("", uid, name))
         return tuple(sorted(own, key=evidence.last_seen))
@@ -316,10 +325,11 @@ class Client(ObjectClient):
         timestamps: bool = False,
         follow: Literal[False] = False,
     ) -> Coroutine[Any, Any, str]:
-        """The log so far; ``follow_logs`` waits for more. ``pod`` is a name, a Pod, or anything that selects pods, such as
-        ``"deployment/web"``. The default container is the first, as for kubectl.
+        """Returns the current log of a container; use ``follow_logs`` to stream it. ``pod`` is a name, a Pod,
+        or anything that selects pods, such as ``"deployment/web"``. As in kubectl, the default is the first
+        container.
         """
-        if follow:  # this method is no coroutine, so that ``async for`` gets the message too
+        if follow:  # this method is not async, so ``async for`` over it also raises this error
             raise TypeError(
                 f"logs returns one text: to follow it, loop over the lines of follow_logs({pod!r})"
             )
@@ -345,7 +355,9 @@ class Client(ObjectClient):
         namespace: str | None = None,
         tail_lines: int | None = None,
     ) -> AsyncGenerator[str, None]:
-        """Like ``logs``, but line by line, without line breaks, until the container ends."""
+        """Streams the log line by line, without line terminators, until the container exits. The arguments
+        are as for ``logs``.
+        """
         options = PodLogOptions(container=container, follow=True, tail_lines=tail_lines)
         request = await self._to_pod(pod, namespace, "log", options)
         async with aclosing(streams.lines(self._streams().logs(request))) as lines:
@@ -362,8 +374,8 @@ class Client(ObjectClient):
         stdin: str | bytes = b"",
         check: bool = True,
     ) -> CompletedProcess[str]:
-        """Run a command in a container. A string is split into words, but no shell runs it. With ``check``, an exit code
-        other than 0 raises ``subprocess.CalledProcessError``.
+        """Runs a command in a container. A string is split into arguments but is not run by a shell. With
+        ``check``, a nonzero exit code raises ``subprocess.CalledProcessError``.
         """
         words = tuple(shlex.split(command) if isinstance(command, str) else command)
         options = PodExecOptions(
@@ -376,8 +388,8 @@ class Client(ObjectClient):
     async def port_forward(
         self, pod: str | Object, port: int | str, *, local_port: int = 0, namespace: str | None = None
     ) -> AsyncIterator[int]:
-        """``async with client.port_forward("service/web", 80) as local``: during the block, ``127.0.0.1:local`` leads to a
-        port of the pod or Service, which is given by its number or name.
+        """Forwards a local port to a pod or Service port, given by number or name. Inside ``async with
+        client.port_forward("service/web", 80) as local``, connect to ``127.0.0.1:local``.
         """
         request = await self._to_pod(pod, namespace, "portforward", port)
         async with streams.listening(self._streams(), request, local_port) as local:
@@ -416,7 +428,7 @@ def _lacks_name(target: Any) -> bool:
 
 
 def _uid_of(target: Any) -> str:
-    """Empty if the target is a kind or a name."""
+    """Returns the object's UID, or an empty string if the target is only a kind or a name."""
     if isinstance(target, Mapping):
         return str((target.get("metadata") or {}).get("uid") or "")
     return str(getattr(getattr(target, "metadata", None), "uid", ""))

@@ -1,4 +1,6 @@
-"""Sets a condition in the status of any kind, like apimachinery's ``SetStatusCondition``. Pure."""
+"""Sets a status condition on an object of any kind, like apimachinery's ``SetStatusCondition``. Does no
+I/O.
+"""
 
 from collections.abc import Mapping
 from typing import Any
@@ -9,7 +11,9 @@ from kube.apimachinery.time import from_seconds
 def status_patch(
     tree: Mapping[str, Any], condition: Mapping[str, Any], fields: Mapping[str, Any], now: float
 ) -> dict[str, Any] | None:
-    """A merge patch for the object's status, or None if it has the condition and the fields already."""
+    """Returns a merge patch that sets the condition and the status fields, or None if they are already
+    set.
+    """
     status = tree.get("status") or {}
     conditions = {each.get("type"): each for each in status.get("conditions") or ()}
     old = conditions.get(condition["type"], {})
@@ -19,7 +23,8 @@ def status_patch(
         status.get(key) == fields[key] for key in fields
     ):
         return None
-    # The patch replaces the whole list, so the version keeps it from dropping another writer's condition.
+    # The patch replaces the whole list. Including resourceVersion prevents it from dropping another writer's
+    # condition.
     return {
         "metadata": {"resourceVersion": tree["metadata"]["resourceVersion"]},
         "status": {**fields, "conditions": list((conditions | {new["type"]: new}).values())},

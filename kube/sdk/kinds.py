@@ -1,4 +1,6 @@
-"""Finds the resource of a kind: in the client's table, by discovery, or by waiting for a CRD that was just written."""
+"""Resolves a kind to its resource, using the client's resource table or discovery, and waits for newly
+written CRDs to be served.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -15,26 +17,30 @@ from kube.client.typed import TypedClient
 from kube.client.wait import Wait, has_condition
 
 _ESTABLISH_SECONDS: Final = 30
-"""The time that a server has to establish a CRD, and then again to list its kind in discovery."""
+"""Timeout for a CRD to become established. The same timeout then applies to its kind appearing in
+discovery.
+"""
 _POLL_SECONDS: Final = 0.05
 
 
 class KindResolver:
-    """Its methods raise LookupError for a kind that the server does not have."""
+    """Resolves kinds to resources. Methods raise LookupError if the server does not serve the kind."""
 
     def __init__(self, client: TypedClient, http: HTTPTransport | None) -> None:
-        """Without ``http``, the client's table is the server's own."""
+        """If ``http`` is None, the client shares the server's resource table and needs no discovery."""
         self._client = client
         self._http = http
         self._written: dict[str, CustomResourceDefinition] = {}
-        """By name: the CRDs that this client has written, and that the server may not serve yet."""
+        """CRDs that this client has written and that may not be served yet, keyed by name."""
 
     def expect(self, crd: CustomResourceDefinition) -> None:
-        """Let the next use of this CRD's kind wait until it is served."""
+        """Makes the next lookup of this CRD's kind wait until the kind is served."""
         self._written[crd.metadata.name] = crd
 
     async def find(self, look_up: Callable[..., Resource], *names: Any) -> Resource:
-        """``look_up`` finds the resource with these names in the client's table, or raises LookupError."""
+        """Returns ``look_up(*names)``. If that raises LookupError, waits for pending CRDs, runs discovery and
+        retries.
+        """
         try:
             found = look_up(*names)
         except LookupError:
@@ -43,7 +49,8 @@ class KindResolver:
             if not self._written or found.group_resource not in self._written:
                 return found
         problems = [problem for crd in tuple(self._written.values()) if (problem := await self._serve(crd))]
-        # Built-in groups come last, because only a newer server has more kinds in them.
+        # Discover built-in groups last, because they only have unknown kinds if the server is newer than the
+        # client.
         for built_in in (False, True) if self._http is not None else ():
             with suppress(LookupError):
                 return look_up(*names)
@@ -62,13 +69,15 @@ class KindResolver:
         return await discovery.discover(self._http, self._client.resources, built_in=built_in)
 
     async def _serve(self, crd: CustomResourceDefinition) -> str:
-        """Wait until the table has the kinds of a CRD. Returns the reason if it does not get them."""
+        """Waits until the resource table has the CRD's kinds. Returns an error message if the CRD is not
+        established, or an empty string.
+        """
         name = crd.metadata.name
         wait = Wait(self._client, self._client.resource(CustomResourceDefinition), name, "")
         try:
             await wait.until(_is_decided, _ESTABLISH_SECONDS)
             current = wait.last
-        except ForbiddenError:  # the user may write CRDs but not watch them
+        except ForbiddenError:  # the user is allowed to write CRDs but not to watch them
             current = crd
         else:
             if current is not None and not _is_established(current):

@@ -1,4 +1,4 @@
-"""Writes the objects of a manifest: all are checked before the first is written."""
+"""Writes the objects of a manifest. All objects are validated before the first one is written."""
 
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -9,9 +9,11 @@ from kube.apimachinery.errors import ApiError, ConflictError, bad_request
 from kube.client.objects.sources import FIRST, Item
 
 Decode = Callable[[Item], Awaitable[tuple[Any, ApiError | None]]]
-"""Returns the typed object, and the error for unknown fields that the server has to decide about."""
+"""Decodes a manifest item. Returns the typed object and, if it has unknown fields, the error to raise if the
+server also rejects them.
+"""
 Write = Callable[[Item, Any, bool], Awaitable[Any]]
-"""Takes the item, its typed object, and whether the write is a dry run."""
+"""Writes one object. The arguments are the manifest item, its typed object and the dry-run flag."""
 
 
 async def apply(
@@ -22,7 +24,9 @@ async def apply(
     *,
     dry_run: bool,
 ) -> tuple[Any, ...]:
-    """See ``Client.apply``. ``patch`` is ``Client.patch`` with the options of the apply."""
+    """Implements ``Client.apply``. ``patch`` is ``Client.patch`` with the server-side apply options already
+    bound.
+    """
 
     async def write(item: Item, obj: Any, dry_run: bool) -> Any:
         if not obj.metadata.name:
@@ -43,14 +47,17 @@ async def apply(
 
 
 async def write_all(items: Sequence[Item], decode: Decode, write: Write, *, dry_run: bool) -> list[Any]:
-    """Objects whose CRD is among the items can be checked only after the CRD has been written."""
+    """Validates and then writes the items. A custom resource whose CRD is also among the items is validated
+    after the CRD is written.
+    """
     defined: set[tuple[str, str]] = set()
     checked = []
     for item in items:
         obj, unknown = (None, None) if item.type in defined else await decode(item)
         checked.append(obj)
         if unknown is not None:
-            # Other errors are left to the real write: the object's namespace may come earlier in the manifest.
+            # Ignore other errors in this dry run: the object's namespace may be created earlier in the same
+            # manifest.
             with blaming(unknown, suppress_others=True):
                 await write(item, obj, True)
         if isinstance(obj, CustomResourceDefinition) and not dry_run:
@@ -64,7 +71,9 @@ async def write_all(items: Sequence[Item], decode: Decode, write: Write, *, dry_
 
 @contextmanager
 def blaming(unknown: ApiError, *, suppress_others: bool = False) -> Iterator[None]:
-    """If the server does not know a field either, raise ``unknown``, which has the line and the nearest name."""
+    """Replaces the server's unknown-field error with ``unknown``, which includes the line number and a
+    suggested field name.
+    """
     try:
         yield
     except ApiError as error:

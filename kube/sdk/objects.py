@@ -1,4 +1,6 @@
-"""Reads and writes objects in the forms that programs have: it converts them, and finds their kinds, for ``TypedClient``."""
+"""Converts user-supplied objects (typed objects, dicts and manifests) and resolves their kinds for
+``TypedClient``.
+"""
 
 import os
 from collections.abc import Callable, Iterable, Mapping
@@ -29,7 +31,7 @@ if TYPE_CHECKING:
     from kube.client.objects import convert, sources
     from kube.sdk import conditions, manifests, owners
 else:
-    # Programs that pass only typed objects don't need them, nor the reader of YAML.
+    # Import lazily: programs that only pass typed objects need neither these modules nor the YAML parser.
     convert = OnDemand("kube.client.objects.convert")
     sources = OnDemand("kube.client.objects.sources")
     conditions = OnDemand("kube.sdk.conditions")
@@ -37,14 +39,14 @@ else:
     owners = OnDemand("kube.sdk.owners")
 
 Object = HasMetadata | Mapping[str, Any]
-"""A typed object, or a dict with Kubernetes' names."""
+"""A typed object, or a dict with Kubernetes JSON field names."""
 Source = Object | str | bytes | os.PathLike[str] | Iterable["Source"]
 Target: TypeAlias = Kind[T] | T | Mapping[str, Any]
-"""An object itself, ``"deployment/web"``, or a kind that the name follows as the next argument."""
+"""An object, a string such as ``"deployment/web"``, or a kind (the name is then the next argument)."""
 
 
 class ObjectClient(TypedClient):
-    """The requests of ``Client`` that take and return objects."""
+    """The ``Client`` methods that read and write objects."""
 
     def __init__(
         self,
@@ -62,9 +64,11 @@ class ObjectClient(TypedClient):
         self._field_manager = "kube-actors"
 
     def _for_controller(self, name: str, transport: Transport) -> Self:
-        """A copy that applies as this field manager. ``transport`` wraps this client's own."""
+        """Returns a copy of this client that uses ``name`` as its field manager. ``transport`` must wrap this
+        client's transport.
+        """
         other = copy(self)
-        other.transport, other._field_manager = transport, name  # noqa: SLF001  # of this class
+        other.transport, other._field_manager = transport, name  # noqa: SLF001  # same class
         return other
 
     # Reading
@@ -97,8 +101,8 @@ class ObjectClient(TypedClient):
         resource_version: str | None = None,
         missing_ok: bool = False,
     ) -> T | None:
-        """``get(Pod, "web")`` or ``get("pod/web")``. ``resource_version="0"`` lets the server answer from its cache. With
-        ``missing_ok``, the result for an object that does not exist is None.
+        """Returns an object: ``get(Pod, "web")`` or ``get("pod/web")``. ``resource_version="0"`` lets the
+        server respond from its cache. With ``missing_ok``, returns None if the object does not exist.
         """
         known: Any = kind
         if not name:
@@ -112,7 +116,7 @@ class ObjectClient(TypedClient):
         return found
 
     async def get_scale(self, kind: Target[Any], name: str = "", *, namespace: str | None = None) -> Scale:
-        """The Scale of a workload, or of a custom resource that has one."""
+        """Returns the scale subresource of a workload or custom resource."""
         resource, name, namespace = await self._scalable(kind, name, namespace)
         return cast("Scale", await self.get_subresource(resource, name, "scale", namespace=namespace))
 
@@ -128,7 +132,9 @@ class ObjectClient(TypedClient):
         field_validation: str = "",
         owner: HasMetadata | None = None,
     ) -> T:
-        """The stored object. The server completes a name from ``metadata.generate_name``. For ``owner``, see ``apply``."""
+        """Creates an object and returns it as stored. If ``metadata.generate_name`` is set, the server
+        generates the name. For ``owner``, see ``apply``.
+        """
         if owner is not None:
             (item,) = sources.read([obj])
             obj = (await self._owned(item, owner, namespace)).tree
@@ -151,15 +157,17 @@ class ObjectClient(TypedClient):
         subresource: str = "",
         owner: HasMetadata | None = None,
     ) -> tuple[Any, ...]:
-        """Create or change objects by server-side apply, and return them in the order of ``source``: a dict, a typed
-        object, YAML or JSON text, the path of a file or folder, or a list of these.
+        """Creates or updates objects with server-side apply and returns them in the order of ``source``. The
+        source is a dict, a typed object, a YAML or JSON string, a file or directory path, or a list of these.
 
-        Namespaces and definitions are applied first. ``namespace`` is for objects that name none, and ``force`` takes fields
-        from other managers. Raises ApiError (400) before anything is written if the source is invalid, and the server's
-        error at the first object that it refuses.
+        Namespaces and CRDs are applied first. ``namespace`` is the default for objects without one, and
+        ``force`` takes ownership of fields from other managers. If the source is invalid, raises ApiError
+        (400) before anything is written. If the server rejects an object, stops there and raises the server's
+        error.
 
-        The objects get ``owner`` as their controller, and its namespace: they are deleted with it. The default
-        ``field_manager`` is ``kube-actors``, or in a ``Controller`` its name.
+        ``owner`` becomes the controller of the objects, so they default to its namespace and are deleted with
+        it. ``field_manager`` defaults to ``kube-actors``, or to the controller's name inside a
+        ``Controller``.
         """
         patch = partial(
             self.patch,
@@ -186,8 +194,8 @@ class ObjectClient(TypedClient):
         dry_run: bool = False,
         source: str = "the manifest",
     ) -> tuple[Any, ...]:
-        """Like ``apply``, but it creates the objects, in their order. A string is always a text, which error messages call
-        ``source``.
+        """Creates the objects of a manifest in order; otherwise like ``apply``. A string is always treated as
+        manifest content, never as a path. ``source`` names the manifest in error messages.
         """
 
         async def write(item: "sources.Item", obj: Any, dry_run: bool) -> Any:
@@ -214,10 +222,11 @@ class ObjectClient(TypedClient):
         field_validation: str = "",
         force: bool = False,
     ) -> T:
-        """``patch("pod", "web", changes)`` or ``patch(obj, changes)``. Without a type, a list is a JSON patch, and a dict
-        is a strategic merge patch, or for a custom resource a merge patch. The type ``apply`` needs a ``field_manager``.
+        """Patches an object: ``patch("pod", "web", changes)`` or ``patch(obj, changes)``. If ``type`` is
+        omitted, a list is a JSON patch and a dict is a strategic merge patch (a merge patch for custom
+        resources). The type ``apply`` requires ``field_manager``.
 
-        An unknown field is left out with a warning, or refused with ``field_validation="Strict"``.
+        Unknown fields are dropped with a warning, or rejected with ``field_validation="Strict"``.
         """
         if patch is None:
             name, patch = "", name
@@ -252,8 +261,9 @@ class ObjectClient(TypedClient):
         dry_run: bool = False,
         missing_ok: bool = False,
     ) -> T | Status:
-        """``delete(obj)`` or ``delete(Pod, "web")``. Returns the object if it still exists (graceful deletion,
-        finalizers), else the deleted object or a Status. With ``missing_ok``, that may be the Status of NotFound.
+        """Deletes an object: ``delete(obj)`` or ``delete(Pod, "web")``. Returns the object if it still exists
+        (graceful deletion, finalizers), otherwise the deleted object or a Status. With ``missing_ok``,
+        returns a NotFound Status if the object does not exist.
         """
         resource, name, namespace = await self._target(kind, name, namespace)
         try:
@@ -280,8 +290,10 @@ class ObjectClient(TypedClient):
         preconditions: Preconditions | None = None,
         dry_run: bool = False,
     ) -> Any:
-        """Delete a pod, given itself or by name. Raises ApiError (429) if a PodDisruptionBudget forbids it."""
-        from kube.api.types.policy_v1 import Eviction  # noqa: PLC0415  # few programs need the module
+        """Evicts a pod, given as an object or by name. Raises ApiError (429) if a PodDisruptionBudget forbids
+        the eviction.
+        """
+        from kube.api.types.policy_v1 import Eviction  # noqa: PLC0415  # rarely needed
 
         resource, name, namespace = await self._target(pod_by_default(name), "", namespace)
         if resource.type is not Pod:
@@ -295,15 +307,16 @@ class ObjectClient(TypedClient):
     async def set_condition(
         self,
         obj: T,
-        type: str,  # noqa: A002  # the condition's field
+        type: str,  # noqa: A002  # named after the condition's field
         status: bool | Literal["True", "False", "Unknown"] | None,
         *,
         reason: str = "",
         message: str = "",
         fields: Mapping[str, Any] | None = None,
     ) -> T:
-        """Write a condition for the object's generation, and with it these other ``fields`` of the status, unless nothing
-        would change. None is the status Unknown. Raises ConflictError if the object has changed since it was read.
+        """Sets a status condition for the object's current generation, along with any other status
+        ``fields``. Writes nothing if they are already set. A ``status`` of None means Unknown. Raises
+        ConflictError if the object has changed since it was read.
         """
         if not getattr(getattr(obj, "metadata", None), "resource_version", ""):
             raise TypeError("set_condition needs the object that the server has returned")
@@ -330,7 +343,9 @@ class ObjectClient(TypedClient):
         *,
         namespace: str | None = None,
     ) -> None:
-        """``scale("deployment", "web", 3)`` or ``scale(obj, 3)``. It does not wait for the pods."""
+        """Sets the replica count without waiting for the pods: ``scale("deployment", "web", 3)`` or
+        ``scale(obj, 3)``.
+        """
         if isinstance(name, int):
             replicas = name
             name = ""
@@ -345,7 +360,9 @@ class ObjectClient(TypedClient):
     async def update_scale(
         self, kind: Kind[Any], name: str, scale: Scale, *, namespace: str | None = None, dry_run: bool = False
     ) -> Scale:
-        """Write a changed result of ``get_scale``. Unlike ``scale``, it raises ConflictError if the object has changed."""
+        """Writes back a Scale returned by ``get_scale``. Unlike ``scale``, raises ConflictError if the object
+        has changed since it was read.
+        """
         resource, name, namespace = await self._scalable(kind, name, namespace or scale.metadata.namespace)
         written = await self.update_subresource(
             resource, name, "scale", scale, namespace=namespace, dry_run=dry_run
@@ -358,14 +375,16 @@ class ObjectClient(TypedClient):
             raise bad_request(f"{resource.group_resource} can't be scaled: they have no subresource scale")
         return resource, name, namespace
 
-    # What programs have, as TypedClient needs it
+    # Conversion of user input for TypedClient
 
     async def discover(self, kind: Kind[Any]) -> Resource:
-        """The row of a kind. Over HTTP, the server is asked about one that the client does not know yet."""
+        """Returns the resource for a kind. An HTTP client runs API discovery if it does not know the kind
+        yet.
+        """
         return await self._kinds.find(self.resource, kind)
 
     async def _target(self, given: Any, name: str, namespace: str | None) -> tuple[Resource, str, str]:
-        """The row, name and namespace of a ``Target``."""
+        """Returns the resource, name and namespace that a ``Target`` refers to."""
         if models.is_model(given):
             given = models.manifest(given)
         if isinstance(given, Mapping):
@@ -387,13 +406,15 @@ class ObjectClient(TypedClient):
         return resource, name, self._namespace(resource, namespace)
 
     async def _decode(self, item: "sources.Item", *, lenient: bool = False) -> tuple[Any, ApiError | None]:
-        """The typed object. Over HTTP, unknown fields are for the server to refuse, since it may be newer."""
+        """Returns the typed object and any unknown-field error. Over HTTP, the server decides about unknown
+        fields, since it may be newer than the client.
+        """
         try:
             await self._kinds.by_type(*item.type)
         except LookupError as unknown_kind:
             try:
                 item.decode(self.resources)
-            except ApiError as error:  # it has the item's line
+            except ApiError as error:  # prefer this error, which has the line number
                 for problem in str(unknown_kind).split("; ")[1:]:
                     error.add_note(problem)
                 raise

@@ -1,4 +1,6 @@
-"""Makes one object the controller of another, like controller-runtime's ``SetControllerReference``. Pure."""
+"""Sets an object's controller owner reference, like controller-runtime's ``SetControllerReference``. Does no
+I/O.
+"""
 
 from collections.abc import Mapping
 from typing import Any
@@ -10,9 +12,11 @@ from kube.apimachinery.errors import bad_request
 def owned(
     tree: Mapping[str, Any], resource: Resource, owner: Any, namespace: str | None
 ) -> Mapping[str, Any]:
-    """The object with a reference to its owner, and by default in the owner's namespace.
+    """Returns a copy of the object with a controller reference to ``owner``. The namespace defaults to the
+    owner's.
 
-    Raises ApiError (400) for a reference that the garbage collector would not follow.
+    Raises ApiError (400) if the owner is namespaced and the object is not in that namespace, since the
+    garbage collector does not support such references.
     """
     meta = getattr(owner, "metadata", None)
     if meta is None or not meta.uid:

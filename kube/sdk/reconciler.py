@@ -1,4 +1,4 @@
-"""Turns a program's reconcile function into a controller that a ``ControllerManager`` can run."""
+"""Adapts a user's reconcile function to a controller that a ``ControllerManager`` can run."""
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from functools import partial
@@ -12,16 +12,20 @@ from kube.controllers.framework.interface import Environment, Result, Watch, own
 from kube.sdk.client import Client
 
 Reconcile = Callable[[Any, Client], Awaitable[Span | None]]
-"""Takes an object and a client. It may return the time after which it wants to be called again."""
+"""A reconcile function. It takes an object and a client, and may return a delay after which the object is
+requeued.
+"""
 Concerns = Callable[[Any, Any], object]
-"""Takes an object of the controller's kind and a changed object of another, and says whether to reconcile the first."""
+"""Takes an object of the controller's kind and a changed object of a watched kind. Returns whether to
+reconcile the first object.
+"""
 
 _LOG: Final = get_logger(USER)
 
 
 class FunctionReconciler:
-    """The caches only say when to reconcile. The functions get the object from the server, so they never act on an old state
-    after a restart, and may change their copy.
+    """Runs user reconcile functions. Informer caches only trigger reconciles; each object is fetched from the
+    server, so the functions never see stale state after a restart and may mutate their copy.
     """
 
     def __init__(
@@ -67,12 +71,13 @@ class FunctionReconciler:
                     yield f"{meta.namespace}/{owner.name}"
 
     def _concerned_keys(self, concerns: Concerns, old: Any, new: Any) -> list[str]:
-        if not self._has_begun:  # all objects are queued anyway, so the first lists need no comparisons
+        # At startup every object is queued anyway, so skip matching for the initial lists.
+        if not self._has_begun:
             return []
         states = [each for each in (old, new) if each is not None]
         try:
             found = [obj for obj in self._cache if any(concerns(obj, each) for each in states)]
-        except Exception:  # noqa: BLE001  # one object that breaks the function must not hide the change from the others
+        except Exception:  # noqa: BLE001  # a failure on one object must not make other objects miss the change
             _LOG.exception(
                 "a function of watches failed, so all objects are reconciled", controller=self.name
             )
@@ -92,7 +97,7 @@ class FunctionReconciler:
         return await self._call(self._reconcile, obj)
 
     async def _finalize(self, obj: Any) -> Result:
-        """Run one finalizer. Its removal is a change, which requeues the object for the next one."""
+        """Runs one finalizer. Removing it updates the object, which requeues it for the next finalizer."""
         for name, clean_up in self._finalizers.items():
             if name in obj.metadata.finalizers:
                 result = await self._call(clean_up, obj)
@@ -112,6 +117,8 @@ class FunctionReconciler:
         )
 
     async def _set_finalizers(self, obj: Any, finalizers: list[str]) -> Any:
-        """The patch replaces the whole list, so the version keeps it from dropping another controller's finalizer."""
+        """The patch replaces the whole list. Including resourceVersion prevents it from dropping another
+        controller's finalizer.
+        """
         metadata = {"finalizers": finalizers, "resourceVersion": obj.metadata.resource_version}
         return await self._client.patch(obj, {"metadata": metadata}, type="merge")

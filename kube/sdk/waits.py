@@ -1,4 +1,4 @@
-"""What ``Client.wait_for`` waits for, and what it says about a condition that never came."""
+"""The conditions that ``Client.wait_for`` supports, and the hint shown when a wait times out."""
 
 from collections.abc import Callable, Mapping
 from difflib import get_close_matches
@@ -17,7 +17,7 @@ _WORKLOADS: Final = {
     "ReplicaSet": "replicas",
     "ReplicationController": "replicas",
 }
-"""The field of the status that counts the pods with the current template."""
+"""Maps each workload kind to the status field that counts pods with the current template."""
 _READY: Final[Mapping[str, str]] = {
     "APIService": "Available",
     "CustomResourceDefinition": "Established",
@@ -30,7 +30,9 @@ _READY: Final[Mapping[str, str]] = {
 
 
 class Goal:
-    """A function, a condition as ``kubectl wait --for`` takes it, or with None the kind's own way to be ready."""
+    """The condition to wait for: a predicate, a string in ``kubectl wait --for`` syntax, or None for the
+    kind's default readiness check.
+    """
 
     def __init__(self, wanted: Callable[[Any], object] | str | None) -> None:
         self._name = ""
@@ -48,14 +50,16 @@ class Goal:
         return has_condition(self._name, status.capitalize() or "True")
 
     def is_met(self, obj: Any) -> object:
-        """The result may be awaitable."""
+        """Evaluates the condition on the object. Returns an awaitable if the predicate is async."""
         __tracebackhide__ = True
         if self._name:
             self._seen.update(condition_names(obj))
         return obj is not None and self._holds(obj)
 
     def hint(self) -> str:
-        """A line that names the nearest condition, if the objects have had only others."""
+        """Returns a line suggesting a similar condition name if the requested condition never appeared, or an
+        empty string.
+        """
         seen = {name.lower(): name for name in sorted(self._seen)}
         if not seen or self._name.lower() in seen:
             return ""
@@ -64,7 +68,9 @@ class Goal:
 
 
 def _is_ready(obj: Any) -> bool:
-    """Workloads are ready when they are rolled out, and kinds without a status when they exist. Raises ValueError."""
+    """Returns whether the object is ready: a workload once it is rolled out, a kind without a status once it
+    exists. Raises ValueError for kinds with no readiness rule.
+    """
     if isinstance(obj, CustomObject):
         return has_condition("Ready")(obj)
     if obj.kind in _READY:

@@ -1,4 +1,6 @@
-"""``kube shake``: runs an operator's test again and again, each time with one fault, and reports what ends differently.
+"""``kube shake`` runs an operator's test repeatedly, injects one fault in each run, and reports runs that end
+in a different state.
 
-``shaker`` has the steps in their order, and ``trial`` is one run. What plans, times and judges is in ``core``.
+``shaker`` drives the overall process, and ``trial`` executes one run. Planning, timing and evaluation are in
+``core``.
 """

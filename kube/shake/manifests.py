@@ -1,4 +1,6 @@
-"""Reads and installs a project's manifests. Kustomize folders and Helm charts are rendered by the user's own tools."""
+"""Reads and installs a project's manifests. Kustomize directories and Helm charts are rendered with the
+user's own kubectl and helm.
+"""
 
 import os
 import subprocess
@@ -29,7 +31,9 @@ _HELM: Final = (
 
 
 def read(source: Any) -> list[sources.Item]:
-    """Takes what ``Client.apply`` takes, kustomize folders and Helm charts. Raises ShakeSetupError."""
+    """Reads any source that ``Client.apply`` accepts, a kustomize directory or a Helm chart. Raises
+    ShakeSetupError on failure.
+    """
     if isinstance(source, list | tuple) and not isinstance(source, sources.Item):
         return [item for each in source for item in read(each)]
     try:
@@ -45,7 +49,7 @@ def trees(items: Sequence[sources.Item]) -> list[Json]:
 
 
 def _renderer(source: Any) -> Sequence[str]:
-    # Unlike that of Path, this test is false for the text of a manifest, however long it is.
+    # Unlike Path.exists, os.path.exists does not raise if the string is a long inline manifest.
     if not isinstance(source, str | os.PathLike) or not os.path.exists(source):  # noqa: PTH110
         return ()
     path = Path(source).absolute()
@@ -56,7 +60,7 @@ def _renderer(source: Any) -> Sequence[str]:
 
 def _output(command: Sequence[str]) -> bytes:
     try:
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)  # noqa: S603  # the user's tool
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)  # noqa: S603  # runs the user's kubectl or helm
     except FileNotFoundError:
         raise OSError(
             f"{command[-1]} needs {command[0]}: install it, or give the rendered manifests"
@@ -69,7 +73,9 @@ def _output(command: Sequence[str]) -> bytes:
 
 
 async def install(cluster: Cluster, settings: Settings, notes: list[str]) -> Deployed | None:
-    """Apply the set-up, and return the container for which the operator runs, if any. Raises ShakeSetupError."""
+    """Applies the setup manifests. Returns the container that the operator process stands in for, if any.
+    Raises ShakeSetupError on failure.
+    """
     items = read(settings.setup or ())
     objects, image = trees(items), settings.image
     missing = installation.missing_add_ons(objects)
@@ -80,9 +86,11 @@ async def install(cluster: Cluster, settings: Settings, notes: list[str]) -> Dep
     try:
         secrets, problems = installation.issue_certificates(objects, _issue)
         deployed = installation.deploy(objects, image, partial(_fits, image)) if image else None
-        if problems and deployed:  # otherwise no pod answers for a webhook, with or without a CA
+        # Without an operator pod, no webhook is served, so a missing CA doesn't matter.
+        if problems and deployed:
             raise ShakeSetupError(f"the set-up has failed: {problems[0]}")
-        # The operator does not run yet, so its webhooks would refuse the other objects, and its own pod.
+        # Apply webhook configurations last: the operator is not running yet, so they would reject the other
+        # objects and the operator's own pod.
         late = [each for each in items if deployed and each.tree["kind"] in installation.WEBHOOKS]
         for stage in ([*secrets, *(each for each in items if each not in late)], late):
             if stage:
@@ -95,7 +103,7 @@ async def install(cluster: Cluster, settings: Settings, notes: list[str]) -> Dep
                     namespace=deployed.namespace,
                     timeout=settings.timeout,
                 )
-    except (ApiError, OSError, ValueError) as error:  # a TimeoutError is an OSError
+    except (ApiError, OSError, ValueError) as error:  # includes TimeoutError, a subclass of OSError
         raise ShakeSetupError(f"the set-up has failed: {error}") from None
     return deployed
 

@@ -1,7 +1,7 @@
-"""The operator as the program of its Deployment's pod.
+"""Runs the operator as the process of its Deployment's pod.
 
-For the kubelet, the container is a coroutine that runs as long as the pod. So the pod has its files, variables and ports,
-while the trial starts and kills the process.
+To the kubelet, the container is a coroutine that lives as long as the pod. The pod therefore keeps its files,
+environment variables and ports while the trial starts and kills the actual process.
 """
 
 import asyncio
@@ -29,7 +29,9 @@ _PROBE_SECONDS: Final = 0.05
 
 
 class OperatorPod:
-    """One for each trial, whose cluster needs ``rule``. ``cluster`` returns that cluster."""
+    """The operator's pod in one trial. ``cluster`` returns the trial's cluster, which must be configured with
+    ``rule``.
+    """
 
     def __init__(self, deployed: Deployed, cluster: Callable[[], Cluster]) -> None:
         self.rule = ImageRule(image=deployed.container["image"], run=self._hold)
@@ -42,17 +44,19 @@ class OperatorPod:
         is_own = (pod.namespace, pod.container) == (deployed.namespace, deployed.container["name"])
         if is_own and not self._pod.done():
             self._pod.set_result(pod)
-        else:  # operators give their image to the init containers of other pods too
+        else:  # operators also use their own image for init containers of other pods
             spec = (await self._cluster().reader.get(Pod, pod.name, namespace=pod.namespace)).spec
             if any(each.name == pod.container and not each.restart_policy for each in spec.init_containers):
                 return
         await asyncio.Event().wait()
 
     async def program(self, command: Command, folder: Path, seconds: float) -> CommandProgram:
-        """Wait until the pod is ready. Raises ShakeSetupError."""
+        """Waits until the pod is ready and returns the operator's program. Raises ShakeSetupError on
+        failure.
+        """
         deployed, client = self._deployed, self._cluster().client
         try:
-            async with asyncio.timeout(seconds):  # wait_for of Python 3.11 can swallow a Ctrl-C
+            async with asyncio.timeout(seconds):  # asyncio.wait_for can swallow Ctrl-C on Python 3.11
                 pod = await self._pod
             await client.wait_for(Pod, pod.name, _runs_again, namespace=pod.namespace, timeout=seconds)
             return _PodProcess(command, folder, pod, msgspec.convert(deployed.container, Container), seconds)
@@ -62,7 +66,9 @@ class OperatorPod:
 
 
 def _runs_again(pod: Pod) -> bool:
-    """The copy of a cluster restarts the containers of a pod that has a program."""
+    """Returns whether all containers have restarted and are ready. Restoring a cluster snapshot restarts the
+    containers of pods that run a program.
+    """
     return all(each.ready and each.restart_count for each in pod.status.container_statuses)
 
 
@@ -82,7 +88,8 @@ class _PodProcess(CommandProgram):
         probe = container.readiness_probe
         self._probe = probe and resolved(probe, container)
         self._seconds = seconds
-        # controller-runtime looks for its certificate below the temporary directory, unless an argument names the place.
+        # By default, controller-runtime looks for its serving certificate under the temporary directory, so
+        # link those mounts there.
         for mount in container.volume_mounts:
             if (path := PurePosixPath(mount.mount_path)).parts[1:2] == ("tmp",) and len(path.parts) > 2:
                 link = folder / path.relative_to("/")
@@ -90,7 +97,9 @@ class _PodProcess(CommandProgram):
                 link.symlink_to(pod.path(mount.mount_path))
 
     async def start(self) -> None:
-        """The first start waits for the readiness probe, as a user does before using the operator's webhooks."""
+        """Starts the process. The first start waits for the readiness probe, as a user would before relying
+        on the operator's webhooks.
+        """
         await super().start()
         for pid in self.pids()[:1]:
             self._launch.adopt(pid)

@@ -1,4 +1,4 @@
-"""The operator and the test of one run: commands in processes of their own, or async functions."""
+"""Runs the operator and the test, either as subprocesses or as async functions."""
 
 import asyncio
 import os
@@ -29,38 +29,46 @@ from kube.shake.settings import Command, ShakeSetupError
 RESTARTED: Final = "-- started again --"
 _TAIL_BYTES: Final = 16 * 1024
 _TRACE_BYTES: Final = 512 * 1024
-"""A Go program that crashes prints the stacks of all its goroutines."""
+"""How much of the log to read. It is large because a crashing Go program prints the stacks of all its
+goroutines.
+"""
 _CANCEL_SECONDS: Final = 5.0
 _WRITE_SECONDS: Final = 0.005
-"""A function's write takes about as long as over a network. Otherwise an endless loop of writes would stop virtual time."""
+"""Simulated network latency for writes by async functions. Without it, an endless write loop would stop
+virtual time from advancing.
+"""
 _OTHER_CLUSTERS: Final = ("KUBERNETES_SERVICE_", "KUBERNETES_MASTER", "HELM_KUBE", "KUBE_CONFIG_PATH")
-"""The beginnings of variables that clients prefer to $KUBECONFIG."""
+"""Prefixes of the environment variables that clients prefer to $KUBECONFIG."""
 
 
 class Program(Protocol):
-    """It can be started again after ``stop``."""
+    """An operator or a test. It can be started again after ``stop``."""
 
     async def start(self) -> None:
-        """Raises ShakeSetupError."""
+        """Raises ShakeSetupError if the program can't be started."""
 
     def kill(self) -> None:
-        """End it at once, without a chance to clean up."""
+        """Kills the program immediately, without letting it clean up."""
 
     async def stop(self) -> None:
-        """Kill it, and wait until it is gone."""
+        """Kills the program and waits for it to exit."""
 
     def ending(self) -> str | None:
-        """None while it runs, "" if it has ended well, and otherwise how it has ended."""
+        """Returns None while the program runs, "" if it succeeded, and otherwise a description of its
+        failure.
+        """
 
     def is_busy(self) -> bool:
-        """Whether it computes or waits for a processor, as far as that is known."""
+        """Returns whether the program is known to be running on or waiting for a CPU."""
 
     def log(self) -> str:
-        """The end of its output."""
+        """Returns the tail of the program's output."""
 
 
 class CommandProgram:
-    """``folder`` does not exist yet. It gets the program's home directory, temporary files and output."""
+    """Runs a command as a subprocess. The program's home directory, temporary files and output are created
+    under ``folder``.
+    """
 
     def __init__(
         self,
@@ -96,10 +104,10 @@ class CommandProgram:
         if (process := self._process) is not None:
             strays = (
                 descendants(process.pid) if process.returncode is None else []
-            )  # they may have left the group
+            )  # descendants may have left the process group
             with suppress(
                 ProcessLookupError, PermissionError
-            ):  # macOS raises the latter for a group of zombies
+            ):  # macOS raises PermissionError if the group contains only zombies
                 kill_group(process.pid)
             kill_all(strays)
 
@@ -119,7 +127,7 @@ class CommandProgram:
         return any(map(is_running, self.pids()))
 
     def pids(self) -> list[int]:
-        """Those of the process and its descendants, while it runs."""
+        """Returns the PIDs of the process and its descendants, or an empty list if it is not running."""
         process = self._process
         return (
             []
@@ -134,14 +142,15 @@ class CommandProgram:
 
 
 def _environment(folder: Path, config: kubeconfig.Kubeconfig) -> dict[str, str]:
-    """Some programs read ~/.kube/config whatever $KUBECONFIG says. So they get a home directory with a .kube of its own,
-    and with links to all else, because interpreters and compilers keep their packages there.
+    """Builds the subprocess environment. Some programs read ~/.kube/config regardless of $KUBECONFIG, so each
+    gets a new home directory with its own .kube. Everything else in the real home directory is symlinked,
+    because interpreters and compilers keep packages there.
     """
     home, temporary = folder / "home", folder / "tmp"
     (home / ".kube").mkdir(parents=True)
     temporary.mkdir()
     kubeconfig.write(home / ".kube/config", config)
-    with suppress(OSError, RuntimeError):  # the user has no home directory, or Windows allows no links
+    with suppress(OSError, RuntimeError):  # the user has no home directory, or Windows forbids symlinks
         for entry in Path.home().iterdir():
             if entry.name != ".kube":
                 (home / entry.name).symlink_to(entry)
@@ -154,12 +163,14 @@ def _environment(folder: Path, config: kubeconfig.Kubeconfig) -> dict[str, str]:
         "TMPDIR": str(temporary),
         "NO_PROXY": direct,
         "no_proxy": direct,
-        "PYTHONUNBUFFERED": "1",  # or the end of a killed program's output would be lost
+        "PYTHONUNBUFFERED": "1",  # otherwise a killed process would lose its last output
     }
 
 
 class _Connection(LocalTransport):
-    """Once it is cut, nothing passes. So a killed function can't clean up in a ``finally`` block or in another task."""
+    """A transport that fails all requests once ``is_cut`` is set, so that a killed function can't clean up
+    from a ``finally`` block or another task.
+    """
 
     is_cut = False
 
@@ -175,12 +186,12 @@ class _Connection(LocalTransport):
 
     async def _check(self) -> None:
         if self.is_cut:
-            await asyncio.sleep(0)  # so that a loop of retries gets its cancellation
+            await asyncio.sleep(0)  # yield, so that a retry loop can be cancelled
             raise ConnectionFailedError("the program has been killed", refused=True)
 
 
 class FunctionProgram:
-    """Its log has the exceptions that have ended it."""
+    """Runs an async function as a program. Its log contains the exceptions that terminated it."""
 
     def __init__(
         self, function: Callable[[Client], Awaitable[object]], loopback: Loopback, user: UserInfo
@@ -200,9 +211,10 @@ class FunctionProgram:
             await self._function(Client(IsolatedTransport(connection), resources=self._loopback.resources))
         except (asyncio.CancelledError, KeyboardInterrupt):
             raise
-        except ShakeSetupError as error:  # of a derived test, whose traceback would not help the user
+        # Raised by a generated test, whose traceback would not help the user.
+        except ShakeSetupError as error:
             return str(error)
-        except BaseException as error:  # noqa: BLE001  # pytest.fail and sys.exit raise no Exception
+        except BaseException as error:  # noqa: BLE001  # pytest.fail and sys.exit raise BaseException subclasses
             if not connection.is_cut:
                 self._log += "".join(traceback.format_exception(error))
             return traceback.format_exception_only(error)[0].splitlines()[0]
@@ -227,7 +239,7 @@ class FunctionProgram:
         return "CancelledError" if task.cancelled() else task.result()
 
     def is_busy(self) -> bool:
-        return False  # it shares the thread with its caller
+        return False  # the function runs on the caller's thread, so it can't be running now
 
     def log(self) -> str:
         return self._log

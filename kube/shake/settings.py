@@ -1,4 +1,4 @@
-"""What the user asks of ``kube shake``."""
+"""The user's settings for ``kube shake``."""
 
 import inspect
 import os
@@ -13,25 +13,31 @@ from kube.shake.core.installation import Deployed
 from kube.shake.core.plan import check_action
 
 Command = str | Sequence[str | os.PathLike[str]]
-"""A line for the shell, or a program with its arguments."""
+"""A shell command line, or an argument list."""
 Code = Command | Callable[[Client], Awaitable[object]]
 
 _OWN: Final = ("listen", "tokens", "clock", "test_bench", "data_dir", "store", "etcd_listen", "seed")
-"""The arguments of ``Cluster`` that ``kube shake`` sets itself, or that would make the runs depend on each other."""
+"""``Cluster`` arguments that users may not pass, because ``kube shake`` sets them or because they would make
+runs depend on each other.
+"""
 
 
 class ShakeSetupError(Exception):
-    """The trials can't begin or go on: the manifests, the operator or the test don't work even without faults."""
+    """The trials can't start or continue, because the manifests, the operator or the test fail even without
+    faults.
+    """
 
 
 class Settings(Struct, frozen=True, kw_only=True):
-    """See ``kube.testing.shake``. Times are in seconds. Raises TypeError and ValueError."""
+    """The options of ``kube.testing.shake``, with times in seconds. Raises TypeError or ValueError for
+    invalid options.
+    """
 
     operator: Code
     test: Code | None
-    """None until it has been derived from ``samples``."""
+    """None until the test has been generated from ``samples``."""
     replay: Callable[[str], str]
-    """Says how the user can replay the trial with this name."""
+    """Takes a trial name and returns instructions for replaying that trial."""
     setup: Any
     ignore: Sequence[str]
     only: Sequence[str]
@@ -46,9 +52,9 @@ class Settings(Struct, frozen=True, kw_only=True):
     shard: tuple[int, int] = (1, 1)
     samples: Any = None
     image: str = ""
-    """That of the container in the set-up for which the operator runs."""
+    """The image of the container in the setup manifests that the operator process stands in for."""
     deployed: Deployed | None = None
-    """That container, once the set-up has been read."""
+    """The container with ``image``, set once the setup manifests have been read."""
 
     def __post_init__(self) -> None:
         given: dict[str, object] = {"operator": self.operator}
@@ -91,7 +97,9 @@ class Settings(Struct, frozen=True, kw_only=True):
 
     @property
     def learning_quiet(self) -> float:
-        """The silence that ends a run without faults if it has no state to wait for, or ends differently."""
+        """The quiet period that ends a baseline run when there is no expected state yet or the state differs
+        from it.
+        """
         return 4 * self.quiet
 
 
@@ -104,7 +112,9 @@ def _takes_one_argument(function: Callable[..., object]) -> bool:
 
 
 def settings_of(**given: Any) -> Settings:
-    """Takes times as numbers or durations, one pattern in place of several, and None for the default ``jobs``."""
+    """Builds Settings from user input. Accepts numbers or durations for times, a single pattern instead of a
+    list, and None for the default ``jobs``.
+    """
     for name in ("budget", "quiet", "patience", "timeout"):
         if given[name] is not None:
             given[name] = seconds_of(given[name], name)
@@ -112,6 +122,7 @@ def settings_of(**given: Any) -> Settings:
         if isinstance(given[name], str):
             given[name] = [given[name]]
     if given["jobs"] is None:
-        # A trial waits for about two thirds of its time. All clusters share one thread, which more trials would overload.
+        # A trial is idle about two thirds of the time. The cap is needed because all clusters share one
+        # thread.
         given["jobs"] = min(3 * (os.cpu_count() or 1), 8)
     return Settings(**given)

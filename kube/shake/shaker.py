@@ -1,4 +1,6 @@
-"""The steps of ``kube shake``: prepare a cluster, learn, disturb, judge."""
+"""The steps of ``kube shake``: prepare a cluster, record baseline runs, inject faults, and evaluate the
+results.
+"""
 
 import asyncio
 import re
@@ -51,16 +53,19 @@ _NO_STALE: Final = (
     "do so only if the API server has no streaming lists. To test that case, set KUBE_FEATURE_WatchListClient=false."
 )
 _LOST_LEASE: Final = re.compile(r"leader ?election lost")
-"""The last words of controller-runtime's manager, and of Kubernetes' own controllers."""
+"""The message that controller-runtime and the Kubernetes controllers log when they exit after losing
+leadership.
+"""
 
 
 class _LearnedTooEarlyError(Exception):
-    """The patient run has seen what the others have not waited for."""
+    """The extended baseline run observed late operator activity that the shorter baseline runs missed."""
 
 
 class Shaker:
-    """``result`` grows while the trials run, so it is of use after an interruption too. ``on_progress`` is called when it
-    has changed. Raises ValueError for ``ignore``, and the methods raise ShakeSetupError.
+    """Runs the baseline runs and the trials. ``result`` is updated as trials finish, so it is usable after an
+    interruption, and ``on_progress`` is called after each update. The constructor raises ValueError for an
+    invalid ``ignore`` pattern; the methods raise ShakeSetupError.
     """
 
     def __init__(
@@ -79,15 +84,17 @@ class Shaker:
         self._masks_of_changes = self._masks
         self._run_seconds = 0.0
         self._refused: Run | None = None
-        """The latest run without faults in which RBAC has refused a request."""
+        """The latest baseline run in which RBAC denied a request."""
 
     @property
     def expected_seconds(self) -> float:
-        """How long the planned trials take if each is as long as the latest run without faults."""
+        """The estimated duration of the planned trials, assuming each takes as long as the latest baseline
+        run.
+        """
         return self.result.planned * self._run_seconds / self._jobs
 
     async def plan(self) -> Sequence[Fault]:
-        """Learn, and return the faults that would get a trial."""
+        """Records the baseline runs and returns the faults that would be tried."""
         await self._prepare()
         await self._learn()
         return self._chosen_faults()
@@ -121,16 +128,18 @@ class Shaker:
             self.result.seconds = round(now() - begin, 1)
 
     def _report_refusals(self, run: Run, error: ShakeSetupError) -> None:
-        """They are findings even if they keep the trials from beginning. Accepting them must not lead to the status 0."""
+        """Reports RBAC denials as findings even though they prevented the trials from starting. Also adds a
+        "not reached" outcome, so that accepting these findings does not produce exit status 0.
+        """
         for fault in (Fault("rbac", each) for each in sorted(run.refusals)):
             add_outcome(self.result, Outcome(str(fault), *self._judge_refusal(fault, run)))
         add_outcome(self.result, Outcome("all faults", "not reached", str(error).splitlines()[0]))
         self.result.planned = self.result.trials
 
     async def _shake_early(self, deadline: float) -> bool:
-        """All runs without faults start together. The patient one mostly waits, and most operators do nothing late. So the
-        trials begin while it still runs, and get their verdicts when it has ended like the others. Otherwise they are
-        discarded, and this returns False.
+        """Starts the trials optimistically, while the extended baseline run (which mostly waits for late
+        operator activity) is still running. Their verdicts are held until that run matches the other baseline
+        runs. If it does not match, discards the trials and returns False.
         """
         async with TaskOwner("shake", on_error=lambda *_: None) as tasks:
             patient = tasks.start(self._attempt(None, is_patient=True), name="patient run")
@@ -141,7 +150,7 @@ class Shaker:
                 return False
             try:
                 faults = self._chosen_faults()
-            except ShakeSetupError:  # the missing writes may come later
+            except ShakeSetupError:  # the extended baseline run may still observe the missing writes
                 self._start_over((await asyncio.shield(patient))[1])
                 return False
             try:
@@ -152,7 +161,9 @@ class Shaker:
         return True
 
     def _start_over(self, patient: Run) -> None:
-        """A run that has failed is repeated alone."""
+        """Discards the baseline runs except the extended run. If that run failed, it is discarded too and
+        later repeated on its own.
+        """
         self._learned[:] = [] if patient.failure else [patient]
 
     async def _run_trials(
@@ -161,7 +172,9 @@ class Shaker:
         deadline: float,
         patient: Awaitable[tuple[ShakeSetupError, Run]] | None = None,
     ) -> None:
-        """Raises _LearnedTooEarlyError, before the first verdict."""
+        """Runs and evaluates the trials. Raises _LearnedTooEarlyError, before any verdict, if the extended
+        run contradicts the baseline.
+        """
         now = asyncio.get_running_loop().time
         waiting, unjudged = deque(faults), deque[tuple[Fault, Run | Experiment, float]]()
         is_learned, reason = asyncio.Event(), "the trials were interrupted"
@@ -180,7 +193,7 @@ class Shaker:
             while unjudged and is_learned.is_set():
                 (fault, first, seconds), begin = unjudged.popleft(), now()
                 verdict, why = await self._judge(fault, first)
-                if verdict == "not run":  # only the trial can tell that a change is refused
+                if verdict == "not run":  # a rejected change is only detected by trying it
                     skipped.add(str(fault))
                     self.result.planned -= 1
                     self.result.left_out[why] = self.result.left_out.get(why, 0) + 1
@@ -215,7 +228,7 @@ class Shaker:
                     add_outcome(self.result, Outcome(name, "not run", reason))
 
     async def replay(self, name: str, then: Callable[[Cluster], Awaitable[None]]) -> None:
-        """Run one trial, and keep its cluster and its operator until ``then`` returns."""
+        """Runs one trial and keeps its cluster and operator running until ``then`` returns."""
         now = asyncio.get_running_loop().time
         begin = now()
         fault, test = await self._named_fault(name), None
@@ -229,7 +242,7 @@ class Shaker:
         async with self._trial(fault, test) as trial:
             run = await trial.run()
             if fault.action == "change":
-                pass  # this run only shows the state
+                pass  # the verdict is already known; this run only recreates the state
             elif fault.action == "rbac":
                 verdict = self._judge_refusal(fault, run)
             elif run.fault_at is None:
@@ -244,7 +257,7 @@ class Shaker:
             await then(trial.cluster)
 
     async def _named_fault(self, name: str) -> Fault:
-        if name.startswith("rbac:"):  # learning may fail for lack of this permission
+        if name.startswith("rbac:"):  # skip the baseline runs, which may fail without this permission
             await self._prepare()
             return Fault("rbac", name.removeprefix("rbac:"))
         await self.plan()
@@ -261,7 +274,8 @@ class Shaker:
             self._masks = Masks(settings.ignore, address_ranges(cluster.config))
             self._masks_of_changes = Masks([*settings.ignore, *HISTORY], address_ranges(cluster.config))
             if settings.has_commands:
-                # The first request over HTTP makes the server write the status of its FlowSchemas. Trials are spared that.
+                # The first HTTP request makes the server write FlowSchema statuses. Trigger that now, so that
+                # it does not happen in each trial.
                 async with Client.from_kubeconfig(cluster.kubeconfig()) as client:
                     await client.list("namespaces")
             settings = replace(
@@ -273,7 +287,7 @@ class Shaker:
             self._snapshot = await cluster.snapshot()
 
     async def _learn(self) -> None:
-        """Add the missing runs without faults. The first one is patient."""
+        """Records the remaining baseline runs. The first run is extended to catch late operator activity."""
         if not self._learned:
             await self._learn_once(is_patient=True)
         await self._learn_in_parallel()
@@ -281,7 +295,9 @@ class Shaker:
             await self._learn_once()
 
     async def _learn_in_parallel(self) -> bool:
-        """Add the missing runs without faults. Returns False if runs can't share the machine."""
+        """Records the remaining baseline runs concurrently. Returns False if runs can't execute concurrently
+        on this host.
+        """
         try:
             while self._jobs > 1 and (missing := self._settings.runs - len(self._learned)) > 0:
                 await _together([self._learn_once() for _ in range(min(missing, self._jobs))])
@@ -290,7 +306,7 @@ class Shaker:
         return self._jobs > 1
 
     async def _learn_once(self, *, is_patient: bool = False) -> None:
-        """Run the test without faults."""
+        """Runs the test once without faults and adds the run to the baseline."""
         now = asyncio.get_running_loop().time
         begin = now()
         error, run = await self._attempt(None, is_patient=is_patient, number=next(self._numbers))
@@ -311,7 +327,7 @@ class Shaker:
             plan(self._learned, Names(self._learned), self._masks),
             self._without_faults(),
         )
-        # The changes of fields that no sample has come last.
+        # Changes that add a field missing from the sample are tried last.
         late = [
             each for each in others if each.action == "change" and self._samples.changes[each.target].rank > 2
         ]
@@ -327,7 +343,9 @@ class Shaker:
         return chosen.faults
 
     def _without_faults(self) -> tuple[list[Fault], int]:
-        """The trials that need no fault, and the number of changes that are left out."""
+        """Returns the trials that inject no fault (RBAC denials and sample changes), and the number of
+        changes skipped as immutable.
+        """
         refused = sorted({each for run in self._learned for each in run.refusals})
         changes = sorted(self._samples.changes.values(), key=lambda each: each.rank)
         allowed = [Fault("change", str(each)) for each in changes if not each.is_immutable]
@@ -349,8 +367,9 @@ class Shaker:
     async def _attempt(
         self, fault: Fault | None, test: Code | None = None, *, is_patient: bool, number: int = 0
     ) -> tuple[ShakeSetupError, Run]:
-        """The error to raise if the run must not fail, and the run. An operator renews its Lease in real time, so a stall of
-        the machine can end it. Such a run is repeated.
+        """Returns the error to raise if a failure is unacceptable, and the run. Retries a run in which the
+        operator lost its Lease, which can happen when the host stalls because Leases are renewed in real
+        time.
         """
         for _ in range(_ATTEMPTS):
             async with self._trial(fault, test, is_patient=is_patient) as trial:
@@ -366,7 +385,9 @@ class Shaker:
         return await self._samples.experiment(fault.target, partial(self._run, None, is_patient=is_patient))
 
     async def _judge_change(self, fault: Fault, first: Experiment) -> tuple[Verdict, str]:
-        """The second experiment waits for late work, and shows what differs between two fresh objects too."""
+        """Evaluates a sample change. Differences are confirmed by a second experiment, which waits for late
+        operator activity and also reveals what varies between two fresh objects.
+        """
         oracles = Oracles(self._learned, self._masks_of_changes)
         if found := oracles.differences([first]):
             if self._finding_with(found) is not None:
@@ -386,12 +407,14 @@ class Shaker:
         return self._report(fault, run, refusals((), replace(run, refusals=frozenset([fault.target]))))
 
     async def _judge(self, fault: Fault, first: Run | Experiment) -> tuple[Verdict, str]:
-        """A new difference counts if it shows in a second trial, and not in one more run without faults."""
+        """Returns the trial's verdict. A new difference is a finding only if it recurs in a second trial and
+        is absent from an additional baseline run.
+        """
         if isinstance(first, Experiment):
             return await self._judge_change(fault, first)
         if fault.action == "rbac":
             return self._judge_refusal(fault, first)
-        if first.fault_at is None:  # the operator's writes may depend on a race
+        if first.fault_at is None:  # retry, because the operator's writes may depend on a race
             first = await self._run(fault)
         if first.fault_at is None:
             return _not_reached(fault, first)
@@ -416,7 +439,9 @@ class Shaker:
         return differences_after_fault(self._learned, run, self._masks)
 
     def _without_finding(self, run: Run) -> tuple[Verdict, str]:
-        """What has differed before the fault could hide the fault's effect."""
+        """Returns "clean", or "not confirmed" if differences before the fault could have masked its
+        effect.
+        """
         early = differences_before_fault(self._learned, run, self._masks)
         return ("not confirmed", f"before the fault: {early[0].what}") if early else ("clean", "")
 
@@ -452,8 +477,10 @@ def _not_reached(fault: Fault, run: Run) -> tuple[Verdict, str]:
 
 
 async def _together(works: Sequence[Coroutine[Any, Any, None]]) -> None:
-    """Run them side by side. The first error cancels the others, and is raised when they have cleaned up."""
+    """Runs the coroutines concurrently. The first error cancels the rest and is raised after they have
+    cleaned up.
+    """
     async with TaskOwner("shake", on_error=lambda *_: None) as tasks:
         started = [tasks.start(work, name="trials") for work in works]
-        # Without the shield, a cancellation would reach the tasks twice, and interrupt their clean-up.
+        # Without the shield, the tasks would be cancelled twice, which would interrupt their cleanup.
         await asyncio.gather(*map(asyncio.shield, started))

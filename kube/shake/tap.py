@@ -1,4 +1,6 @@
-"""Sits where the test bench's rules sit, between all clients and the API server. It records one run and causes its fault."""
+"""Intercepts the requests between all clients and the API server, at the same hook as the test bench's rules.
+It records one run and injects its fault.
+"""
 
 import asyncio
 import re
@@ -36,13 +38,17 @@ T = TypeVar("T")
 OPERATOR: Final = UserInfo(username="shake:operator", groups=(MASTERS, ALL_AUTHENTICATED))
 TEST: Final = UserInfo(username="shake:test", groups=(MASTERS, ALL_AUTHENTICATED))
 CHECKPOINT: Final = "kube-shake-checkpoint"
-"""The test's request for an object with this name waits for a checkpoint, as its deletions do."""
+"""A test request for an object with this name blocks until a checkpoint is taken, as the test's deletions
+do.
+"""
 _NAMES_VERSION: Final = re.compile(rb'"resourceVersion"\s*:\s*"\d')
 _WEBHOOK_RETRY_SECONDS: Final = 0.2
 
 
 class Tap:
-    """Implements ``Disturber``. ``kill`` ends the operator at once, and ``user`` is the name under which it calls."""
+    """Records requests and injects faults; implements ``Disturber``. ``kill`` kills the operator immediately,
+    and ``user`` is the operator's username.
+    """
 
     def __init__(
         self,
@@ -63,18 +69,18 @@ class Tap:
         self.changes = 0
         """The number of writes that have changed something."""
         self.unanswered = 0
-        """The number of reads and writes that the server is working on."""
+        """The number of in-flight reads and writes."""
         self.has_called = False
         """Whether the operator has sent a request since its last start."""
         self.watches: set[str] = set()
         self.accepts_stale_lists = False
         self.locks: set[tuple[str, str, str]] = set()
-        """The resources, namespaces and names of the objects that the operator has written for leader election."""
+        """The (resource, namespace, name) of each leader election lock that the operator has written."""
         self.gate: asyncio.Event | None = None
-        """While there is one, the test's deletions wait for it."""
+        """While this is not None, the test's deletions block on it."""
         self._needs_checkpoint = False
         self._test_writes = 0
-        """The number of the test's writes that the server is working on."""
+        """The number of the test's in-flight writes."""
         self._cluster = cluster
         self._injection = injection
         self._meter = meter
@@ -82,15 +88,15 @@ class Tap:
         self._kill = kill
         self._fields: dict[tuple[str, str, str], Fields] = {}
         self._deleted: set[str] = set()
-        """The uids of the objects that are deleted, or that the garbage collector will delete."""
+        """The UIDs of objects that have been deleted or that the garbage collector will delete."""
         self._late: list[LateWatch] = []
 
     def open_watches(self) -> list[OpenWatch]:
-        """Those of the operator."""
+        """Returns the operator's open watches."""
         return [each for each in self._cluster.loopback.interceptor.watches if each.call.user == self._user]
 
     def note_response(self, request: LoggedRequest) -> None:
-        """``disturb`` does not see the requests that authorization refuses."""
+        """Records the operator's requests that authorization denied, which never reach ``disturb``."""
         if request.status == 403 and request.user == self._user:
             self._forbidden.add(_permission(request))
 
@@ -108,7 +114,7 @@ class Tap:
     async def disturb(self, call: Call, send: Callable[[], Awaitable[T]], watch: OpenWatch | None) -> T:
         request, by = call.request, self._writers.get(call.user, "cluster")
         if by == "operator":
-            # The renewals of Leases and watches go on beside the operator's work.
+            # Watches, Events and Lease renewals are background traffic, so they don't count as operator work.
             is_work = watch is None and request.resource.kind != "Event" and not self._is_lock(call)
             if is_work or not self.has_called:
                 self._meter.record_request()
@@ -148,7 +154,9 @@ class Tap:
     # -- reads
 
     async def _read(self, call: Call, send: Callable[[], Awaitable[T]]) -> T:
-        """The server is asked first, because what it finds decides whether this is the read to fail."""
+        """Sends the read before injecting any fault, because the result determines whether this read is the
+        fault's target.
+        """
         try:
             answer = await send()
         except NotFoundError:
@@ -159,14 +167,15 @@ class Tap:
         return answer
 
     def _record_read(self, call: Call, *, has_found: bool) -> None:
-        """Raises the error of the fault."""
+        """Records the read, and raises the injected error if the read is the fault's target."""
         request = call.request
         if self._masks.hides(request.resource.kind) or self._is_lock(call):
             return
         ref = self.ref(
             request.resource.kind, request.namespace if request.resource.namespaced else "", request.name
         )
-        # The operator may see the event of a write before the test has its response.
+        # Count an in-flight write too: the operator may see its watch event before the test receives the
+        # response.
         step = self._injection.test_steps + (self._test_writes > 0)
         match self._injection.record_read(Read(request.verb, ref, has_found, step)):
             case "fail-read":
@@ -202,18 +211,19 @@ class Tap:
         )
         if by == "operator" and self._is_lock(call):
             self.locks.add((request.resource.plural, namespace, call.name))
-        self.note_secret(request.body)  # the writer may log it even if the write fails
+        self.note_secret(request.body)  # the client may log the Secret even if the write fails
         first_action = self._injection.action_at(write)
         try:
             await self._before(first_action, call, by)
             answer = await (self._past_webhooks(send) if by == "test" else send())
         except ApiError as error:
-            # Admission answers with 403 too. Of RBAC's refusals, only that of an escalation comes this far.
+            # Admission also responds with 403. The only RBAC denial that gets this far is for privilege
+            # escalation.
             if by == "operator" and error.code == 403 and "not currently held" not in error.message:
                 self._authorized.add(_permission(call.logged(403)))
             self._record(refused := replace(write, status=error.code, changed=False))
             if self._injection.catches_up_after(refused):
-                self.changes += 1  # so the operator gets time for its next attempt
+                self.changes += 1  # resets the quiet timer, giving the operator time to retry
                 self.catch_up(write.ref.kind)
             raise
         write = self._carried_out(write, call, is_generated=is_generated)
@@ -239,7 +249,8 @@ class Tap:
             self._injection.begin()
             raise RuleSpec(action="fail", status=500).error(call)
         if action == "conflict" and _is_conditional(request):
-            # Without a real change there would be no event, on which an operator may rely after a conflict.
+            # Really modify the object, because after a conflict the operator may rely on receiving a watch
+            # event.
             self._injection.begin()
             await touch(self._cluster, request.resource, request.namespace, request.name)
         elif action == "hide":
@@ -251,21 +262,23 @@ class Tap:
             self._injection.old_revision = await self._cluster.store.current_revision()
 
     async def _past_webhooks(self, send: Callable[[], Awaitable[T]]) -> T:
-        """That the webhooks of a killed operator don't answer is no bug. So the test's write waits for them."""
+        """Retries a write by the test while a killed operator's webhooks are unavailable, since that outage
+        is not an operator bug.
+        """
         while True:
             try:
                 return await send()
             except ApiError as error:
                 if not (self._injection.was_killed and "failed calling webhook" in str(error)):
                     raise
-            self.unanswered -= 1  # or the operator's restart would wait for this write
+            self.unanswered -= 1  # otherwise the operator's restart would wait for this write
             try:
                 await asyncio.sleep(_WEBHOOK_RETRY_SECONDS)
             finally:
                 self.unanswered += 1
 
     def _carried_out(self, write: Write, call: Call, *, is_generated: bool) -> Write:
-        """The write with what it has changed."""
+        """Returns the write with its status code and changed fields filled in."""
         result, kind = call.result, write.ref.kind
         status = 200 if result is None else status_of(result)  # exec and proxy requests have no result
         logged = call.logged(status)
@@ -286,7 +299,7 @@ class Tap:
         if old is None or write.created:
             return write
         fields = tuple(spelled(path) for path in sorted({*old, *new}) if old.get(path) != new.get(path))
-        # The answer to the write that removes the last finalizer may show the object as it was.
+        # The response to a write that removes the last finalizer may show the object unchanged.
         is_last = result.object.metadata.deletion_timestamp is not None and write.by != "cluster"
         return replace(write, fields=fields, changed=bool(fields) or is_last)
 
@@ -311,7 +324,7 @@ class Tap:
     # -- watches and lists
 
     def lag(self, kind: str) -> None:
-        """Hold back the events of this kind from the operator."""
+        """Withholds watch events of this kind from the operator."""
         self._injection.lagging.add(kind)
         for watch in self.open_watches():
             if watch.call.request.resource.kind == kind:
@@ -339,8 +352,11 @@ class Tap:
         return await instance.local.call(replace(request, options=options), OPERATOR, [])
 
     def catch_up(self, kind: str = "") -> None:
-        """Deliver the held events of one kind or all. For the fault ``hide`` they are lost, and the watches expire."""
-        # The kinds of the test go first. Otherwise a race would decide whether an old spec meets new children.
+        """Delivers the withheld events of one kind, or of all kinds. For the ``hide`` fault, drops the events
+        and expires the watches instead.
+        """
+        # Deliver the kinds that the test writes first. Otherwise a race would decide whether the operator
+        # sees new children with an old spec.
         first = {each.ref.kind for each in self._injection.writes if each.by == "test"}
         held = [(each, cast("OpenWatch", each.handle).call) for each in self._late if not each.over]
         for late, call in sorted(held, key=lambda each: each[1].request.resource.kind not in first):
@@ -365,7 +381,9 @@ def _is_conditional(request: Request) -> bool:
 
 
 async def touch(cluster: Cluster, resource: Resource, namespace: str, name: str) -> None:
-    """Give an object a new resourceVersion, if it exists, and leave it as it was."""
+    """Bumps an object's resourceVersion without changing its content. Does nothing if the object does not
+    exist.
+    """
     patch = partial(cluster.reader.patch, resource, name, namespace=namespace, type="merge")
     with suppress(NotFoundError):
         for value in ("", None):

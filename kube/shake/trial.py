@@ -1,4 +1,6 @@
-"""One run of the operator and the test on a cluster of their own. It carries out the commands of ``TrialMachine``."""
+"""Runs the operator and the test once on a dedicated cluster, by executing the commands of
+``TrialMachine``.
+"""
 
 import asyncio
 import secrets
@@ -63,9 +65,10 @@ _HEAD: Final = msgspec.json.Decoder(_Head)
 
 
 def new_cluster(settings: Settings, **more: Any) -> Cluster:
-    """Raises the errors of ``Cluster``."""
+    """Creates the cluster for a run. Errors from the ``Cluster`` constructor propagate."""
     defaults = {"leader_election": False, "namespace_deletion_delay": 0.0}
-    # A cluster that listens has 50 more objects. Unless the prepared one has them, each trial creates and compares them.
+    # A listening cluster has 50 more objects. The snapshot must include them, or every trial would create and
+    # compare them.
     if settings.has_commands:
         more["listen"] = ("127.0.0.1", 0)
     if settings.virtual_time:
@@ -75,7 +78,9 @@ def new_cluster(settings: Settings, **more: Any) -> Cluster:
 
 @asynccontextmanager
 async def running(cluster: Cluster) -> AsyncIterator[Cluster]:
-    """On a busy machine, cancelled tasks may take longer to end than a cluster allows. That must not end the trials."""
+    """Starts the cluster and stops it on exit. Ignores a stop timeout, because on a busy host cancelled tasks
+    may be slow to finish, and that must not abort the trials.
+    """
     await cluster.start()
     try:
         yield cluster
@@ -85,7 +90,7 @@ async def running(cluster: Cluster) -> AsyncIterator[Cluster]:
 
 
 def address_ranges(config: ClusterConfig) -> list[str]:
-    """Those of the nodes, the pods, the Services and the load balancers."""
+    """Returns the IP ranges of the nodes, pods, Services and load balancers."""
     nodes = config.node_configs()
     pods = config.cluster_cidr or default_range(len(nodes), config.node_mask)
     ranges = [*pods.split(","), config.service_cluster_ip_range, *(each.pod_cidr for each in nodes)]
@@ -105,8 +110,9 @@ async def prepared_trial(
     *,
     is_patient: bool = False,
 ) -> AsyncIterator["Trial"]:
-    """Afterwards the cluster, the processes and the files are gone. ``learned`` is empty in the first run. A patient
-    run waits for the time ``patience`` wherever it settles, to see what the operator does late.
+    """Sets up a trial, and removes its cluster, processes and files on exit. ``learned`` holds the baseline
+    runs and is empty in the first run. With ``is_patient``, the run waits the full ``patience`` timeout
+    whenever it settles, to catch late operator activity.
     """
     tokens = {user.username: secrets.token_hex() for user in (OPERATOR, TEST)}
     users = {tokens[user.username]: user for user in (OPERATOR, TEST)}
@@ -180,7 +186,7 @@ class Trial:
         patience = settings.learning_quiet if fault is None else settings.patience
         limits = Limits(
             quiet=settings.quiet,
-            # The margin detects an operator whose polling period equals the value of --patience.
+            # Adding the quiet time catches an operator whose polling period is exactly --patience.
             patience=max(settings.patience + settings.quiet, patience, 3 * pace.period)
             if is_patient
             else patience,
@@ -196,8 +202,8 @@ class Trial:
         self._checkpoints: list[Run] = []
 
     async def run(self, number: int = 0) -> Run:
-        """Runs with another ``number`` have other resourceVersions. So what is derived from those is learned to differ.
-        Raises ShakeSetupError.
+        """Runs the trial. ``number`` offsets the resourceVersions, so that values derived from them vary
+        between baseline runs and are ignored. Raises ShakeSetupError if a program can't be started.
         """
         for _ in range(number):
             await touch(self.cluster, self.cluster.reader.resource("namespaces"), "", "default")
@@ -215,7 +221,8 @@ class Trial:
             self._injection.release()
             self._tap.catch_up()
             self.cluster.loopback.interceptor.faults = None
-            # A deletion that waits at a checkpoint goes on waiting, so a replay shows that state.
+            # A deletion blocked at a checkpoint stays blocked, so a replay shows the state at that
+            # checkpoint.
             await self.test.stop()
 
     def _observe(self) -> Observation:
@@ -228,7 +235,7 @@ class Trial:
         )
 
     async def _carry_out(self, command: Command) -> Run | None:
-        """Returns the run if it has ended."""
+        """Executes the command. Returns the recorded run if it has finished, otherwise None."""
         match command:
             case Command.WAIT:
                 await self._wait()
@@ -270,7 +277,8 @@ class Trial:
             self._machine.compared(is_usual=True)
         else:
             timers, period = timer_seconds(run.objects), learned_pace([*self._learned, run]).period
-            if self._injection.fault is not None:  # the next pause of a back-off is twice as long
+            # Allow for exponential back-off, whose next pause is twice as long.
+            if self._injection.fault is not None:
                 timers, period = max(timers, 2 * max(self._meter.pauses, default=0.0)), 0.0
             self._machine.compared(is_usual=False, timers=timers, period=period)
 
@@ -284,7 +292,7 @@ class Trial:
         return None
 
     def _can_compare(self) -> bool:
-        """Whether the learned runs have a state for this place of the test."""
+        """Returns whether the baseline runs have a recorded state for this point in the test."""
         has_checkpoint = all(len(run.checkpoints) > len(self._checkpoints) for run in self._learned)
         return bool(self._learned) and (self._machine.has_passed or has_checkpoint)
 
@@ -303,9 +311,11 @@ class Trial:
         return frozenset(watch.call.request.resource.kind for watch in self._tap.open_watches())
 
     async def _restart(self) -> None:
-        """The Leases of the old process are deleted, so that the new one need not wait until they have expired."""
+        """Restarts the operator. Deletes the old process's Leases, so that the new process need not wait for
+        them to expire.
+        """
         await self._operator.stop()
-        # The server may not have noticed yet that their client is gone.
+        # Cancel the old process's watches, because the server may not have noticed the disconnect yet.
         for watch in self._tap.open_watches():
             watch.cancel()
         for resource, namespace, name in sorted(self._tap.locks):
@@ -318,7 +328,7 @@ class Trial:
         tap, objects = self._tap, set[tuple[Ref, bytes]]()
         for stored in (await self.cluster.store.range(_REGISTRY, prefix_end(_REGISTRY))).kvs:
             value = stored.value
-            with suppress(msgspec.DecodeError):  # the store has more than API objects
+            with suppress(msgspec.DecodeError):  # the store also holds values that are not API objects
                 head = _HEAD.decode(value)
                 objects.add((tap.ref(head.kind, head.metadata.namespace, head.metadata.name), value))
         return Run(
@@ -345,7 +355,7 @@ class Trial:
         return redact(text, self._tap.secrets.union(*(run.secrets for run in self._learned)))
 
     def setup_error(self, run: Run) -> ShakeSetupError:
-        """For a run without faults that has failed."""
+        """Builds the error for a failed baseline run."""
         remedy = "; use --ignore for fields that always change, or a longer --timeout"
         return ShakeSetupError(
             f"{run.failure}, even without faults: {run.failure_detail}{remedy * (run.failure == UNSETTLED)}"

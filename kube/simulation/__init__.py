@@ -1,7 +1,7 @@
-"""Scripts for simulated nodes and pods, and an event loop on virtual time.
+"""Scripts for simulated nodes and pods, and an event loop that runs on virtual time.
 
-On that loop a seed alone decides each run, whatever the host's speed and PYTHONHASHSEED. ``scenario`` plays
-users' workloads on it, for ``kube simulate``.
+On this loop, a run depends only on its seed, not on host speed or PYTHONHASHSEED. The ``scenario`` package
+uses the loop to run users' workloads for ``kube simulate``.
 """
 
 from typing import TYPE_CHECKING

@@ -1,7 +1,6 @@
-"""An event loop on virtual time: when nothing is ready, it jumps to the next timer.
+"""An event loop that runs on virtual time: when no callback is ready, the clock jumps to the next timer.
 
-It has no sockets, threads or subprocesses and raises an error when they are asked for, so the seed alone
-decides a run.
+Using sockets, threads or subprocesses raises an error, so a run depends only on its seed.
 """
 
 import asyncio
@@ -17,28 +16,28 @@ T = TypeVar("T")
 _Ts = TypeVarTuple("_Ts")
 
 RESOLUTION = 1e-9
-"""In seconds. Timers that are closer to each other than this are due together."""
+"""Clock resolution in seconds. Timers closer together than this fire in the same iteration."""
 
 MINUTE = 60.0
 MIN_CANCELLATIONS = 100
-"""With fewer cancelled timers, removing them is not worth the work."""
+"""The number of cancelled timers below which compacting the heap is not worthwhile."""
 
 
 class OutsideWorldError(NotImplementedError):
-    """Simulated code asked for a socket, a thread, a subprocess or a signal."""
+    """Simulated code tried to use a socket, a thread, a subprocess or a signal."""
 
 
 class DeadlockError(RuntimeError):
-    """Nothing is ready and no timer is set, so nothing can ever happen again."""
+    """No callback is ready and no timer is pending, so the loop can never make progress."""
 
 
 class LivelockError(RuntimeError):
-    """The loop has taken so many turns that it probably never ends."""
+    """The loop has run so many iterations in so little virtual time that it is probably stuck."""
 
 
 class _Callback(asyncio.TimerHandle):
-    """The handle of ``call_soon`` and of timers. A batch of seeds makes millions, so this one omits the
-    standard handle's support for debugging.
+    """A handle for ``call_soon`` callbacks and timers. It omits the standard handle's debugging support,
+    because simulations create millions of handles.
     """
 
     __slots__ = ()
@@ -68,7 +67,7 @@ class _Callback(asyncio.TimerHandle):
 
 
 def _missing_internals(loop: asyncio.BaseEventLoop) -> list[str]:
-    """The private names of asyncio that this module uses or overrides, and that this Python does not have."""
+    """Returns the private asyncio attributes that this module relies on but this Python version lacks."""
     needed = (
         (asyncio.TimerHandle, ("_args", "_callback", "_cancelled", "_context", "_loop", "_when")),
         (asyncio.BaseEventLoop, ("_run_once", "_timer_handle_cancelled", "_write_to_self")),
@@ -78,10 +77,10 @@ def _missing_internals(loop: asyncio.BaseEventLoop) -> list[str]:
 
 
 class VirtualTimeLoop(asyncio.BaseEventLoop):
-    """Callbacks run in the order in which they became ready. ``time`` starts at 0 and changes only between
-    turns.
+    """An event loop on virtual time. Callbacks run in the order in which they became ready. ``time`` starts
+    at 0 and advances only between iterations.
 
-    Timers for the same moment are due in the order in which they were set.
+    Timers with the same deadline fire in the order in which they were scheduled.
     """
 
     def __init__(self) -> None:
@@ -95,15 +94,17 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
         self._now = 0.0
         self.turns = 0
         self.max_turns = 1_000_000
-        """In a minute of virtual time. A run can take any number of minutes."""
+        """The maximum number of loop iterations per minute of virtual time. The total length of a run is not
+        limited.
+        """
         self._minute = (0, 0.0)
-        """The turns and the time at which the counted minute began."""
+        """The iteration count and the time at the start of the current one-minute window."""
         self._due: deque[_Callback] = deque()
         self._timers: list[tuple[float, int, _Callback]] = []
-        """A heap of the due time, a serial number and the handle."""
+        """A heap of (deadline, sequence number, handle) tuples."""
         self._numbers = itertools.count()
         self._cancellations = 0
-        """The number of timers cancelled since cancelled ones were last removed from the heap."""
+        """The number of timers cancelled since the heap was last compacted."""
 
     def time(self) -> float:
         return self._now
@@ -162,20 +163,20 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
             due.append(heappop(timers)[2])
         for _ in range(len(due)):
             handle = due.popleft()
-            if handle._cancelled:  # noqa: SLF001  # the loop and its handles belong together
+            if handle._cancelled:  # noqa: SLF001  # the loop owns its handles
                 continue
             try:
-                handle._context.run(handle._callback, *handle._args)  # noqa: SLF001  # as above
+                handle._context.run(handle._callback, *handle._args)  # noqa: SLF001  # the loop owns its handles
             except (SystemExit, KeyboardInterrupt):
                 raise
-            except BaseException as error:  # noqa: BLE001  # the stock loop reports it in this way, too
+            except BaseException as error:  # noqa: BLE001  # same handling as in the standard loop
                 self.call_exception_handler(
                     {"message": f"Exception in callback {handle!r}", "exception": error, "handle": handle}
                 )
 
-    def _timer_handle_cancelled(self, handle: asyncio.TimerHandle) -> None:  # noqa: ARG002  # the loop's interface
-        """Remove cancelled timers from the heap when they are more than half of it. The others keep their
-        order.
+    def _timer_handle_cancelled(self, handle: asyncio.TimerHandle) -> None:  # noqa: ARG002  # signature required by asyncio
+        """Removes cancelled timers once they make up more than half of the heap. The remaining timers keep
+        their order.
         """
         self._cancellations += 1
         if self._cancellations > max(MIN_CANCELLATIONS, len(self._timers) // 2):
@@ -184,13 +185,13 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
             heapify(self._timers)
 
     def _write_to_self(self) -> None:
-        """There is no selector to wake."""
+        """Does nothing, because this loop has no selector to wake."""
 
     def call_soon_threadsafe(
         self, callback: Callable[[Unpack[_Ts]], object], *args: *_Ts, context: Context | None = None
     ) -> asyncio.Handle:
-        """Only for calls from the loop's own thread, where it is the same as ``call_soon``."""
-        if asyncio._get_running_loop() is not self:  # noqa: SLF001  # documented, and raises nothing outside of a loop
+        """Behaves like ``call_soon``. Raises OutsideWorldError if called from another thread."""
+        if asyncio._get_running_loop() is not self:  # noqa: SLF001  # documented, and does not raise outside a loop
             raise OutsideWorldError("a thread called into the simulation")
         return self.call_soon(callback, *args, context=context)
 
@@ -218,8 +219,8 @@ OUTSIDE = (
     *("create_unix_server", "connect_accepted_socket", "connect_read_pipe", "connect_write_pipe"),
     *("subprocess_exec", "subprocess_shell"),
 )
-"""The methods of a loop that reach the outside world. Each raises OutsideWorldError when it is called, before
-any ``await``.
+"""The event loop methods that do real I/O. Each raises OutsideWorldError as soon as it is called, without
+being awaited.
 """
 
 for _name in OUTSIDE:
@@ -227,9 +228,10 @@ for _name in OUTSIDE:
 
 
 def run(main: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine to its end on a new loop, as ``asyncio.run`` does, and cancel the remaining tasks.
+    """Runs a coroutine to completion on a new virtual-time loop and cancels the remaining tasks, like
+    ``asyncio.run``.
 
-    Raises DeadlockError when nothing can ever happen again.
+    Raises DeadlockError if no callback is ready and no timer is pending.
     """
     with asyncio.Runner(loop_factory=VirtualTimeLoop) as runner:
         return runner.run(main)

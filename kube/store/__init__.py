@@ -1,7 +1,7 @@
-"""The interface of a store in etcd's terms: keys, revisions, transactions, leases and watches.
+"""The interface of an etcd-style store: keys, revisions, transactions, leases and watches.
 
-The package implements it with Raft and MVCC. Kubernetes' layer over it (resource versions, objects, watch
-caches) is ``kube.apiserver.storage``.
+This package implements the interface with Raft and MVCC. The Kubernetes layer on top (resource versions,
+objects, watch caches) is ``kube.apiserver.storage``.
 """
 
 from typing import TYPE_CHECKING

@@ -1,6 +1,7 @@
-"""The data of requests that administer a store: alarms, hashes and members. Clusters don't send them.
+"""Data types for store administration: alarms, hashes and members. Kubernetes itself does not use these
+requests.
 
-Source of the semantics: etcd's API reference (``Cluster`` and ``Maintenance`` services).
+The semantics follow etcd's API reference (the ``Cluster`` and ``Maintenance`` services).
 """
 
 from enum import IntEnum
@@ -11,24 +12,30 @@ import msgspec
 class AlarmType(IntEnum):
     NONE = 0
     NOSPACE = 1
-    """The key space is over its quota. Requests that add to it are refused until the alarm is disarmed."""
+    """The keyspace exceeds its quota. Requests that would grow it are rejected until the alarm is
+    disarmed.
+    """
     CORRUPT = 2
-    """Members have different contents. Writes, but not reads, are refused until the alarm is disarmed."""
+    """The members' data has diverged. Writes are rejected until the alarm is disarmed; reads are still
+    served.
+    """
 
 
 class Alarm(msgspec.Struct, frozen=True, gc=False, order=True):
-    """An alarm about ``member``. It is in the log, so all members keep it until a user disarms it."""
+    """An alarm raised for ``member``. Alarms are replicated through the log, so every member keeps one until
+    a user disarms it.
+    """
 
     member: int
     type: AlarmType
 
 
 class HashKV(msgspec.Struct, frozen=True, gc=False):
-    """A hash of 32 bits over all versions that can be read at revisions from ``compact_revision`` to
-    ``revision``, and over the deletions between them.
+    """A 32-bit hash of all key versions readable between ``compact_revision`` and ``revision``, and of the
+    deletions in that range.
 
-    All members compute the same hash for the same two revisions. It differs from the hash of a real etcd, so
-    the two can't be compared. ``compact_revision`` is -1 before the first compaction.
+    All members compute the same hash for the same revision range. The hash is not comparable with real
+    etcd's. ``compact_revision`` is -1 before the first compaction.
     """
 
     hash: int

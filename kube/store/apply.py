@@ -1,7 +1,8 @@
-"""The state machine of one replica. It applies committed requests, with the same results on every replica.
+"""The state machine of one replica. It applies committed requests deterministically, so every replica gets
+the same results.
 
-An error that the request causes (an unknown lease, a compacted revision) is a result, too. After any other
-exception the replica can't be trusted any more.
+Errors caused by the request (an unknown lease, a compacted revision) are returned as results. Any other
+exception leaves the replica in an unreliable state.
 """
 
 import operator
@@ -56,7 +57,9 @@ Result: TypeAlias = OpResult | OptimisticResult | LeaseGrant | tuple[Alarm, ...]
 
 
 class StateSnapshot(msgspec.Struct, frozen=True):
-    """The complete state of a replica, as the data of a raft snapshot. Alarms and members are sorted."""
+    """The complete state of a replica, stored as the payload of a Raft snapshot. Alarms and members are
+    sorted.
+    """
 
     kv: KVSnapshot
     leases: tuple[LeaseSnapshot, ...]
@@ -84,25 +87,25 @@ _ABSENT = KeyValue(b"", b"", 0, 0, 0, 0)
 
 
 class _Plan(msgspec.Struct, frozen=True):
-    """The chosen branch of a txn. ``ops`` contains plans in place of nested txns."""
+    """The branch that a txn's compares selected. Nested txns in ``ops`` are replaced by their own plans."""
 
     succeeded: bool
     ops: tuple["Put | DeleteRange | Range | _Plan", ...]
 
 
 class StateMachine:
-    """Other code may read the attributes, but only ``apply`` changes what they contain.
+    """The replicated state. Other code may read the attributes, but only ``apply`` modifies them.
 
     ``members`` is empty if all members of the store run in one process.
     """
 
     def __init__(self, now: Callable[[], float], min_lease_ttl: int = 1) -> None:
-        """``now`` is the clock with which a leader expires leases, see ``Lessor``."""
+        """``now`` is the clock that the leader uses to expire leases; see ``Lessor``."""
         self.kv = KVStore()
         self.lessor = Lessor(now, min_lease_ttl)
         self.watches = WatchableStore(self.kv)
         self.alarms: tuple[Alarm, ...] = ()
-        """The raised alarms, sorted."""
+        """The active alarms, sorted."""
         self.members = MemberTable()
         self._unarmed: dict[type, Callable[[Any], Result]] = {
             Put: self._apply_put,
@@ -167,7 +170,7 @@ class StateMachine:
         self._delete([op.key], prev_kv=False)
         return OptimisticResult(True, kv.revision)
 
-    # ---- writes within a revision that is open
+    # ---- writes within the current revision
 
     def _put(self, op: Put) -> PutResult:
         kv = self.kv
@@ -199,7 +202,9 @@ class StateMachine:
         return DeleteRangeResult(len(prevs), kv.revision, tuple(prevs) if prev_kv else ())
 
     def _check_put(self, op: Put) -> None:
-        """Raises LeaseNotFoundError, KeyNotFoundError."""
+        """Raises LeaseNotFoundError if the lease is unknown, or KeyNotFoundError if the put reuses the value
+        or lease of a missing key.
+        """
         self._check_lease(op.lease)
         self._check_kept(op)
 
@@ -211,7 +216,7 @@ class StateMachine:
         if (op.ignore_value or op.ignore_lease) and op.key not in self.kv.live:
             raise KeyNotFoundError(op.key)
 
-    # ---- txns: decide, check, then write, so that a txn that fails changes nothing
+    # ---- txns: pick the branch, validate, then write, so that a failing txn changes nothing
 
     def _txn(self, txn: Txn) -> TxnResult:
         plan = self._plan(txn)
@@ -219,7 +224,7 @@ class StateMachine:
         return self._execute(plan, self.kv.revision)
 
     def read_txn(self, txn: Txn) -> TxnResult:
-        """The result of a txn without writes, which needs no log entry. Raises the errors of its ranges."""
+        """Executes a read-only txn, which needs no log entry. Errors from its range operations propagate."""
         return self._txn(txn)
 
     def _plan(self, txn: Txn) -> _Plan:
@@ -237,13 +242,15 @@ class StateMachine:
         return all(map(holds, map(target, kvs), repeat(compare.operand)))
 
     def _check_plan(self, plan: _Plan) -> None:
-        """Check all puts, then all ranges. If several are wrong, etcd reports the first one in this order."""
+        """Validates all puts and then all ranges, so that the first error is the one that etcd would
+        report.
+        """
         self._check_puts(plan, KeyRanges())
         self._check_ranges(plan)
 
     def _check_puts(self, plan: _Plan, deleted: KeyRanges) -> None:
-        """``deleted`` contains the keys that the txn deletes earlier. A put can't keep the value or lease of
-        such a key. (etcd notices that too late, and crashes.)
+        """``deleted`` holds the keys deleted earlier in the txn. A put can't reuse the value or lease of such
+        a key. (etcd detects this too late and crashes.)
         """
         for op in plan.ops:
             if isinstance(op, Put):
@@ -265,7 +272,7 @@ class StateMachine:
                 self._check_ranges(op)
 
     def _execute(self, plan: _Plan, before: int) -> TxnResult:
-        """``before`` is the revision before the txn. The first write starts the next revision."""
+        """``before`` is the store revision before the txn. The txn's first write starts the next revision."""
         kv = self.kv
         responses: list[OpResult] = []
         for op in plan.ops:
@@ -301,8 +308,8 @@ class StateMachine:
     # ---- members
 
     def change_members(self, change: ConfChange) -> tuple[MemberInfo, ...] | StoreError:
-        """The members after ``change``, or the error that refuses it. Raft must skip a refused change, too
-        (``membership.refused``).
+        """Applies a membership change and returns the new members, or the error if it is rejected. The Raft
+        layer must also skip a rejected change (see ``membership.refused``).
         """
         try:
             self.members = self.members.changed(change)
@@ -331,7 +338,9 @@ class StateMachine:
         return disarmed
 
     def _arm(self, alarms: tuple[Alarm, ...]) -> None:
-        """Choose how requests are applied while ``alarms`` are raised (etcd: applierV3Capped and others)."""
+        """Sets the active alarms and selects the request handlers that enforce them (like etcd's
+        applierV3Capped).
+        """
         self.alarms = tuple(sorted(alarms))
         raised = {alarm.type for alarm in alarms}
         self._appliers = self._unarmed
@@ -353,7 +362,7 @@ class StateMachine:
 
     @property
     def corruption(self) -> str:
-        """The members for which a CORRUPT alarm is raised."""
+        """A message that names the members with an active CORRUPT alarm."""
         return ", ".join(
             f"member {alarm.member:x} differs from the others" if alarm.member else "members differ"
             for alarm in self.alarms
@@ -361,21 +370,21 @@ class StateMachine:
         )
 
     def over_quota(self, request: Request, quota_bytes: float) -> bool:
-        """Whether the request may add to the key space and bring it to ``quota_bytes`` or more."""
+        """Returns whether the request could grow the keyspace to ``quota_bytes`` or more."""
         added = growth(request)
         return bool(added) and self.kv.size + added >= quota_bytes
 
     # ---- reads
 
     def hash_kv(self, revision: int = 0) -> HashKV:
-        """The hash of the whole key space in a single step. ``KeySpaceHash`` computes the same in portions.
+        """Hashes the whole keyspace in one step. ``KeySpaceHash`` computes the same hash incrementally.
 
-        Raises CompactedError, FutureRevisionError.
+        Raises CompactedError or FutureRevisionError if the revision is not available.
         """
         return hash_kv(self.kv, revision)
 
     def range(self, request: Range) -> RangeResult:
-        """Raises CompactedError, FutureRevisionError."""
+        """Raises CompactedError or FutureRevisionError if the requested revision is not available."""
         return execute_range(self.kv, request)
 
     # ---- snapshots
@@ -400,7 +409,7 @@ class StateMachine:
     def restoring(
         cls, snapshot: StateSnapshot, now: Callable[[], float], min_lease_ttl: int, *, portion: int
     ) -> Generator[None, None, "StateMachine"]:
-        """``restore`` in steps of ``portion`` key values."""
+        """An incremental version of ``restore`` that yields after every ``portion`` key-value pairs."""
         machine = cls(now, min_lease_ttl)
         machine.kv = yield from KVStore.restoring(snapshot.kv, portion)
         machine.watches = WatchableStore(machine.kv)

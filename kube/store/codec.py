@@ -1,11 +1,11 @@
-"""Encodes log entries and snapshots of the state machine, for the disk and for peers.
+"""Encodes log entries and state machine snapshots, for storage on disk and for sending to peers.
 
-The format is MessagePack. A struct is encoded as an array with its name and its fields, so a new field with a
-default may be added at the end without making older data unreadable. Any other change must increment
-``FORMAT``, which is part of files and handshakes.
+The format is MessagePack. A struct is encoded as an array of its name and its fields, so a new field with a
+default can be appended without making older data unreadable. Any other change must increment ``FORMAT``,
+which is written to files and sent in handshakes.
 
-A snapshot is split into pieces of similar size, so that neither side handles all of it at a time. Versions
-that are both current and part of the history are included only once.
+A snapshot is split into chunks of similar size, so that neither side has to process it all in one step. A key
+version that is both current and in the history is included only once.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -21,11 +21,11 @@ from kube.store.raft.messages import ConfChange, ConfChangeSingle, ConfState, En
 from kube.store.requests import Request
 
 FORMAT = 1
-"""The version of all formats in this module. Newer versions are refused."""
+"""The version of all formats in this module. Data with a newer version is rejected."""
 PIECE_BYTES = 1 << 20
-"""The approximate size of a piece of a snapshot. A single value may be larger."""
+"""The approximate size of a snapshot chunk. A chunk with a single large value may exceed it."""
 _KEY_VALUE_BYTES = 32
-"""The approximate size of a key value without its key and value."""
+"""The approximate per-entry overhead of a KeyValue, excluding its key and value."""
 
 
 class CodecError(ValueError):
@@ -33,11 +33,13 @@ class CodecError(ValueError):
 
 
 UNENCODABLE = (TypeError, ValueError, OverflowError, RecursionError)
-"""The encoder's exceptions for unknown types, numbers over 64 bits and too deeply nested data."""
+"""The exceptions that the encoder raises for unknown types, integers wider than 64 bits, and excessive
+nesting.
+"""
 
 
 class _ConfChange(msgspec.Struct, frozen=True, tag="ConfChange", array_like=True):
-    """``ConfChange`` with the type of context that this store uses."""
+    """The decoded form of ``ConfChange``, with ``context`` typed as this store uses it."""
 
     changes: tuple[ConfChangeSingle, ...] = ()
     transition: str = "auto"
@@ -48,7 +50,7 @@ _Data: TypeAlias = Request | _ConfChange | None
 
 
 class StoredEntry(msgspec.Struct, frozen=True, array_like=True):
-    """The decoded form of an entry. ``own_entries`` turns it into an ``Entry``."""
+    """The decoded form of a log entry. ``own_entries`` converts it to an ``Entry``."""
 
     term: int
     index: int
@@ -65,9 +67,10 @@ _decode_entries = msgspec.msgpack.Decoder(list[StoredEntry]).decode
 
 
 def encode_data(data: object) -> bytes:
-    """Encode an entry's data. Raises CodecError if that is impossible.
+    """Encodes a log entry's payload. Raises CodecError if it can't be encoded.
 
-    The data is None, a request without notes, or a ConfChange whose context is None or a tuple of MemberInfo.
+    The payload must be None, a request without notes, or a ConfChange whose context is None or a tuple of
+    MemberInfo.
     """
     try:
         return _encode(data)
@@ -76,12 +79,12 @@ def encode_data(data: object) -> bytes:
 
 
 def decode_data(data: bytes | memoryview) -> object:
-    """Raises CodecError."""
+    """Raises CodecError if the data is malformed."""
     return _own(_decoded(_decode_data, data))
 
 
 def encode_entries(entries: Sequence[Entry]) -> bytes:
-    """Raises CodecError for an entry whose data has no encoding."""
+    """Raises CodecError if an entry's payload can't be encoded."""
     try:
         return _encode(entries)
     except UNENCODABLE as error:
@@ -89,7 +92,7 @@ def encode_entries(entries: Sequence[Entry]) -> bytes:
 
 
 def decode_entries(data: bytes | memoryview) -> list[Entry]:
-    """Raises CodecError."""
+    """Raises CodecError if the data is malformed."""
     return own_entries(_decoded(_decode_entries, data))
 
 
@@ -114,7 +117,9 @@ def _decoded(decode: Any, data: bytes | memoryview) -> Any:
 
 
 class SnapshotHead(msgspec.Struct, frozen=True):
-    """The first piece: the state without key values, and the numbers of changes and bases that follow."""
+    """The first chunk of a snapshot: the state without its key-value pairs, and the number of changes and
+    base versions that follow.
+    """
 
     index: int
     term: int
@@ -129,7 +134,7 @@ _decode_piece = msgspec.msgpack.Decoder(list[KeyValue]).decode
 
 
 def encode_snapshot(snapshot: Snapshot, piece_bytes: int = PIECE_BYTES) -> Iterator[bytes]:
-    """Yields the pieces of a snapshot, each of which is encoded only when it is requested.
+    """Yields the chunks of a snapshot, encoding each one lazily.
 
     Raises CodecError for a snapshot whose data is neither a StateSnapshot nor None.
     """
@@ -162,21 +167,21 @@ def _pieces(key_values: Iterable[KeyValue], piece_bytes: int) -> Iterator[bytes]
 
 
 class SnapshotDecoder:
-    """Takes the pieces of a snapshot in order. ``finish`` returns the snapshot.
+    """Reassembles a snapshot. Pass its chunks to ``feed`` in order, then call ``finish``.
 
-    ``known`` contains this process's key values by key and mod revision. Equal ones are reused and new ones
-    added, so that replicas that are read from disk share their key values, as running replicas do.
+    ``known`` interns KeyValue objects by (key, mod revision), so that replicas loaded from disk share them in
+    the same way as running replicas do.
     """
 
     def __init__(self, known: dict[tuple[bytes, int], KeyValue] | None = None) -> None:
         self.head: SnapshotHead | None = None
-        """The first piece, once it has arrived."""
+        """The snapshot's header chunk, or None until it arrives."""
         self._key_values: list[list[KeyValue | bytes]] = []
         self._known = known
         self._expected = 0
 
     def feed(self, piece: bytes | memoryview) -> None:
-        """Raises CodecError."""
+        """Decodes the next chunk. Raises CodecError if it is malformed or has a newer format."""
         if self.head is None:
             self.head = head = _decoded(_decode_head, piece)
             if head.format > FORMAT:
@@ -192,7 +197,9 @@ class SnapshotDecoder:
         self._key_values.append(key_values)
 
     def finish(self) -> Snapshot:
-        """Raises CodecError if the number of key values is wrong."""
+        """Returns the snapshot. Raises CodecError if the number of key-value pairs does not match the
+        header.
+        """
         head = self.head
         if head is None:
             raise CodecError("it is empty")

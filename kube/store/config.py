@@ -6,17 +6,20 @@ from msgspec.structs import force_setattr
 from kube.store.kv import MAX_REQUEST_BYTES, MAX_TXN_OPS
 
 QUOTA_BYTES = 2 << 30
-"""etcd's default. In this store the limit is memory, so the alarm should come before memory runs out."""
+"""etcd's default quota. This store keeps its data in memory, so the alarm should fire before memory runs
+out.
+"""
 
 
 class StoreConfig(Struct, frozen=True, kw_only=True):
     """All times are in seconds.
 
-    - ``tick``: 0 chooses it by the number of replicas. With ten ticks to an election, a stopped leader is
-      replaced within 0.2 to 0.4 s. A single replica holds no elections, so its ticks may be longer.
-    - ``max_in_flight``: the number of requests that may wait for their commit. Further ones wait for room.
-    - ``quota_bytes``: the limit for keys and values with their history. 0 means no limit.
-    - ``corrupt_check``: the interval between comparisons of the replicas' hashes. 0 means no comparisons.
+    - ``tick``: the Raft tick interval; 0 picks one based on the number of replicas. With an election timeout
+      of ten ticks, a stopped leader is replaced within 0.2 to 0.4 s. A single replica holds no elections, so
+      it uses longer ticks.
+    - ``max_in_flight``: the maximum number of uncommitted requests. Further requests wait for a free slot.
+    - ``quota_bytes``: the size limit for keys and values, including history. 0 means no limit.
+    - ``corrupt_check``: the interval between comparisons of the replicas' hashes. 0 disables them.
     """
 
     replicas: int = 1

@@ -9,17 +9,20 @@ from kube.store.mvcc.hashing import KeySpaceHash
 from kube.store.mvcc.kvstore import KVStore
 
 SEVERAL = 0
-"""The member in a CORRUPT alarm if there is no majority, so that it is unknown which members are right."""
+"""The member ID used in a CORRUPT alarm when no hash has a majority, so the corrupt members can't be
+identified.
+"""
 
 
 async def find_corrupt(
     replicas: Mapping[int, KVStore], pause: Callable[[], Awaitable[None]]
 ) -> tuple[int, ...]:
-    """The sorted ids of the members that differ from the majority, or ``(SEVERAL,)`` if there is no majority.
+    """Returns the sorted IDs of the members whose hash differs from the majority's, or ``(SEVERAL,)`` if
+    there is no majority.
 
-    The hashes are compared at the newest revision that all members have. ``pause`` is called between portions
-    of work, which take about two milliseconds. A member that has compacted more or less than the others is
-    left out, because its hash covers a different history.
+    The hashes are computed at the newest revision that all members have. ``pause`` is awaited between steps
+    of about two milliseconds. A member with a different compact revision is skipped, because its hash covers
+    a different history.
     """
     revision = min((kv.revision for kv in replicas.values()), default=0)
     hashes: dict[int, HashKV] = {}
@@ -35,10 +38,9 @@ async def find_corrupt(
 
 
 def differing(hashes: Mapping[int, HashKV]) -> tuple[int, ...]:
-    """The members whose hashes differ from the majority's, or ``(SEVERAL,)`` if there is no majority.
+    """Returns the members whose hash differs from the majority's, or ``(SEVERAL,)`` if there is no majority.
 
-    Only hashes with the same compacted revision are compared: the one that most members have, or the newest
-    of several such revisions.
+    Only hashes with the most common compact revision are compared. Ties go to the newest revision.
     """
     compactions = Counter(made.compact_revision for made in hashes.values())
     if not compactions:

@@ -1,6 +1,6 @@
-"""Every error of the store, each with its data and with etcd's gRPC status code and message.
+"""The store's error types. Each has etcd's gRPC status code and message.
 
-Source of codes and messages: etcd's ``api/v3rpc/rpctypes``.
+The codes and messages come from etcd's ``api/v3rpc/rpctypes``.
 """
 
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ from kube.base.errors import PicklableError
 
 
 class Code(IntEnum):
-    """The gRPC status codes in etcd's answers (grpc.io, "Status codes and their use")."""
+    """The gRPC status codes that etcd returns (grpc.io, "Status codes and their use")."""
 
     CANCELLED = 1
     UNKNOWN = 2
@@ -29,7 +29,7 @@ class Code(IntEnum):
 
 @dataclass(eq=False)
 class StoreError(PicklableError):
-    """A request that the store refused or failed to carry out. ``message`` is etcd's own text.
+    """The store rejected a request or failed to execute it. ``message`` is etcd's error message.
 
     ``maybe_applied`` is True if a write with this error may still take effect.
     """
@@ -81,7 +81,7 @@ class DuplicateKeyError(StoreError):
 
 @dataclass(eq=False)
 class KeyNotFoundError(StoreError):
-    """A put that keeps the key's value or lease refers to a missing ``key``."""
+    """A put with ``ignore_value`` or ``ignore_lease`` refers to a key that does not exist."""
 
     code = Code.INVALID_ARGUMENT
     message = "etcdserver: key not found"
@@ -90,14 +90,14 @@ class KeyNotFoundError(StoreError):
 
 
 class ValueProvidedError(StoreError):
-    """A put has a value, although it is supposed to keep the key's current one."""
+    """A put specifies both a value and ``ignore_value``."""
 
     code = Code.INVALID_ARGUMENT
     message = "etcdserver: value is provided"
 
 
 class LeaseProvidedError(StoreError):
-    """A put has a lease, although it is supposed to keep the key's current one."""
+    """A put specifies both a lease and ``ignore_lease``."""
 
     code = Code.INVALID_ARGUMENT
     message = "etcdserver: lease is provided"
@@ -124,7 +124,7 @@ class RequestTooLargeError(StoreError):
 
 
 class TooManyRequestsError(StoreError):
-    """Too many proposals are waiting for their commit."""
+    """Too many proposals are waiting to be committed."""
 
     code = Code.RESOURCE_EXHAUSTED
     message = "etcdserver: too many requests"
@@ -148,7 +148,7 @@ class LeaseExistsError(StoreError):
 
 @dataclass(eq=False)
 class LeaseTTLTooLargeError(StoreError):
-    """``ttl`` in seconds."""
+    """``ttl`` is in seconds."""
 
     code = Code.OUT_OF_RANGE
     message = "etcdserver: too large lease TTL"
@@ -157,14 +157,14 @@ class LeaseTTLTooLargeError(StoreError):
 
 
 class NoLeaderError(StoreError):
-    """No member was the leader within the request timeout."""
+    """No leader was elected within the request timeout."""
 
     message = "etcdserver: no leader"
 
 
 @dataclass(eq=False)
 class NotLeaderError(StoreError):
-    """``leader`` is the id of the leader as far as this member knows, or 0."""
+    """``leader`` is the ID of the leader known to this member, or 0 if it knows of no leader."""
 
     code = Code.FAILED_PRECONDITION
     message = "etcdserver: not leader"
@@ -179,14 +179,14 @@ class LearnerError(StoreError):
 
 
 class LeaderChangedError(StoreError):
-    """The leader changed while a request waited. A write may still be committed."""
+    """The leader changed while the request was pending. A write may still be committed."""
 
     message = "etcdserver: leader changed"
     maybe_applied = True
 
 
 class RequestTimeoutError(StoreError):
-    """There was no answer in time. A write may still be committed."""
+    """The request timed out. A write may still be committed."""
 
     message = "etcdserver: request timed out"
     maybe_applied = True
@@ -200,7 +200,7 @@ class StoppedError(StoreError):
 
 
 class WatchCanceledError(StoreError):
-    """The watch was ended by its owner or by the store."""
+    """The watch was canceled by the client or by the store."""
 
     code = Code.CANCELLED
     message = "etcdserver: watch canceled"
@@ -218,7 +218,7 @@ class SlowWatcherError(StoreError):
 
 @dataclass(eq=False)
 class CorruptError(StoreError):
-    """The state can't be trusted. ``detail`` says what is wrong with it."""
+    """The store's data is corrupt. ``detail`` describes the problem."""
 
     code = Code.DATA_LOSS
     message = "etcdserver: corrupt cluster"
@@ -230,7 +230,7 @@ class CorruptError(StoreError):
 
 
 class NoSpaceError(StoreError):
-    """The key space is over its quota, or the disk is full. Reads work, but requests that add data don't."""
+    """The keyspace exceeds its quota, or the disk is full. Reads succeed, but requests that add data fail."""
 
     code = Code.RESOURCE_EXHAUSTED
     message = "etcdserver: mvcc: database space exceeded"
@@ -238,7 +238,7 @@ class NoSpaceError(StoreError):
 
 @dataclass(eq=False)
 class DiskFullError(NoSpaceError):
-    """The disk under ``directory`` is full. Writes that add data work again when there is space."""
+    """The disk that holds ``directory`` is full. Writes that add data succeed again once space is freed."""
 
     directory: str
 
@@ -257,13 +257,13 @@ class BadLeaderTransfereeError(StoreError):
 
 
 class UnhealthyClusterError(StoreError):
-    """The change could cost the store its majority, because too few members are connected."""
+    """The membership change could break quorum, because too few members are connected."""
 
     message = "etcdserver: unhealthy cluster"
 
 
 class NotEnoughStartedError(StoreError):
-    """A majority of the members after this change would not have started yet."""
+    """After this membership change, too few members would have started to form a quorum."""
 
     code = Code.FAILED_PRECONDITION
     message = "etcdserver: re-configuration failed due to not enough started members"
@@ -307,7 +307,7 @@ class PeerURLExistsError(StoreError):
 
 
 class FixedMembersError(StoreError):
-    """All members run in one process, which fixed their number when it started."""
+    """Membership can't be changed, because all members run in one process."""
 
     code = Code.FAILED_PRECONDITION
     message = (

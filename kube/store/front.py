@@ -1,7 +1,8 @@
-"""The part of a store between its clients and its members.
+"""The store's front end, which sits between clients and Raft members.
 
-It keeps requests until they are applied, and gives watches a member to read from. ``Replicas`` is for members
-that all run in this process, ``kube.etcd.member.standalone`` for a member whose peers run in others.
+It tracks requests until they are applied, and attaches watches to a member. ``Replicas`` implements it for
+members that all run in this process, and ``kube.etcd.member.standalone`` for a member whose peers run in
+other processes.
 """
 
 import asyncio
@@ -44,22 +45,28 @@ if TYPE_CHECKING:
     from kube.store.wal.directory import StoreDirectory
 
 SWEEP = 0.5
-"""The seconds between checks for requests that have waited too long. There are none while the store is idle."""
+"""Seconds between sweeps for timed-out requests. No sweeps run while the store is idle."""
 PUMPED = 256
-"""The number of watches of a large group (a crowd, see ``mvcc.watchable``) that are served in one turn of the loop."""
+"""The number of watches in a large watch group (see ``mvcc.watchable``) that are served per loop
+iteration.
+"""
 MAX_BYTES_IN_FLIGHT = 128 << 20
-"""New requests wait while those that wait for their commit are this large. That limits the leader's mailbox too."""
+"""New requests block while the uncommitted requests total this many bytes. This also bounds the leader's
+mailbox.
+"""
 HASH_PAUSE = 0.02
-"""The seconds between portions of a hash comparison, which then takes about a tenth of the loop's time."""
+"""Seconds to pause between the steps of a hash comparison, which limits it to about 10% of the event loop's
+time.
+"""
 
 
 def refuse(_: Input) -> bool:
-    """The mailbox of a member that is not running."""
+    """The ``submit`` function of a stopped member. It rejects every input."""
     return False
 
 
 class Replica:
-    """A member and its storage, which remains when the member stops."""
+    """A member and its storage. The storage outlives the member when it stops."""
 
     def __init__(self, id_: int, storage: StableStorage) -> None:
         self.id = id_
@@ -74,11 +81,13 @@ class Replica:
 
 
 class Front(Observer, ABC):
-    """``start_member`` and ``member_stopped`` add and remove running members. Their storage stays here."""
+    """Routes client requests to Raft members. ``start_member`` and ``member_stopped`` add and remove running
+    members; their storage is kept across restarts.
+    """
 
     voters: tuple[int, ...]
 
-    def __init__(  # noqa: PLR0917  # for its two subclasses
+    def __init__(  # noqa: PLR0917  # only called by its two subclasses
         self,
         config: StoreConfig,
         clock: Clock,
@@ -92,9 +101,9 @@ class Front(Observer, ABC):
         self.cluster_id = cluster_id
         self.directory = directory
         self.serving: Member | None = None
-        """The leader, if it runs here and has applied an entry of its term."""
+        """The leader, if it runs in this process and has applied an entry of its term."""
         self.measured: Member | None = None
-        """The member whose key space is compared with the quota."""
+        """The member whose keyspace size is checked against the quota."""
         self.subscriptions = Subscriptions()
         self._clock = clock
         self._rng = rng
@@ -105,16 +114,16 @@ class Front(Observer, ABC):
         self._quota = config.quota_bytes if config.quota_bytes > 0 else math.inf
         self._replicas = {replica.id: replica for replica in replicas}
         self._leader: Replica | None = None
-        """The leader, if it runs here."""
+        """The leader, if it runs in this process."""
         self._proposals = Proposals(self._submit)
         self._unsent: deque[Proposal] = deque()
-        """The proposals that wait for a leader."""
+        """Proposals that are waiting for a leader."""
         self._in_flight: dict[Proposal, None] = {}
         self._bytes_in_flight = 0
         self._room: deque[asyncio.Future[None]] = deque()
-        """The requests that wait until fewer, or fewer bytes, are in flight."""
+        """Requests that are blocked by the limits on in-flight count or bytes."""
         self._changed: list[asyncio.Future[None]] = []
-        """The callers that wait for another leader, or for the next sweep."""
+        """Callers that are waiting for a leader change or the next sweep."""
         self._sweeps = 0
         self._timeout_sweeps = int(config.request_timeout / SWEEP) + 1
         self._closed = False
@@ -126,10 +135,11 @@ class Front(Observer, ABC):
     # ---- members
 
     async def prepare_member(self, id_: int) -> None:
-        """Prepare the storage of a member before ``start_member``, if the store has a directory.
+        """Prepares a member's on-disk storage. Call this before ``start_member`` if the store has a data
+        directory.
 
-        This writes the data that an earlier run of the member left unwritten, or reads a failed storage
-        again. Raises OSError, CorruptError.
+        Flushes data that the member's previous run left unsynced, or reopens the storage if it has failed.
+        Raises OSError or CorruptError.
         """
         directory, replica = self.directory, self._replicas[id_]
         assert directory is not None
@@ -147,10 +157,10 @@ class Front(Observer, ABC):
 
     @abstractmethod
     def start_member(self, id_: int, submit: Callable[[Input], bool]) -> Member:
-        """Build member ``id_`` from its storage.
+        """Creates member ``id_`` from its storage.
 
-        ``submit`` puts an input into the member's mailbox without waiting, and returns False if there is no
-        room.
+        ``submit`` puts an input into the member's mailbox without blocking, and returns False if the mailbox
+        is full.
         """
 
     def _built(
@@ -179,7 +189,9 @@ class Front(Observer, ABC):
         return replica.member
 
     def member_stopped(self, member: Member) -> None:
-        """Record that the member no longer runs. Its storage stays, with its votes and acknowledgements."""
+        """Records that the member has stopped. Its storage, including its votes and acknowledged entries, is
+        kept.
+        """
         replica = self._replicas[member.id]
         if replica.member is not member:
             return
@@ -190,14 +202,17 @@ class Front(Observer, ABC):
             self.subscriptions.move(None)
         self._find_leader()
         for proposal in [each for each in self._in_flight if each.owner is member and not each.term]:
-            self._submit(proposal)  # it was in the mailbox, which may be gone
+            # resubmit, because the proposal may have been lost with the member's mailbox.
+            self._submit(proposal)
 
     def all(self) -> tuple[Replica, ...]:
-        """All members, sorted by id."""
+        """Returns all replicas, sorted by ID."""
         return tuple(self._replicas.values())
 
     def any_member(self) -> Member:
-        """The serving member, or else any member that runs here. Raises StoppedError if none does."""
+        """Returns the serving leader, or otherwise any member running in this process. Raises StoppedError if
+        no member is running.
+        """
         if self.serving is not None:
             return self.serving
         for replica in self._replicas.values():
@@ -212,19 +227,19 @@ class Front(Observer, ABC):
 
     @abstractmethod
     async def publish(self, name: str, client_urls: tuple[str, ...]) -> None:
-        """Set the name and the client URLs with which the list of members shows the members here."""
+        """Publishes the name and client URLs of this process's members in the member list."""
 
     async def ticks_wanted(self) -> None:
-        """Return as soon as the members need ticks, which they do while any request waits."""
+        """Waits until the members need Raft ticks, which they do whenever a request is pending."""
 
-    def tick_counts(self, id_: int) -> bool:  # noqa: ARG002  # Replicas needs it
-        """Whether a tick counts for this member as time without a message from the others."""
+    def tick_counts(self, id_: int) -> bool:  # noqa: ARG002  # used by the override in Replicas
+        """Returns whether a tick should advance this member's election timer."""
         return True
 
     def _stir(self) -> None:
-        """Called when something begins that may need ticks."""
+        """A hook that is called when new activity may require Raft ticks."""
 
-    # ---- reports of members (member.Observer)
+    # ---- callbacks from members (member.Observer)
 
     def leadership_changed(self, member: Member) -> None:
         if member.serving_term:
@@ -235,7 +250,8 @@ class Front(Observer, ABC):
         leader = self._leader.member if self._leader is not None else None
         for proposal in proposals:
             if leader is not None and proposal.owner is leader and leader.raft.role is Role.LEADER:
-                # The leader is stepping down or has too many uncommitted bytes: wait for a leader or a sweep.
+                # The leader is stepping down or has too many uncommitted bytes. Retry after a leader change
+                # or the next sweep.
                 proposal.owner = None
                 self._unsent.append(proposal)
             else:
@@ -246,7 +262,9 @@ class Front(Observer, ABC):
             self._pumping = self._loop.call_soon(self._pump, member)
 
     def _pump(self, member: Member) -> None:
-        """Serve a portion of a crowd of watches, and leave the next one to the next turn of the loop."""
+        """Serves one batch of a large watch group, and schedules the next batch for the next loop
+        iteration.
+        """
         self._pumping = None
         if member.machine.watches.pump(PUMPED):
             self.crowds_waiting(member)
@@ -257,14 +275,16 @@ class Front(Observer, ABC):
 
     @abstractmethod
     def _find_leader(self) -> None:
-        """Set ``_leader`` and ``serving`` after a change, and wake the callers that wait for it."""
+        """Updates ``_leader`` and ``serving`` after a change, and wakes the callers that are waiting for a
+        leader.
+        """
 
     # ---- proposals
 
     async def propose(
         self, request: Request | ConfChange, size: int, notes: Mapping[bytes, object] | None = None
     ) -> Any:
-        """Propose a request of ``size`` bytes. Returns its result when it has been applied."""
+        """Proposes a request of ``size`` bytes and returns its result once it has been applied."""
         if size > self.config.max_request_bytes:
             raise RequestTooLargeError(size, self.config.max_request_bytes)
         if self.directory is not None and not frees_space(request):
@@ -293,7 +313,7 @@ class Front(Observer, ABC):
             try:
                 raise result
             finally:
-                del result  # its traceback refers to this frame, which would be a reference cycle
+                del result  # break the reference cycle between the exception's traceback and this frame
         return result
 
     def _begin(self, proposal: Proposal) -> None:
@@ -301,7 +321,7 @@ class Front(Observer, ABC):
 
     @abstractmethod
     def _submit(self, proposal: Proposal) -> None:
-        """Pass a proposal to the leader, or keep it in ``_unsent`` until there is one."""
+        """Sends a proposal to the leader, or queues it in ``_unsent`` until there is a leader."""
 
     def _submit_unsent(self) -> None:
         unsent, self._unsent = self._unsent, deque()
@@ -310,7 +330,7 @@ class Front(Observer, ABC):
                 self._submit(proposal)
 
     def _check_disks(self, directory: "StoreDirectory", size: int) -> None:
-        """Raises DiskFullError if the disks here keep a majority of all members from writing."""
+        """Raises DiskFullError if full local disks prevent a majority of members from writing."""
         voters = self.voters
         full = 0
         for id_, storage in directory.storages.items():
@@ -320,7 +340,9 @@ class Front(Observer, ABC):
             raise DiskFullError(directory.path)
 
     async def _check_quota(self, member: Member, request: Request | ConfChange) -> None:
-        """Raises NoSpaceError. The first time this also raises the NOSPACE alarm, until a user disarms it."""
+        """Raises NoSpaceError if the request would exceed the quota. Also activates the NOSPACE alarm, which
+        stays active until a user disarms it.
+        """
         if isinstance(request, ConfChange) or not member.machine.over_quota(request, self._quota):
             return
         alarm = Alarm(member.id, AlarmType.NOSPACE)
@@ -328,19 +350,21 @@ class Front(Observer, ABC):
             self._alarming = True
             try:
                 await self.raise_alarm(alarm)
-            except StoreError as error:  # the next refused request tries again
+            except StoreError as error:  # the next request over quota retries the alarm
                 self._log.error("alarm could not be raised", error=str(error))
             finally:
                 self._alarming = False
         raise NoSpaceError
 
     async def raise_alarm(self, alarm: Alarm) -> None:
-        """Raise an alarm through the log, so that all members have it."""
+        """Activates an alarm through the Raft log, so that all members see it."""
         self._log.error("alarm", member=alarm.member, alarm=alarm.type.name)
         await self.propose(AlarmRequest(AlarmAction.ACTIVATE, alarm), 16)
 
     async def _wait_for_room(self) -> None:
-        """Raises TooManyRequestsError if there is no room within the request timeout."""
+        """Waits until the in-flight limits admit another request. Raises TooManyRequestsError after the
+        request timeout.
+        """
         last_sweep = self._sweeps + self._timeout_sweeps
         wait = self._room.append
         while (
@@ -351,7 +375,7 @@ class Front(Observer, ABC):
             room: asyncio.Future[None] = self._loop.create_future()
             wait(room)
             await room
-            wait = self._room.appendleft  # another request was faster; this one keeps its place
+            wait = self._room.appendleft  # another request took the slot, so stay at the front of the queue
 
     def _make_room(self) -> None:
         while self._room:
@@ -360,13 +384,14 @@ class Front(Observer, ABC):
                 room.set_result(None)
                 return
 
-    # ---- comparison of hashes
+    # ---- corruption checks
 
     @abstractmethod
     async def check_corruption(self, pause: float = HASH_PAUSE) -> tuple[int, ...]:
-        """Compare the members' hashes, and raise a CORRUPT alarm for each that differs from the majority.
+        """Compares the members' hashes and activates a CORRUPT alarm for each member that differs from the
+        majority.
 
-        Returns these members. ``pause`` is the seconds between portions of work.
+        Returns the IDs of the corrupt members. ``pause`` is the delay in seconds between hashing steps.
         """
 
     async def _compare_replicas(self) -> None:
@@ -374,26 +399,28 @@ class Front(Observer, ABC):
             await self._clock.sleep(self.config.corrupt_check)
             try:
                 await self.check_corruption()
-            except StoreError as error:  # no leader, or a compaction meanwhile: the next comparison finds it
+            except StoreError as error:  # no leader, or a concurrent compaction; the next check will retry
                 self._log.warning("hashes of the members could not be compared", error=str(error))
 
-    # ---- the leader, and members to read from
+    # ---- leadership and reads
 
     @property
     @abstractmethod
     def leader(self) -> int:
-        """The leader's id, or 0 if there is none."""
+        """The leader's ID, or 0 if there is no leader."""
 
     @abstractmethod
     async def renew(self, lease: int) -> int:
-        """Renew a lease. Returns its granted TTL in seconds. Raises LeaseNotFoundError."""
+        """Renews a lease and returns its granted TTL in seconds. Raises LeaseNotFoundError."""
 
     @abstractmethod
     async def remaining(self, lease: int) -> float:
-        """The remaining seconds of a lease. Raises LeaseNotFoundError."""
+        """Returns a lease's remaining TTL in seconds. Raises LeaseNotFoundError."""
 
     async def move_leader(self, target: int) -> None:
-        """Raises NotLeaderError, BadLeaderTransfereeError, RequestTimeoutError."""
+        """Transfers leadership to ``target``. Raises NotLeaderError, BadLeaderTransfereeError or
+        RequestTimeoutError.
+        """
         leader = self._leader
         if leader is None or leader.member is None:
             raise NotLeaderError(self.leader)
@@ -411,17 +438,19 @@ class Front(Observer, ABC):
 
     @abstractmethod
     async def reader(self) -> Member:
-        """A member whose state machine has every write that was acknowledged before this call.
+        """Returns a member for a linearizable read: one that has applied every write acknowledged before this
+        call.
 
-        Raises NoLeaderError if there is none within the request timeout, RequestTimeoutError, StoppedError.
+        Raises NoLeaderError if no leader is found within the request timeout. May also raise
+        RequestTimeoutError or StoppedError.
         """
 
     @abstractmethod
     def confirmed(self) -> Member | None:
-        """The same as ``reader``, or None if it would have to wait."""
+        """Returns a member for a linearizable read if one is available without waiting, otherwise None."""
 
     async def _change(self) -> None:
-        """Wait for a change that may have brought another leader, or for the next sweep."""
+        """Waits for a possible leader change or for the next sweep."""
         changed: asyncio.Future[None] = self._loop.create_future()
         self._changed.append(changed)
         self._stir()
@@ -436,7 +465,8 @@ class Front(Observer, ABC):
             self._sweeps += 1
             for proposal in [each for each in self._in_flight if each.deadline <= self._sweeps]:
                 self._proposals.forget(proposal)
-                # No leader has taken the proposal so far, and none will, so it is known not to be applied.
+                # A proposal without a term was never accepted by a leader, so it is certain not to be
+                # applied.
                 proposal.answer(RequestTimeoutError() if proposal.term else NoLeaderError())
             if self._unsent:
                 self._submit_unsent()
@@ -444,7 +474,7 @@ class Front(Observer, ABC):
             self._wake_all()
 
     def _swept(self) -> None:
-        """Called at each sweep."""
+        """A hook that is called after each sweep."""
 
     def _wake_all(self) -> None:
         waiting = [*self._changed, *self._room]
@@ -455,7 +485,9 @@ class Front(Observer, ABC):
                 waiter.set_result(None)
 
     async def aclose(self) -> None:
-        """End all requests and watches with StoppedError. The owner stops the members."""
+        """Fails all requests and watches with StoppedError. The caller is responsible for stopping the
+        members.
+        """
         self._closed = True
         if self._pumping is not None:
             self._pumping.cancel()

@@ -1,6 +1,6 @@
-"""A set of keys that consists of single keys and ranges.
+"""A set of keys, built from single keys and key ranges.
 
-It is used to check txns, for which etcd has an interval tree (``checkIntervals``).
+It is used to validate txns. etcd uses an interval tree for this (``checkIntervals``).
 """
 
 from bisect import bisect_left, bisect_right
@@ -11,15 +11,15 @@ from kube.store.kv import ALL_KEYS_END
 
 
 class KeyRanges:
-    """Additions and look-ups cost a binary search, however many ranges there are."""
+    """A set of keys and key ranges. Insertions and lookups take one binary search."""
 
     def __init__(self) -> None:
         self._keys: dict[bytes, None] = {}
         self._starts: list[bytes] = []
-        """The sorted starts of the ranges, which neither overlap nor touch each other."""
+        """The sorted start keys of the ranges. Ranges never overlap or touch."""
         self._ends: list[bytes] = []
         self._tail: bytes | None = None
-        """If the set contains all keys from some key on, the lowest such key."""
+        """The start of the unbounded range, or None if the set has no unbounded range."""
 
     def __len__(self) -> int:
         return len(self._keys) + len(self._starts) + (self._tail is not None)
@@ -31,7 +31,9 @@ class KeyRanges:
         return at > 0 and key < self._ends[at - 1]
 
     def add(self, key: bytes, range_end: bytes) -> None:
-        """``range_end`` as in ``kv.py``: empty for one key, ``ALL_KEYS_END`` for all keys from ``key`` on."""
+        """Adds [key, range_end). An empty ``range_end`` adds only ``key``, and ``ALL_KEYS_END`` adds every
+        key from ``key`` on.
+        """
         if not range_end:
             self._keys[key] = None
         elif range_end == ALL_KEYS_END:
@@ -47,7 +49,9 @@ class KeyRanges:
         self._ends[first:last] = [end]
 
     def union(self, other: "KeyRanges") -> "KeyRanges":
-        """Merge the smaller set into the larger one, which is returned. Don't use the two sets afterwards."""
+        """Merges the smaller set into the larger set and returns the larger. Only the returned set may be
+        used afterwards.
+        """
         if len(self) < len(other):
             return other.union(self)
         for key, range_end in other.parts():
@@ -55,7 +59,7 @@ class KeyRanges:
         return self
 
     def parts(self) -> Iterator[tuple[bytes, bytes]]:
-        """Pairs of a key and a range end that describe the same set."""
+        """Yields the (key, range_end) pairs that make up the set."""
         yield from zip(self._keys, repeat(b""))
         yield from zip(self._starts, self._ends, strict=True)
         if self._tail is not None:

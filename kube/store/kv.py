@@ -1,9 +1,10 @@
-r"""The protocols of a store, which all other packages use: etcd v3's semantics as Python types.
+r"""The store protocols that all other packages use. They express etcd v3 semantics as Python types.
 
-Source of the semantics: etcd's API reference (``KV``, ``Watch``, ``Lease``, ``Maintenance`` services) and,
+The semantics follow etcd's API reference (the ``KV``, ``Watch``, ``Lease`` and ``Maintenance`` services) and,
 for the optimistic requests, the ``Interface`` of etcd's ``client/v3/kubernetes`` package. Keys and values are
-bytes. Revisions are ints that start at 1 (an empty store). A lease of 0 means no lease. An empty
-``range_end`` means the single key, ``b"\0"`` every key from ``key`` on. Errors are in ``kube.store.errors``.
+bytes. Revisions are ints, and an empty store is at revision 1. A lease of 0 means no lease. An empty
+``range_end`` selects a single key, and ``b"\0"`` selects every key from ``key`` on. Errors are defined in
+``kube.store.errors``.
 """
 
 from collections.abc import Callable
@@ -22,7 +23,7 @@ MAX_TXN_OPS = 128
 
 
 def prefix_end(prefix: bytes) -> bytes:
-    """The ``range_end`` with which a range from ``prefix`` has exactly the keys that start with it.
+    """Returns the ``range_end`` that selects exactly the keys starting with ``prefix``.
 
     >>> prefix_end(b"/registry/pods/")
     b'/registry/pods0'
@@ -39,14 +40,17 @@ def prefix_end(prefix: bytes) -> bytes:
 class KeyValue(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """One version of a key. ``version`` counts the puts since the key was created, starting at 1.
 
-    In an event of type DELETE only ``key`` and ``mod_revision`` (the deletion's) are set.
+    In a DELETE event, only ``key`` and ``mod_revision`` (the revision of the deletion) are set.
     """
 
-    # gc=False here and below: bytes, numbers and tuples of them can't be part of a cycle, and they are many.
+    # These structs use gc=False because they are numerous and hold only bytes, numbers and tuples, which
+    # can't form cycles.
 
     key: bytes
     content: bytes
-    """The value, or what the store has compressed it to (``mvcc.compression``). Both have the value's length."""
+    """The value, possibly compressed (see ``mvcc.compression``). ``len`` returns the uncompressed length
+    either way.
+    """
     create_revision: int
     mod_revision: int
     version: int
@@ -60,20 +64,20 @@ class KeyValue(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class EventType(IntEnum):
-    """What a watch event reports of its key."""
+    """The type of change that a watch event reports."""
 
     PUT = 0
     DELETE = 1
 
 
 class Event(msgspec.Struct, frozen=True):
-    """A change of one key.
+    """A change to one key.
 
-    ``prev_kv`` is the version before the change. Events in this process have it even if the watch did not ask
-    for it, unless it was compacted or the key was absent.
+    ``prev_kv`` is the key's previous version, or None if that was compacted or the key did not exist.
+    In-process events include it even if the watch did not request it.
 
-    ``note`` is the object that the writer passed with its put, if the writer and the watcher share a process
-    and the event was not read back from history. It is never part of the log.
+    ``note`` is the object that the writer attached to its put. It is set only if the writer and the watcher
+    share a process and the event was not replayed from history. It is never written to the log.
     """
 
     type: EventType
@@ -102,7 +106,7 @@ class SortTarget(IntEnum):
 
 
 class CompareResult(IntEnum):
-    """The operator of a ``Compare``."""
+    """The comparison operator of a ``Compare``."""
 
     EQUAL = 0
     GREATER = 1
@@ -124,7 +128,9 @@ class CompareTarget(IntEnum):
 
 
 class Range(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=True):
-    """The keys in [key, range_end) at ``revision`` (0: now). Without a sort order they are sorted by key."""
+    """A request for the keys in [key, range_end) at ``revision`` (0 means the latest). By default, results
+    are sorted by key.
+    """
 
     key: bytes
     range_end: bytes = b""
@@ -143,8 +149,8 @@ class Range(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=True):
 class Put(msgspec.Struct, frozen=True, tag=True, array_like=True):
     """``ignore_value`` and ``ignore_lease`` keep the key's current value or lease, so the key must exist.
 
-    ``note`` is any object. Watches in this process receive it with the put's event. The store drops it when
-    the event is dispatched or the request has failed, and never writes it to the log.
+    ``note`` is an arbitrary object that in-process watches receive with the put's event. The store drops it
+    once the event is dispatched or the request fails, and never writes it to the log.
     """
 
     key: bytes
@@ -157,7 +163,7 @@ class Put(msgspec.Struct, frozen=True, tag=True, array_like=True):
 
 
 class DeleteRange(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=True):
-    """Deletes a key, or those up to ``range_end``, as an operation of a ``Txn``."""
+    """A ``Txn`` operation that deletes one key or the keys in [key, range_end)."""
 
     key: bytes
     range_end: bytes = b""
@@ -165,10 +171,10 @@ class DeleteRange(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=Tr
 
 
 class Compare(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """``operand`` is bytes for the target VALUE, and an int for the others.
+    """A condition of a ``Txn``. ``operand`` is bytes if the target is VALUE, and an int otherwise.
 
-    With ``range_end`` the comparison must hold for every key in the range. An absent key has 0 for its
-    version, revisions and lease, and no comparison with its VALUE holds.
+    With ``range_end``, the comparison must hold for every key in the range. For a missing key, the version,
+    revisions and lease are 0, and any VALUE comparison is false.
     """
 
     key: bytes
@@ -192,7 +198,7 @@ Op: TypeAlias = Range | Put | DeleteRange | Txn
 def optimistic_put_txn(
     key: bytes, value: bytes, mod_revision: int, lease: int = 0, note: object | None = None
 ) -> Txn:
-    """The equivalent of ``KV.optimistic_put`` for stores that only have txns."""
+    """Returns a txn equivalent to ``KV.optimistic_put``, for stores that only support txns."""
     return Txn(
         (Compare(key, CompareTarget.MOD, CompareResult.EQUAL, mod_revision),),
         (Put(key, value, lease, note=note),),
@@ -201,7 +207,7 @@ def optimistic_put_txn(
 
 
 def optimistic_delete_txn(key: bytes, mod_revision: int) -> Txn:
-    """The equivalent of ``KV.optimistic_delete`` for stores that only have txns."""
+    """Returns a txn equivalent to ``KV.optimistic_delete``, for stores that only support txns."""
     return Txn(
         (Compare(key, CompareTarget.MOD, CompareResult.EQUAL, mod_revision),),
         (DeleteRange(key),),
@@ -210,11 +216,13 @@ def optimistic_delete_txn(key: bytes, mod_revision: int) -> Txn:
 
 
 # ---- results ----------------------------------------------------------------------------------------------
-# ``revision`` of a result is the store's revision when the request took effect. For a write it is its own.
+# A result's ``revision`` is the store revision at which the request took effect. For a write, that is the
+# revision it created.
 
 
 class RangeResult(msgspec.Struct, frozen=True, gc=False):
-    """``count`` is the number of keys in the range, whatever the limit. ``more``: the limit left keys out.
+    """``count`` is the number of keys in the range, regardless of the limit. ``more`` is true if the limit
+    truncated the result.
 
     With ``keys_only`` the values are empty, and with ``count_only`` there are no ``kvs``.
     """
@@ -237,7 +245,7 @@ class DeleteRangeResult(msgspec.Struct, frozen=True, gc=False):
 
 
 class TxnResult(msgspec.Struct, frozen=True, gc=False):
-    """There is one response for each op of the chosen branch."""
+    """The result of a txn, with one response for each operation in the executed branch."""
 
     succeeded: bool
     revision: int
@@ -248,7 +256,7 @@ OpResult: TypeAlias = RangeResult | PutResult | DeleteRangeResult | TxnResult
 
 
 class OptimisticResult(msgspec.Struct, frozen=True, gc=False):
-    """``kv`` is the key's current version if the request failed, or None if the key is absent."""
+    """If the request failed, ``kv`` is the key's current version, or None if the key does not exist."""
 
     succeeded: bool
     revision: int
@@ -256,14 +264,16 @@ class OptimisticResult(msgspec.Struct, frozen=True, gc=False):
 
 
 class LeaseGrant(msgspec.Struct, frozen=True, gc=False):
-    """``ttl`` in seconds."""
+    """A granted lease. ``ttl`` is in seconds."""
 
     id: int
     ttl: int
 
 
 class LeaseStatus(msgspec.Struct, frozen=True, gc=False):
-    """``ttl`` is the remaining seconds, ``granted_ttl`` all of them. ``keys`` is only filled on request."""
+    """``ttl`` is the remaining TTL and ``granted_ttl`` the full TTL, both in seconds. ``keys`` is filled only
+    on request.
+    """
 
     id: int
     ttl: float
@@ -272,13 +282,14 @@ class LeaseStatus(msgspec.Struct, frozen=True, gc=False):
 
 
 class StoreStatus(msgspec.Struct, frozen=True):
-    """The answer of etcd's Maintenance.Status, and the oldest readable revision.
+    """The response of etcd's Maintenance.Status, plus the oldest readable revision.
 
-    - ``leader``: a member id, or 0 if there is no leader.
-    - ``db_size``: the bytes of all keys and values with their history; ``db_size_in_use``: of live keys only.
-    - ``history_bytes``: the memory that the history takes in this process, 0 if the store is elsewhere.
-    - ``max_request_bytes``: the limit for a request, 0 if the store is elsewhere, since etcd does not report it.
-    - ``errors``: alarms and other problems of the member, as text.
+    - ``leader``: the leader's member ID, or 0 if there is no leader.
+    - ``db_size``: the size in bytes of all keys and values, including history.
+    - ``db_size_in_use``: the size in bytes of the live keys and values only.
+    - ``history_bytes``: the memory that the history uses in this process, or 0 for a remote store.
+    - ``max_request_bytes``: the request size limit, or 0 for a remote store, since etcd does not report it.
+    - ``errors``: messages that describe the member's alarms and other problems.
     """
 
     member: int
@@ -302,7 +313,7 @@ class StoreStatus(msgspec.Struct, frozen=True):
 
 
 class WatchFilter(IntEnum):
-    """The types of events that a watch leaves out."""
+    """The event types that a watch can exclude."""
 
     NOPUT = 0
     NODELETE = 1
@@ -313,11 +324,11 @@ class WatchFilter(IntEnum):
 
 
 class WatchBatch(msgspec.Struct, frozen=True):
-    """Events in order of revision. The events of a revision always come in the same batch.
+    """Watch events in revision order. The events of one revision are always in the same batch.
 
-    With this batch, all events up to and including ``revision`` have been delivered. A batch without events
-    only reports progress (a bookmark). ``error`` is set on the last batch, unless the watch was ended by
-    ``cancel``. CompactedError and SlowWatcherError contain the revision from which to resume.
+    After this batch, all events up to and including ``revision`` have been delivered. An empty batch only
+    reports progress (a bookmark). ``error`` is set on the final batch, unless the watch was stopped with
+    ``cancel``. CompactedError and SlowWatcherError carry the revision to resume from.
     """
 
     events: tuple[Event, ...]
@@ -326,30 +337,33 @@ class WatchBatch(msgspec.Struct, frozen=True):
 
 
 WatchSink: TypeAlias = Callable[[WatchBatch], None]
-"""A sink is called in the turn of the loop in which a revision is applied, before the writer's await returns.
-It must not block or await. If it raises an exception, its watch ends, and the exception is logged."""
+"""A callback for watch batches. It is called in the loop iteration that applies the revision, before the
+writer's await returns, and must not block. If it raises, the exception is logged and its watch is closed.
+"""
 
 
 class WatchStream(Protocol):
     """The events of a watch are ordered, unique, complete and atomic, even if the leader changes."""
 
     async def next(self) -> WatchBatch:
-        """The events since the last call, or else the next ones to arrive. Only one caller may wait.
+        """Returns the events since the last call, waiting if there are no events yet. Only one caller may
+        wait at a time.
 
-        Raises CompactedError, SlowWatcherError, WatchCanceledError (after ``cancel``) or StoppedError, which
-        ends the stream. Don't call this for a watch with a sink.
+        Raises CompactedError, SlowWatcherError, WatchCanceledError (after ``cancel``) or StoppedError, each
+        of which ends the stream. Don't call this on a watch that has a sink.
         """
         ...
 
     def request_progress(self) -> None:
-        """Ask for a batch without events whose revision says how far this watch is complete.
+        """Requests a progress notification: an empty batch with the revision up to which this watch has been
+        served.
 
-        A store in this process answers a watch with a sink before this call returns.
+        If the store is in process and the watch has a sink, the batch is delivered before this call returns.
         """
         ...
 
     def cancel(self) -> None:
-        """End the watch. Nothing is delivered after this call, which may be repeated."""
+        """Stops the watch. Nothing is delivered afterwards. This method is idempotent."""
         ...
 
 
@@ -366,15 +380,16 @@ class Watcher(Protocol):
         sink: WatchSink | None = None,
         patient: bool = False,
     ) -> WatchStream:
-        """Watch [key, range_end) from ``start_revision`` on. 0 means the changes after this call.
+        """Watches [key, range_end) from ``start_revision``. If that is 0, the watch reports only changes made
+        after this call.
 
-        If the start revision is compacted, the stream or sink first receives CompactedError. If it is in the
-        future, the watch waits for it. With a ``sink``, the batches are pushed. A store in this process
+        If the start revision has been compacted, the stream or sink receives CompactedError. If it is in the
+        future, the watch waits for it. With a ``sink``, batches are pushed to the sink; an in-process store
         pushes the history before this call returns.
 
-        ``patient`` allows the store to serve this sink a few turns of the loop later if many watch the same
-        range, so that writers don't wait for all of them. With ``progress_notify``, a batch without events
-        arrives after 10 s in which nothing else was delivered.
+        ``patient`` lets the store defer delivery by a few loop iterations when many watches share the range,
+        so that writers don't wait for all of them. With ``progress_notify``, an empty batch is sent after 10
+        s without other deliveries.
         """
         ...
 
@@ -383,9 +398,10 @@ class Watcher(Protocol):
 
 
 class KV(Protocol):
-    """Strictly serializable. Each write request that changes anything creates one revision.
+    """A strictly serializable key-value store. Each write request that changes anything creates one revision.
 
-    A write that fails with a ``maybe_applied`` error may have taken effect. After any other error it has not.
+    A write that fails with a ``maybe_applied`` error may have taken effect. A write that fails with any other
+    error has not.
     """
 
     async def range(
@@ -405,9 +421,10 @@ class KV(Protocol):
         min_create_revision: int = 0,
         max_create_revision: int = 0,
     ) -> RangeResult:
-        """``serializable`` reads from any member, whose data may be stale. Other reads are linearizable.
+        """Returns the keys in [key, range_end). Reads are linearizable unless ``serializable`` is set, which
+        allows stale data from any member.
 
-        Raises CompactedError, FutureRevisionError, EmptyKeyError.
+        Raises CompactedError, FutureRevisionError or EmptyKeyError.
         """
         ...
 
@@ -422,77 +439,86 @@ class KV(Protocol):
         ignore_lease: bool = False,
         note: object | None = None,
     ) -> PutResult:
-        """Raises EmptyKeyError, LeaseNotFoundError, RequestTooLargeError, and for ``ignore_value`` or
-        ``ignore_lease`` KeyNotFoundError, ValueProvidedError, LeaseProvidedError.
+        """Writes a key. Raises EmptyKeyError, LeaseNotFoundError or RequestTooLargeError. With
+        ``ignore_value`` or ``ignore_lease``, may also raise KeyNotFoundError, ValueProvidedError or
+        LeaseProvidedError.
         """
         ...
 
     async def delete_range(
         self, key: bytes, range_end: bytes = b"", *, prev_kv: bool = False
     ) -> DeleteRangeResult:
-        """Delete a key, or those up to ``range_end``. With ``prev_kv``, the result has their last values."""
+        """Deletes one key or the keys in [key, range_end). With ``prev_kv``, the result includes their last
+        values.
+        """
         ...
 
     async def txn(self, txn: Txn) -> TxnResult:
-        """Raises DuplicateKeyError, TooManyOpsError and the errors of its ops, and then changes nothing."""
+        """Executes a transaction. If it raises DuplicateKeyError, TooManyOpsError or an operation's error,
+        nothing is changed.
+        """
         ...
 
     async def optimistic_put(
         self, key: bytes, value: bytes, mod_revision: int, lease: int = 0, *, note: object | None = None
     ) -> OptimisticResult:
-        """Put if the key's mod revision is ``mod_revision``. 0 means that the key must be absent.
+        """Writes the key only if its mod revision equals ``mod_revision``. 0 requires that the key does not
+        exist.
 
-        This does the same as ``txn(optimistic_put_txn(...))`` at a fraction of the cost.
+        This is equivalent to ``txn(optimistic_put_txn(...))`` but much faster.
         """
         ...
 
     async def optimistic_delete(self, key: bytes, mod_revision: int) -> OptimisticResult:
-        """Delete if the key's mod revision is ``mod_revision``, which must not be 0."""
+        """Deletes the key only if its mod revision equals ``mod_revision``, which must not be 0."""
         ...
 
     async def compact(self, revision: int) -> None:
-        """Drop the history below ``revision``. Reads at it and watches from it on still work.
+        """Discards the history before ``revision``. Reads and watches at ``revision`` itself still work.
 
-        Raises FutureRevisionError, and CompactedError if the revision is already compacted.
+        Raises FutureRevisionError if the revision does not exist yet, or CompactedError if it is already
+        compacted.
         """
         ...
 
     async def current_revision(self) -> int:
-        """The store's revision, at least that of every write that was acknowledged before this call."""
+        """Returns the store's revision, which is at least the revision of every write acknowledged before
+        this call.
+        """
         ...
 
 
 class Leases(Protocol):
     async def grant(self, ttl: int, lease: int = 0) -> LeaseGrant:
-        """``ttl`` is in seconds. If ``lease`` is 0, the store chooses an id.
+        """Creates a lease with a TTL of ``ttl`` seconds. If ``lease`` is 0, the store chooses the ID.
 
-        Raises LeaseExistsError, LeaseTTLTooLargeError.
+        Raises LeaseExistsError or LeaseTTLTooLargeError.
         """
         ...
 
     async def revoke(self, lease: int) -> None:
-        """Delete the lease and, in one revision, all its keys. Raises LeaseNotFoundError."""
+        """Revokes the lease and deletes all its keys in one revision. Raises LeaseNotFoundError."""
         ...
 
     async def keep_alive(self, lease: int) -> LeaseGrant:
-        """Renew the lease for its granted TTL. Raises LeaseNotFoundError."""
+        """Renews the lease for its granted TTL. Raises LeaseNotFoundError."""
         ...
 
     async def time_to_live(self, lease: int, *, keys: bool = False) -> LeaseStatus:
-        """Raises LeaseNotFoundError."""
+        """Returns the lease's remaining TTL and, if ``keys`` is set, its keys. Raises LeaseNotFoundError."""
         ...
 
     async def leases(self) -> tuple[int, ...]:
-        """The ids of all leases, sorted."""
+        """Returns the sorted IDs of all leases."""
         ...
 
 
 class Maintenance(Protocol):
     async def status(self) -> StoreStatus:
-        """Return the state of the store, as etcd's Status call does."""
+        """Returns the store's status, like etcd's Status call."""
         ...
 
 
 @runtime_checkable
 class Store(KV, Watcher, Leases, Maintenance, Protocol):
-    """All services that the API server needs."""
+    """A store with all the services that the API server needs."""

@@ -1,8 +1,8 @@
-"""The leases of one replica: their keys and, at the leader, the times when they expire.
+"""Tracks one replica's leases: their attached keys and, on the leader, their expiry times.
 
-Grants, attachments and revocations come from the log and are the same on every replica. Only the leader
-measures time, like etcd's primary lessor. A new leader gives every lease its full TTL again, so that an
-election never shortens a lease. (etcd does the same unless its experimental checkpoints are enabled.)
+Grants, attachments and revocations come from the log and are identical on every replica. Only the leader
+tracks expiry, like etcd's primary lessor. A new leader resets every lease to its full TTL, so an election
+never shortens a lease. (etcd does the same unless its experimental checkpoints are enabled.)
 """
 
 import heapq
@@ -15,15 +15,15 @@ from msgspec import Struct, field
 from kube.store.errors import LeaseExistsError, LeaseNotFoundError, LeaseTTLTooLargeError
 
 MAX_TTL = 9_000_000_000
-"""In seconds: etcd's MaxLeaseTTL."""
+"""The maximum TTL in seconds (etcd's MaxLeaseTTL)."""
 REVOKE_RETRY = 3.0
 """An expired lease that still exists after this many seconds is reported again (expiredLeaseRetryInterval)."""
 _SPARE = 1024
-"""The number of outdated entries that the heap may contain in any case."""
+"""The number of stale heap entries that is always tolerated before the heap is rebuilt."""
 
 
 def least_ttl(election_timeout: float) -> int:
-    """The minimum TTL in seconds: one and a half election timeouts, as in etcd."""
+    """Returns the minimum lease TTL in seconds: 1.5 election timeouts, as in etcd."""
     return math.ceil(1.5 * election_timeout)
 
 
@@ -33,8 +33,8 @@ class LeaseSnapshot(msgspec.Struct, frozen=True):
 
 
 class Lease(Struct):
-    """``ttl`` is in seconds. ``deadline`` is a time on the leader's monotonic clock, and infinite elsewhere.
-    ``due`` is the time at which the leader checks the lease next.
+    """``ttl`` is in seconds. ``deadline`` is the expiry time on the leader's monotonic clock, and infinity on
+    followers. ``due`` is when the leader next checks the lease.
     """
 
     id: int
@@ -45,7 +45,9 @@ class Lease(Struct):
 
 
 class Lessor:
-    """``now`` reads a monotonic clock in seconds; only the leader uses it."""
+    """Manages the leases of one replica. ``now`` returns monotonic time in seconds and is used only on the
+    leader.
+    """
 
     def __init__(self, now: Callable[[], float], min_ttl: int = 1) -> None:
         self._now = now
@@ -53,18 +55,21 @@ class Lessor:
         self.primary = False
         self._leases: dict[int, Lease] = {}
         self._due: list[tuple[float, int]] = []
-        """A heap with each lease's ``due`` and id.
+        """A heap of (``due``, lease ID) pairs.
 
-        A renewal does not change the entry, so the leader may check a lease too early and then postpones it.
-        The entry of a revoked lease is ignored, even if the id is granted again."""
+        Renewals don't update the heap, so the leader may check a lease too early and then reschedule it. A
+        revoked lease's entry is ignored, even if its ID is granted again.
+        """
 
     def __len__(self) -> int:
         return len(self._leases)
 
-    # ---- from the log
+    # ---- operations applied from the log
 
     def check_grant(self, lease: int, ttl: int) -> None:
-        """Raises LeaseExistsError, LeaseTTLTooLargeError, and LeaseNotFoundError for the id 0."""
+        """Raises LeaseExistsError if the ID is taken, LeaseTTLTooLargeError if the TTL is too large, or
+        LeaseNotFoundError if the ID is 0.
+        """
         if lease == 0:
             raise LeaseNotFoundError(lease)
         if ttl > MAX_TTL:
@@ -81,7 +86,9 @@ class Lessor:
         return granted
 
     def revoke(self, lease: int) -> list[bytes]:
-        """Remove the lease. Returns its sorted keys, which the caller deletes. Raises LeaseNotFoundError."""
+        """Removes the lease and returns its sorted keys, which the caller must delete. Raises
+        LeaseNotFoundError.
+        """
         keys = sorted(self.get(lease).keys)
         del self._leases[lease]
         return keys
@@ -97,7 +104,7 @@ class Lessor:
     # ---- reads
 
     def get(self, lease: int) -> Lease:
-        """Raises LeaseNotFoundError."""
+        """Raises LeaseNotFoundError if the lease does not exist."""
         found = self._leases.get(lease)
         if found is None:
             raise LeaseNotFoundError(lease)
@@ -110,16 +117,17 @@ class Lessor:
         return tuple(sorted(self._leases))
 
     def remaining(self, lease: int) -> float:
-        """The remaining seconds, at least 0. Raises LeaseNotFoundError."""
+        """Returns the lease's remaining TTL in seconds, never negative. Raises LeaseNotFoundError."""
         found = self.get(lease)
         return max(0.0, found.deadline - self._now()) if self.primary else float(found.ttl)
 
-    # ---- expiry, at the leader
+    # ---- expiry (leader only)
 
     def promote(self, extend: float = 0.0) -> None:
-        """Start to measure time as the new leader, with the full TTL for every lease.
+        """Starts tracking expiry on becoming leader, and resets every lease to its full TTL.
 
-        ``extend`` adds seconds to each, for the election during which no leader could accept keep-alives.
+        ``extend`` seconds are added to each lease, to make up for the election, during which keep-alives
+        could not be accepted.
         """
         self.primary = True
         self._due = []
@@ -133,7 +141,9 @@ class Lessor:
             lease.deadline = math.inf
 
     def renew(self, lease: int) -> int:
-        """Returns the granted TTL. Raises LeaseNotFoundError, also if the lease has expired."""
+        """Renews the lease and returns its granted TTL. Raises LeaseNotFoundError if it does not exist or has
+        expired.
+        """
         found = self.get(lease)
         now = self._now()
         if found.deadline <= now:
@@ -142,7 +152,7 @@ class Lessor:
         return found.ttl
 
     def expire(self, limit: int = 1000) -> list[int]:
-        """At most ``limit`` expired leases, which have to be revoked through the log."""
+        """Returns up to ``limit`` expired leases, which the caller must revoke through the log."""
         if not self._due:
             return []
         now = self._now()
@@ -162,7 +172,7 @@ class Lessor:
         return expired
 
     def due_in(self) -> float:
-        """The seconds until ``expire`` may find a lease, or infinity if no lease can expire."""
+        """Returns the seconds until the next lease may expire, or infinity if no lease can expire."""
         return max(0.0, self._due[0][0] - self._now()) if self._due else math.inf
 
     def _schedule(self, lease: Lease, extend: float = 0.0) -> None:
@@ -178,7 +188,7 @@ class Lessor:
         return tuple(LeaseSnapshot(lease.id, lease.ttl) for lease in self._leases.values())
 
     def restore(self, leases: tuple[LeaseSnapshot, ...]) -> None:
-        """Restore the leases. The caller must attach their keys again."""
+        """Restores the leases from a snapshot. The caller must reattach their keys."""
         self._leases = {lease.id: Lease(lease.id, lease.ttl) for lease in leases}
         self._due = []
         self.primary = False

@@ -1,6 +1,7 @@
-"""A store in the same process: ``kv.py``'s protocols over a front and its members.
+"""An in-process store. It implements the protocols in ``kv.py`` on top of a front end and its Raft members.
 
-Writes go to the leader's mailbox and return when they are applied. Reads use a member's state machine.
+Writes are sent to the leader's mailbox and return once they are applied. Reads access a member's state
+machine directly.
 """
 
 import asyncio
@@ -70,7 +71,7 @@ async def _refused() -> OptimisticResult:
 
 
 class LocalStore(RangeReader):
-    """Implements ``kv.Store``. The owner starts the members at ``front``."""
+    """Implements ``kv.Store``. The caller starts the members through ``front``."""
 
     def __init__(
         self,
@@ -82,10 +83,10 @@ class LocalStore(RangeReader):
         *,
         front: Front | None = None,
     ) -> None:
-        """Needs a running event loop.
+        """Requires a running event loop.
 
-        ``clock`` should be a StallGuard, so that no lease expires because the host stalled. ``front`` is
-        ``Replicas`` by default, created from the other arguments.
+        ``clock`` should be a StallGuard, so that leases don't expire when the host stalls. ``front`` defaults
+        to a ``Replicas`` built from the other arguments.
         """
         self.front = front or Replicas(config, clock, rng, transport, directory)
         self._config = config
@@ -170,7 +171,7 @@ class LocalStore(RangeReader):
         range_end: bytes = b"",
         start_revision: int = 0,
         *,
-        prev_kv: bool = False,  # noqa: ARG002  # events of this process carry it in any case
+        prev_kv: bool = False,  # noqa: ARG002  # in-process events always include prev_kv
         progress_notify: bool = False,
         filters: tuple[WatchFilter, ...] = (),
         sink: WatchSink | None = None,
@@ -191,7 +192,7 @@ class LocalStore(RangeReader):
         stream = stream_of(subscription, sink, self._subscriptions.remove)
         self._subscriptions.add(subscription)
         try:
-            while subscription.catch_up():  # noqa: ASYNC110  # there is work left: other tasks get a turn
+            while subscription.catch_up():  # noqa: ASYNC110  # yields to other tasks between batches
                 await asyncio.sleep(0)
         except asyncio.CancelledError:
             stream.cancel()
@@ -201,8 +202,8 @@ class LocalStore(RangeReader):
     # ---- leases
 
     async def grant(self, ttl: int, lease: int = 0) -> LeaseGrant:
-        # This is checked here and not when grants are applied, because all members must grant the same TTL,
-        # even if their election timeouts differ.
+        # Enforce the minimum TTL here rather than when the grant is applied, because all members must grant
+        # the same TTL even if their election timeouts differ.
         ttl = max(ttl, least_ttl(self._config.tick * self._config.election_ticks))
         while True:
             request = LeaseGrantRequest(lease or self._rng.getrandbits(63) or 1, ttl)
@@ -211,7 +212,7 @@ class LocalStore(RangeReader):
             except LeaseExistsError:
                 if lease:
                     raise
-                continue  # the id is taken: after a restart, a store with a seed may draw the same ids again
+                continue  # ID collision: after a restart, a seeded store may generate the same IDs again
             assert isinstance(result, LeaseGrant)
             return result
 
@@ -256,9 +257,9 @@ class LocalStore(RangeReader):
         )
 
     async def hash_kv(self, revision: int = 0) -> HashKV:
-        """The hash is computed in portions, between which the store serves other requests."""
+        """Computes the hash incrementally, so that the store can serve other requests meanwhile."""
         making = KeySpaceHash(self.front.any_member().machine.kv, revision)
-        while (made := making.step()) is None:  # noqa: ASYNC110  # as above
+        while (made := making.step()) is None:  # noqa: ASYNC110  # yields to other tasks between steps
             await asyncio.sleep(0)
         return made
 
@@ -276,9 +277,9 @@ class LocalStore(RangeReader):
         return disarmed
 
     async def state(self) -> Snapshot:
-        """All data that was acknowledged before this call, as a snapshot with which a log could start.
+        """Returns a Raft snapshot that contains every write acknowledged before this call.
 
-        Nothing is copied.
+        The snapshot shares its data with the store instead of copying it.
         """
         member = self.front.confirmed() or await self.front.reader()
         return Snapshot(
@@ -286,7 +287,7 @@ class LocalStore(RangeReader):
         )
 
     async def defragment(self) -> None:
-        """There is nothing to defragment in memory."""
+        """Does nothing, because an in-memory store needs no defragmentation."""
 
     # ---- members
 
@@ -307,15 +308,15 @@ class LocalStore(RangeReader):
             await self.front.reader()
         return self.front.members
 
-    async def add_member(self, peer_urls: tuple[str, ...], *, learner: bool = False) -> MemberInfo:  # noqa: ARG002  # every store has the parameters
-        """Raises FixedMembersError, like every change of the members here."""
+    async def add_member(self, peer_urls: tuple[str, ...], *, learner: bool = False) -> MemberInfo:  # noqa: ARG002  # required by the store interface
+        """Always raises FixedMembersError, because an in-process store's membership can't change."""
         raise FixedMembersError
 
     async def remove_member(self, member: int) -> None:
         self._check_member(member)
         raise FixedMembersError
 
-    async def update_member(self, member: int, peer_urls: tuple[str, ...]) -> None:  # noqa: ARG002  # as above
+    async def update_member(self, member: int, peer_urls: tuple[str, ...]) -> None:  # noqa: ARG002  # required by the store interface
         self._check_member(member)
         raise FixedMembersError
 
@@ -331,14 +332,16 @@ class LocalStore(RangeReader):
         await self.front.move_leader(target)
 
     async def ready(self) -> None:
-        """Wait until a member serves. Raises NoLeaderError if none does within the request timeout."""
+        """Waits until a leader is serving. Raises NoLeaderError after the request timeout."""
         await self.front.reader()
 
     @property
     def leader(self) -> int:
-        """The id of the serving member, or 0 if none serves."""
+        """The ID of the serving leader, or 0 if there is no leader."""
         return self.front.leader
 
     async def aclose(self) -> None:
-        """End all requests and watches with StoppedError. The owner stops the members."""
+        """Fails all requests and watches with StoppedError. The caller is responsible for stopping the
+        members.
+        """
         await self.front.aclose()

@@ -1,9 +1,9 @@
-"""One member of the store: raft, its storage, the transport and the state machine.
+"""One member of the store. It ties together Raft, its storage, the transport and the state machine.
 
-``handle`` takes inputs and carries out each resulting Ready: persist, send, apply. It never waits. With a
-disk, or with a large snapshot from the leader, it stops in the middle of a Ready and returns True. The caller
-(``kube.actors.store_member``) then awaits ``settle`` and passes all inputs that have arrived in the meantime,
-so that one sync serves all of them.
+``handle`` takes inputs and processes each resulting Ready: persist, send, apply. It never blocks. If it needs
+a disk sync or must restore a large snapshot, it stops in the middle of a Ready and returns True. The caller
+(``kube.actors.store_member``) then awaits ``settle`` and passes in all inputs that arrived meanwhile, so that
+they share a single sync.
 """
 
 import asyncio
@@ -43,19 +43,21 @@ if TYPE_CHECKING:
     from kube.store.wal.storage import WalStorage
 
 PRUNE_PORTIONS = 100
-"""The memory of compacted revisions is freed in about this many portions."""
+"""The memory of compacted revisions is freed in about this many batches."""
 MOST_PRUNED = per_slice(1)
-"""The maximum size of such a portion, in changes."""
+"""The maximum number of changes pruned in one batch."""
 RESTORED_AT_ONCE = per_slice(1)
-"""The number of a snapshot's key values that are restored in one iteration of the loop."""
+"""The number of key-value pairs restored from a snapshot per loop iteration."""
 APPLIED_AT_ONCE = per_slice(2)
-"""The number of entries that a member with a disk applies in one iteration of the loop."""
+"""The number of entries that a disk-backed member applies per loop iteration."""
 ENTRY_BYTES = 64
-"""The approximate size of a log entry without its data."""
+"""The approximate size of a log entry, excluding its payload."""
 
 
 class Tick(msgspec.Struct, frozen=True):
-    """A tick of time. ``counts``: it counts towards the election timeout, see ``Front.tick_counts``."""
+    """A Raft clock tick. ``counts`` says whether it advances the election timer; see
+    ``Front.tick_counts``.
+    """
 
     counts: bool = True
 
@@ -71,22 +73,22 @@ class TransferLeadership(msgspec.Struct, frozen=True):
 
 
 class Prune(msgspec.Struct, frozen=True):
-    """Release a portion of the memory of compacted revisions."""
+    """Free the memory of one batch of compacted revisions."""
 
 
 Input: TypeAlias = Delivery | Proposal | Tick | Campaign | TransferLeadership | Prune
 
 
 class MemberConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """The settings of a member, in addition to those of raft.
+    """A member's settings, in addition to its Raft settings.
 
-    - ``snapshot_entries``: the entries between two snapshots, fewer if they exceed ``snapshot_bytes``.
-    - ``catch_up_entries``: the number of older entries that stay in the log, so that a follower that is only
-      a little behind needs no snapshot.
-    - ``prune_changes``: the minimum number of changes in a portion of memory that is released after
-      compaction.
-    - ``min_lease_ttl``: in seconds.
-    - ``lease_extend``: the seconds by which a new leader extends every lease, which are an election timeout.
+    - ``snapshot_entries``: the number of entries between snapshots. A snapshot is taken earlier if the log
+      exceeds ``snapshot_bytes``.
+    - ``catch_up_entries``: the number of entries kept in the log after a snapshot, so that a slightly lagging
+      follower does not need the snapshot.
+    - ``prune_changes``: the minimum number of changes pruned per batch after a compaction.
+    - ``min_lease_ttl``: the minimum lease TTL in seconds.
+    - ``lease_extend``: the seconds by which a new leader extends every lease, normally one election timeout.
     """
 
     raft: Config
@@ -99,55 +101,62 @@ class MemberConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Observer(Protocol):
-    """The receiver of a member's reports. They come at the end of ``handle``.
+    """Receives notifications from a member. They are sent at the end of ``handle``.
 
-    The last three don't happen if all members of the store run in one process.
+    ``members_changed``, ``state_replaced`` and ``reads_ready`` are not used if all members run in one
+    process.
     """
 
     def leadership_changed(self, member: "Member") -> None:
-        """The member's ``leads`` or ``serving_term`` has changed, or the leader that it follows."""
+        """Called when the member's ``leads``, its ``serving_term`` or its known leader changes."""
         ...
 
     def proposals_dropped(self, proposals: Sequence[Proposal]) -> None:
-        """The member is not the leader and has proposed none of these."""
+        """Called with proposals that the member could not accept, for example because it is not the
+        leader.
+        """
         ...
 
     def crowds_waiting(self, member: "Member") -> None:
-        """Many watches are waiting for the member's ``watches.pump``."""
+        """Called when a large watch group is waiting to be served by the member's ``watches.pump``."""
         ...
 
     def watch_failed(self, error: Exception) -> None:
-        """The sink of a watch has raised an exception, which ended the watch."""
+        """Called when a watch's sink has raised an exception, which closed the watch."""
         ...
 
-    def members_changed(self, member: "Member") -> None:  # noqa: ARG002  # for its subclasses
-        """``machine.members`` is a different table than before."""
+    def members_changed(self, member: "Member") -> None:  # noqa: ARG002  # used by subclasses
+        """Called when ``machine.members`` has changed."""
         return
 
-    def state_replaced(self, member: "Member") -> None:  # noqa: ARG002  # for its subclasses
-        """The member has installed a snapshot, so ``machine`` is a different one than before."""
+    def state_replaced(self, member: "Member") -> None:  # noqa: ARG002  # used by subclasses
+        """Called when the member has installed a snapshot, which replaces its ``machine``."""
         return
 
-    def reads_ready(self, member: "Member", contexts: Sequence[int]) -> None:  # noqa: ARG002  # as above
-        """The member can now serve the reads for which ``node.read_index`` was called with these contexts."""
+    def reads_ready(self, member: "Member", contexts: Sequence[int]) -> None:  # noqa: ARG002  # used by subclasses
+        """Called when the member can serve the reads that were requested through ``node.read_index`` with
+        these contexts.
+        """
         return
 
 
 def _is_large(snapshot: Snapshot) -> bool:
-    """Whether restoring the snapshot takes so long that other tasks need turns in between."""
+    """Returns whether the snapshot is so large that it must be restored incrementally, to let other tasks
+    run.
+    """
     data = snapshot.data
     return isinstance(data, StateSnapshot) and len(data.kv.bases) + len(data.kv.changes) > RESTORED_AT_ONCE
 
 
 def _before(committed: list[Entry], entries: list[Entry]) -> list[Entry]:
-    """The entries of ``committed`` that come before the first of ``entries``."""
+    """Returns the entries of ``committed`` that precede the first of ``entries``."""
     if not entries or not committed or committed[-1].index < entries[0].index:
         return committed
     return committed[: max(0, entries[0].index - committed[0].index)]
 
 
 def _fitting(proposals: list[Proposal], disk: "WalStorage") -> list[Proposal]:
-    """The proposals that the disk has room for. The others are answered with DiskFullError."""
+    """Returns the proposals that fit on the disk, and fails the rest with DiskFullError."""
     if disk.has_room(sum(proposal.size + ENTRY_BYTES for proposal in proposals)) and not disk.full:
         return proposals
     fitting, size = [], 0
@@ -161,14 +170,17 @@ def _fitting(proposals: list[Proposal], disk: "WalStorage") -> list[Proposal]:
 
 
 def _on_disk(storage: StableStorage) -> "WalStorage | None":
-    """The storage if it is on disk. ``isinstance`` would import the log, which a store in memory never needs."""
+    """Returns the storage if it is disk-backed, otherwise None. Avoids ``isinstance`` so that in-memory
+    stores never import the WAL.
+    """
     return cast("WalStorage", storage) if getattr(storage, "is_on_disk", False) else None
 
 
 async def settle(member: "Member", syncer: Syncer) -> None:
-    """Sync, and continue until the member can take new inputs. Await this when ``handle`` returns True.
+    """Syncs the disk and resumes processing until the member can accept new inputs. Await this when
+    ``handle`` returns True.
 
-    Raises OSError when the disk fails. The member must then be stopped and its storage be opened again.
+    Raises OSError if the disk fails. The member must then be stopped and its storage reopened.
     """
     unsettled = True
     while unsettled:
@@ -181,9 +193,10 @@ async def settle(member: "Member", syncer: Syncer) -> None:
 
 
 class Member:
-    """``serving_term`` is the term in which this member leads and has applied an entry, or else 0.
+    """A Raft member. ``serving_term`` is the current term if this member is the leader and has applied an
+    entry of that term, and 0 otherwise.
 
-    A serving member's state machine contains everything that was ever acknowledged.
+    A serving member's state machine contains every acknowledged write.
     """
 
     def __init__(
@@ -198,9 +211,9 @@ class Member:
         rng: random.Random,
         handlers: Mapping[type, Callable[[Any], object]] | None = None,
     ) -> None:
-        """Restore the state machine from the storage's snapshot. Raft will commit the later entries again.
+        """Restores the state machine from the storage's snapshot. Raft then commits the later entries again.
 
-        ``handlers`` are functions for additional types of inputs.
+        ``handlers`` maps additional input types to their handler functions.
         """
         self.config = config
         self.id = config.raft.id
@@ -213,7 +226,7 @@ class Member:
         self.machine = finished(self._restoring(snapshot))
         self._restoration: Generator[None, None, StateMachine] | None = None
         self._restored: StateMachine | None = None
-        """The state machine that will replace the current one."""
+        """A state machine restored from a snapshot, which is about to replace the current one."""
         self.node = RawNode(config.raft, storage, rng, applied=snapshot.index)
         self.raft: Raft = self.node.raft
         self.applied_index = snapshot.index
@@ -244,11 +257,13 @@ class Member:
             self._handlers[AppendEntries] = self._append_if_room
             self._handlers[InstallSnapshot] = self._install_if_room
         self._ready: Ready | None = None
-        """The Ready that waits for a sync of the storage."""
+        """The Ready that is waiting for a storage sync."""
         self.unsettled = False
-        """Whether the member waits for ``settle``."""
+        """Whether ``settle`` must be awaited before the member can handle more inputs."""
         self._confirmed_reads: list[ReadState] = []
-        """The reads with a confirmed leader whose index is not applied here yet."""
+        """ReadIndex requests that the leader has confirmed but whose index this member has not applied
+        yet.
+        """
 
     def _restoring(self, snapshot: Snapshot) -> Generator[None, None, StateMachine]:
         now, min_ttl = self._clock.monotonic, self.config.min_lease_ttl
@@ -257,7 +272,9 @@ class Member:
         return StateMachine(now, min_ttl)
 
     def _restore_portion(self, snapshot: Snapshot) -> None:
-        """Restore a portion of the leader's snapshot. The previous state machine is used until the end."""
+        """Restores one batch of the leader's snapshot. The old state machine stays in use until the restore
+        is complete.
+        """
         if self._restoration is None:
             self._restoration = self._restoring(snapshot)
         try:
@@ -268,7 +285,7 @@ class Member:
     # ---- input
 
     def handle(self, inputs: Iterable[Input]) -> bool:
-        """Handle inputs in order, with all proposals among them as one batch of entries.
+        """Handles the inputs in order, and proposes all proposals among them as one batch of entries.
 
         If this returns True, ``settle`` must be awaited before the next call.
         """
@@ -290,7 +307,9 @@ class Member:
         return self.unsettled
 
     def settled(self) -> bool:
-        """Continue after a sync of the storage where ``handle`` stopped. Returns what ``handle`` returns."""
+        """Resumes where ``handle`` stopped, after the storage has been synced. Returns True if the member
+        must wait again.
+        """
         ready = self._ready
         snapshot = None if ready is None else ready.snapshot
         if snapshot is not None and self._restored is None and _is_large(snapshot):
@@ -305,7 +324,7 @@ class Member:
         return self.unsettled
 
     def _report(self) -> None:
-        """Report to the observer what has changed since the last call."""
+        """Notifies the observer of changes since the last call."""
         raft = self.raft
         if (
             raft.role is not self._role
@@ -327,7 +346,7 @@ class Member:
             self._observer.crowds_waiting(self)
 
     def _propose(self, proposals: list[Proposal]) -> list[Proposal] | None:
-        """Returns the proposals that this member could not accept."""
+        """Proposes a batch to Raft. Returns the proposals if Raft dropped them, otherwise None."""
         if self._disk is not None:
             proposals = _fitting(proposals, self._disk)
             if not proposals:
@@ -340,7 +359,9 @@ class Member:
         return None
 
     def _append_if_room(self, message: AppendEntries) -> None:
-        """Ignore entries while the disk is full. To the leader they look lost."""
+        """Drops the message if the disk has no room for its entries. The leader treats this as message
+        loss.
+        """
         assert self._disk is not None
         entries = message.entries
         if not entries or self._disk.has_room(sum(entry.size + ENTRY_BYTES for entry in entries)):
@@ -355,13 +376,13 @@ class Member:
         if tick.counts:
             self.node.tick()
         if self._disk is not None and self._disk.full:
-            self._disk.has_room(0)  # there may be space again
+            self._disk.has_room(0)  # recheck, since space may have been freed
         if self.serving_term:
             expired = self.machine.lessor.expire()
             full = self._disk is not None and self._disk.full
             if expired and self.raft.role is Role.LEADER and not full:
                 requests = [LeaseRevokeRequest(lease) for lease in expired]
-                with suppress(ProposalDroppedError):  # they are revoked at a later tick
+                with suppress(ProposalDroppedError):  # the revocations are retried at a later tick
                     self.node.propose([(request, size_of(request)) for request in requests])
 
     def _prune(self, _: Prune) -> None:
@@ -370,12 +391,13 @@ class Member:
         portion = max(self.config.prune_changes, min(kv.unpruned // PRUNE_PORTIONS, MOST_PRUNED))
         self.pruning = kv.prune(portion)
         if kv.base_revision != base and self.applied_index > self.storage.snapshot().index:
-            self._snapshot_due = self.applied_index  # the snapshot still refers to pruned versions
+            # Take a new snapshot, because the old one keeps pruned versions alive.
+            self._snapshot_due = self.applied_index
 
     # ---- Ready
 
     def _drive(self) -> None:
-        """Carry out every Ready, up to one that has to be written to disk first."""
+        """Processes each Ready in turn, stopping at the first that needs a disk sync."""
         node, storage, disk = self.node, self.storage, self._disk
         end = self.applied_index + APPLIED_AT_ONCE
         while (ready := node.ready()) is not None:
@@ -396,15 +418,15 @@ class Member:
             if not node.advance():
                 break
             if disk is not None and self.applied_index >= end:
-                self.unsettled = True  # let other tasks run while there is much to apply
+                self.unsettled = True  # yield to other tasks during a large backlog
                 return
         if self.applied_index >= self._snapshot_due or storage.log_size > self.config.snapshot_bytes:
             self._compact_log()
 
     def _persist(self, ready: Ready) -> None:
-        """Start a Ready that has to be synced, and do the work that doesn't depend on the sync.
+        """Starts processing a Ready that needs a sync, doing the work that doesn't depend on the sync.
 
-        A leader sends its appends, so that the followers write at the same time. Committed entries that are
+        A leader sends its appends now, so that followers write in parallel. Committed entries that are
         already on disk are applied.
         """
         self._ready, self.unsettled = ready, True
@@ -415,7 +437,7 @@ class Member:
             self._apply(synced)
 
     def _finish(self, ready: Ready) -> None:
-        """Finish a Ready that ``_persist`` has started, after the sync."""
+        """Finishes processing the Ready that ``_persist`` started, once the sync is complete."""
         if not ready.early:
             self._transport.send(ready.messages)
         self._carry_out(ready, ready.committed[len(_before(ready.committed, ready.entries)) :])
@@ -430,7 +452,7 @@ class Member:
             self._serve_reads(ready.read_states)
 
     def _apply(self, entries: list[Entry]) -> None:
-        """Apply committed entries, notify the watches, and only then respond to the writers."""
+        """Applies committed entries, notifies the watches, and only then responds to the writers."""
         kv, watches = self.machine.kv, self.machine.watches
         compacted = kv.compact_revision
         results = self._execute(entries)
@@ -443,9 +465,10 @@ class Member:
             self.pruning = True
 
     def _execute(self, entries: list[Entry]) -> list[tuple[Proposal, object]]:
-        """Run entries on the state machine. Returns the pending proposals among them, with their results.
+        """Applies entries to the state machine. Returns the matching pending proposals with their results.
 
-        The first member of this process that executes an entry takes its proposal, so the others find none.
+        The first member in this process to apply an entry claims its proposal, so other members don't respond
+        to it again.
         """
         machine, proposals = self.machine, self._proposals
         watches, kv, apply, pending = machine.watches, machine.kv, machine.apply, proposals.pending
@@ -465,13 +488,14 @@ class Member:
                 if proposal is not None:
                     results.append((proposal, result))
         except Exception:
-            # No proposal was answered yet, so the next member that applies these entries can answer them.
+            # No proposal has been completed yet, so put them back for the next member that applies these
+            # entries.
             proposals.restore(proposal for proposal, _ in results)
             raise
         return results
 
     def _change_members(self, change: ConfChange) -> tuple[MemberInfo, ...] | StoreError:
-        """Returns the members after the change, or the error that refused it."""
+        """Applies a membership change. Returns the new members, or the error if the change was rejected."""
         machine = self.machine
         result = machine.change_members(change) if machine.members.members else ()
         self.node.apply_conf_change(refused(change) if isinstance(result, StoreError) else change)
@@ -486,7 +510,7 @@ class Member:
             self._observer.reads_ready(self, ready)
 
     def report_failures(self) -> None:
-        """Report the exceptions that the sinks of watches have raised."""
+        """Reports exceptions raised by watch sinks to the observer."""
         watches = self.machine.watches
         failures, watches.failures = watches.failures, []
         for _, error in failures:
@@ -503,7 +527,7 @@ class Member:
     def _compact_log(self) -> None:
         index = self.applied_index
         if index == self.storage.snapshot().index:
-            return  # the log is long because no entry is committed
+            return  # nothing to compact: the log is long only because its entries are uncommitted
         conf = self.node.conf_state
         self.storage.save_snapshot(Snapshot(index, self.applied_term, conf, self.machine.snapshot()))
         if self._disk is not None and self._disk.full:

@@ -1,4 +1,4 @@
-"""The members of the store: their table, the rules for changing it, and the ids of members and stores.
+"""Store membership: the member table, the rules for changing it, and member and cluster IDs.
 
 The table is part of the state machine, so every replica applies the same changes from the same log entries.
 The rules are etcd's (``server/etcdserver/api/membership``: ValidateConfigurationChange,
@@ -25,11 +25,14 @@ from kube.store.raft.messages import NO_NODE, ConfChange, ConfChangeSingle, Conf
 MAX_LEARNERS = 1
 """etcd's default for --experimental-max-learners."""
 IN_SYNC = 0.9
-"""A learner may be promoted when it has this share of the leader's log (etcd's readyPercent)."""
+"""A learner can be promoted once it has replicated this fraction of the leader's log (etcd's
+readyPercent).
+"""
 
 
 class MemberTable(msgspec.Struct, frozen=True):
-    """``members`` is sorted by id. ``removed`` contains sorted ids that can't be used again.
+    """``members`` is sorted by ID. ``removed`` holds the sorted IDs of removed members, which can't be
+    reused.
 
     The ``context`` of a ConfChange is a tuple with the MemberInfo of each member that it adds or updates.
     ADD_NODE for a member without such a MemberInfo promotes a learner.
@@ -43,7 +46,7 @@ class MemberTable(msgspec.Struct, frozen=True):
         return cls(tuple(sorted(members, key=lambda each: each.id)), tuple(sorted(removed)))
 
     def get(self, member: int) -> MemberInfo:
-        """Raises MemberNotFoundError."""
+        """Raises MemberNotFoundError if no member has this ID."""
         for each in self.members:
             if each.id == member:
                 return each
@@ -53,16 +56,16 @@ class MemberTable(msgspec.Struct, frozen=True):
     def voters(self) -> tuple[MemberInfo, ...]:
         return tuple(each for each in self.members if not each.is_learner)
 
-    # ---- changes from the log
+    # ---- changes applied from the log
 
     def check(self, change: ConfChange) -> None:
-        """Raises MemberNotFoundError (also for a removed id), MemberExistsError, PeerURLExistsError,
-        MemberNotLearnerError, TooManyLearnersError.
+        """Validates a change. Raises MemberNotFoundError (including for a removed ID), MemberExistsError,
+        PeerURLExistsError, MemberNotLearnerError or TooManyLearnersError.
         """
         self.changed(change)
 
     def changed(self, change: ConfChange) -> "MemberTable":
-        """The table after the change. Raises the same errors as ``check``."""
+        """Returns a new table with the change applied. Raises the same errors as ``check``."""
         context = change.context if isinstance(change.context, tuple) else ()
         infos = {info.id: info for info in context}
         table = self
@@ -71,7 +74,9 @@ class MemberTable(msgspec.Struct, frozen=True):
         return table
 
     def published(self, member: int, name: str, client_urls: tuple[str, ...]) -> "MemberTable":
-        """The table after a member has started and published its data. Removed members are ignored."""
+        """Returns a new table with the name and client URLs that a started member has published. Removed
+        members are ignored.
+        """
         return MemberTable(
             tuple(
                 replace(each, name=name, client_urls=client_urls) if each.id == member else each
@@ -118,10 +123,12 @@ class MemberTable(msgspec.Struct, frozen=True):
     def _with(self, info: MemberInfo) -> "MemberTable":
         return MemberTable(tuple(info if each.id == info.id else each for each in self.members), self.removed)
 
-    # ---- whether enough members have started for a change; one that never starts counts in the quorum too
+    # ---- quorum checks for changes; a member that has never started still counts toward the quorum size
 
     def may_add_voter(self) -> bool:
-        """As in etcd, a second member may always join a single started one, for stores that are restored."""
+        """Returns whether enough voters have started to keep quorum after adding one. As in etcd, a second
+        member may always join a single started member, so that a restored store can grow.
+        """
         started = sum(bool(each.name) for each in self.voters)
         members = len(self.voters) + 1
         return (started == 1 and members == 2) or started >= members // 2 + 1
@@ -131,21 +138,23 @@ class MemberTable(msgspec.Struct, frozen=True):
         return sum(bool(each.name) for each in others) >= len(others) // 2 + 1
 
     def may_promote(self) -> bool:
-        """The learner that is to be promoted counts as started."""
+        """Returns whether enough voters have started to keep quorum after a promotion. The learner counts as
+        started.
+        """
         started = sum(bool(each.name) for each in self.voters) + 1
         return started >= (len(self.voters) + 1) // 2 + 1
 
 
 _CHANGES: dict[ConfChangeType, Callable[[MemberTable, int, Mapping[int, MemberInfo]], MemberTable]] = {
-    ConfChangeType.ADD_NODE: lambda table, member, infos: table._added(member, infos, learner=False),  # noqa: SLF001  # the class's own table
-    ConfChangeType.ADD_LEARNER_NODE: lambda table, member, infos: table._added(member, infos, learner=True),  # noqa: SLF001  # as above
-    ConfChangeType.REMOVE_NODE: lambda table, member, _: table._removed(member),  # noqa: SLF001  # as above
-    ConfChangeType.UPDATE_NODE: lambda table, member, infos: table._updated(member, infos),  # noqa: SLF001  # as above
+    ConfChangeType.ADD_NODE: lambda table, member, infos: table._added(member, infos, learner=False),  # noqa: SLF001  # MemberTable's own dispatch table
+    ConfChangeType.ADD_LEARNER_NODE: lambda table, member, infos: table._added(member, infos, learner=True),  # noqa: SLF001  # MemberTable's own dispatch table
+    ConfChangeType.REMOVE_NODE: lambda table, member, _: table._removed(member),  # noqa: SLF001  # MemberTable's own dispatch table
+    ConfChangeType.UPDATE_NODE: lambda table, member, infos: table._updated(member, infos),  # noqa: SLF001  # MemberTable's own dispatch table
 }
 
 
 def refused(change: ConfChange) -> ConfChange:
-    """The change that raft applies in place of a refused one. It is committed, but changes no member."""
+    """Returns the no-op change that Raft applies in place of a committed but rejected change."""
     return ConfChange(tuple(ConfChangeSingle(single.type, NO_NODE) for single in change.changes[:1]))
 
 
@@ -153,18 +162,18 @@ def refused(change: ConfChange) -> ConfChange:
 
 
 def member_id(peer_urls: Iterable[str], token: str, added_at: int = 0) -> int:
-    """A member's id: 64 bits of a hash of its sorted URLs and of the store's token.
+    """Returns a member ID: a 64-bit hash of the member's sorted peer URLs and the cluster token.
 
-    ``added_at`` is the time in microseconds since the epoch at which the member was added to a running store.
-    It allows URLs to be used again after their member was removed. (etcd's ``computeMemberID`` counts
-    seconds, and so refuses a member that is removed and added again within a second.)
+    ``added_at`` is the Unix time in microseconds at which the member was added to a running store. It lets
+    URLs be reused after their member is removed. (etcd's ``computeMemberID`` uses seconds, so it rejects a
+    member that is removed and added again within a second.)
     """
     text = "".join(sorted(peer_urls)) + token + (str(added_at) if added_at else "")
     return _hash(text.encode())
 
 
 def cluster_id(members: Iterable[int]) -> int:
-    """A hash of the first members' ids (etcd's ``genID``)."""
+    """Returns a hash of the initial members' IDs (etcd's ``genID``)."""
     return _hash(b"".join(member.to_bytes(8, "big") for member in sorted(members)))
 
 
@@ -173,7 +182,7 @@ def _hash(data: bytes) -> int:
 
 
 def initial_members(cluster: Mapping[str, tuple[str, ...]], token: str) -> tuple[MemberInfo, ...]:
-    """The members of a new store. They have no names until they have started."""
+    """Returns the members of a new store. Their names are empty until they have started."""
     return MemberTable.of(
         MemberInfo(member_id(urls, token), peer_urls=urls) for urls in cluster.values()
     ).members

@@ -1,11 +1,11 @@
-"""Proposals, which wait for the result of their entry in the log.
+"""Tracks proposals that are waiting for their log entry to be applied.
 
-When a leader accepts a proposal, the term and index of its entry identify it. Raft never gives the same pair
-to another entry, so the first member in this process that applies the entry can safely answer.
+Once a leader accepts a proposal, it is identified by its entry's term and index. Raft never assigns that pair
+to another entry, so the first member in this process to apply the entry can safely return the result.
 
-When an entry of a newer term is applied, all unanswered proposals of older terms are lost for good: terms
-never decrease along the log, so their entries would have been applied before. Such a proposal can be proposed
-again without being applied twice. (After a mere timeout it could be applied twice, so there is no retry.)
+Once an entry of a newer term is applied, all pending proposals from older terms are lost for good: terms
+never decrease along the log, so their entries would have been applied earlier. Such a proposal can be retried
+without being applied twice. (A proposal that merely timed out could be applied twice, so it is not retried.)
 """
 
 import asyncio
@@ -20,9 +20,9 @@ from kube.store.requests import Request
 
 
 class Proposal(msgspec.Struct, eq=False):
-    """``deadline`` is counted in sweeps of the store.
+    """A request waiting to be applied. ``deadline`` is measured in the store's timeout sweeps.
 
-    ``owner`` is the only member that may accept the proposal. ``term`` is 0 until it has done so.
+    ``owner`` is the only member that may accept the proposal. ``term`` is 0 until the proposal is accepted.
     """
 
     request: Request | ConfChange
@@ -35,21 +35,25 @@ class Proposal(msgspec.Struct, eq=False):
     index: int = 0
 
     def answer(self, result: object) -> None:
-        """Give the caller the result, which may be a StoreError, if it is still waiting."""
+        """Passes the result, which may be a StoreError, to the caller if it is still waiting."""
         if not self.future.done():
             self.future.set_result(result)
 
     def release(self) -> None:
-        """Free the data of a proposal whose caller has given up. It may stay in a stalled member's mailbox."""
+        """Frees the payload of an abandoned proposal, which may remain in a stalled member's mailbox."""
         self.request, self.notes = Txn(), None
 
 
 class Proposals:
-    """The proposals that leaders have accepted. ``retry`` is called with each one that is lost."""
+    """The proposals that leaders have accepted. ``retry`` is called for each proposal that is lost in a
+    leader change.
+    """
 
     def __init__(self, retry: Callable[[Proposal], None]) -> None:
         self.pending: dict[tuple[int, int], Proposal] = {}
-        """The proposals by term and index. The member that applies the entry removes and answers them."""
+        """Proposals keyed by (term, index). The member that applies an entry removes and completes its
+        proposal.
+        """
         self._retry = retry
         self._term = 0
         """The newest term of an applied entry."""
@@ -58,7 +62,7 @@ class Proposals:
         return len(self.pending)
 
     def taken(self, proposals: Iterable[Proposal], term: int, first: int) -> None:
-        """Record that a leader has appended the proposals, in order, as the entries from ``first`` on."""
+        """Records that a leader appended the proposals, in order, starting at index ``first``."""
         pending = self.pending
         for index, proposal in enumerate(proposals, first):
             proposal.term = term
@@ -66,16 +70,16 @@ class Proposals:
             pending[term, index] = proposal
 
     def restore(self, proposals: Iterable[Proposal]) -> None:
-        """Put back proposals that were removed from ``pending`` and could not be answered."""
+        """Puts back proposals that were removed from ``pending`` but could not be completed."""
         for proposal in proposals:
             self.pending[proposal.term, proposal.index] = proposal
 
     def forget(self, proposal: Proposal) -> None:
-        """Remove a proposal whose caller no longer waits."""
+        """Removes a proposal whose caller has stopped waiting."""
         self.pending.pop((proposal.term, proposal.index), None)
 
     def term_applied(self, term: int) -> None:
-        """Retry the proposals of older terms, because an entry of ``term`` is being applied."""
+        """Retries the proposals from older terms. Call this when an entry of ``term`` is applied."""
         if term <= self._term:
             return
         self._term = term
@@ -86,7 +90,9 @@ class Proposals:
             self._retry(proposal)
 
     def skipped(self, index: int) -> None:
-        """A snapshot has replaced the entries up to ``index``: their proposals time out without a result."""
+        """Fails the proposals up to ``index`` with a timeout, because a snapshot replaced their entries and
+        their results are unknown.
+        """
         unseen = [proposal for proposal in self.pending.values() if proposal.index <= index]
         for proposal in unseen:
             self.forget(proposal)

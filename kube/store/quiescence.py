@@ -1,9 +1,9 @@
-"""Decides when the members of one process need no ticks.
+"""Decides when in-process members can stop receiving Raft ticks.
 
-With ticks, a member notices that its leader is silent, and a leader that it has lost its majority or that a
-lease has expired. Members in one process can't lose contact with each other. While no request is running and
-no lease is about to expire, they therefore need no ticks, and an idle store sets no timer. (The model is
-CockroachDB's quiescent ranges.)
+Ticks let a follower detect a silent leader, and let a leader detect lost quorum or an expired lease. Members
+in one process can't lose contact with each other, so they need no ticks while no request is pending and no
+lease is about to expire. An idle store therefore sets no timer. (This is modeled on CockroachDB's quiescent
+ranges.)
 """
 
 import asyncio
@@ -13,11 +13,15 @@ from collections.abc import Callable
 from kube.base.clock import Cancellable, Timeline
 
 _RESOLUTION = 0.001
-"""A timer may fire this many seconds early. A new one for the remainder would fire at once, again and again."""
+"""A timer may fire this many seconds early. Rescheduling for such a small remainder would cause a busy
+loop.
+"""
 
 
 class Quiescence:
-    """``wanted_in`` returns the seconds until the next tick is needed: infinity if only requests need any."""
+    """Pauses ticks while the store is idle. ``wanted_in`` returns the seconds until the next tick is needed,
+    or infinity if only a new request would need one.
+    """
 
     def __init__(self, tick: float, wanted_in: Callable[[], float], timeline: Timeline) -> None:
         self._tick = tick
@@ -29,7 +33,7 @@ class Quiescence:
         self._timer: Cancellable | None = None
 
     async def passed(self) -> None:
-        """Return as soon as ticks are needed."""
+        """Waits until ticks are needed."""
         seconds = self._wanted_in()
         if seconds > _RESOLUTION:
             self._wanted.clear()
@@ -38,7 +42,9 @@ class Quiescence:
             await self._wanted.wait()
 
     def stir(self) -> None:
-        """Report a new request that may need ticks. Most requests end before the first tick would come."""
+        """Signals a new request that may need ticks. The check is delayed by one tick, because most requests
+        finish before then.
+        """
         if not (self._looking or self._wanted.is_set()):
             self._looking = True
             self._look_in(self._tick)

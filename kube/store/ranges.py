@@ -1,4 +1,4 @@
-"""``KV.range`` with its many arguments, for stores whose own method takes a ``Range``."""
+"""Implements ``KV.range`` and its keyword arguments for stores that read through a ``Range`` struct."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Coroutine
@@ -10,7 +10,7 @@ from kube.store.kv import Range, RangeResult, SortOrder, SortTarget
 class RangeReader(ABC):
     @abstractmethod
     def read(self, request: Range, *, serializable: bool = False) -> Coroutine[Any, Any, RangeResult]:
-        """``KV.range`` with the fields of ``request`` as its arguments."""
+        """Executes a range request. This is ``KV.range`` with the arguments packed into ``request``."""
 
     def range(
         self,

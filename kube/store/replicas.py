@@ -1,6 +1,6 @@
-"""The members of a store that all run in this process.
+"""The front end for a store whose members all run in this process.
 
-A linearizable read needs no messages here, because the members' terms can be read from memory.
+Linearizable reads need no messages, because the members' terms can be read directly from memory.
 """
 
 import math
@@ -26,17 +26,20 @@ if TYPE_CHECKING:
     from kube.store.wal.directory import StoreDirectory
 
 THRIFTY = 64
-"""One of three members may lack up to this many entries, and followers may be as late in applying them.
+"""The number of entries by which one of three members may lag in replication, and by which followers may lag
+in applying.
 
-Both are safe because the members share a process, and so end together. The messages that this avoids are 28 % of
-the time of ``kube bench store/puts --clients 1``."""
+This lag is safe because the members share a process and therefore fail together. The messages that it avoids
+would take 28% of the time in ``kube bench store/puts --clients 1``.
+"""
 CATCH_UP_SECONDS = 8.0
-"""When the leader has been idle for this long, its followers get the entries that they lack. With a data directory
-they get them after this long even if it is busy. A shorter time would wake them between the heartbeats of nodes."""
+"""Lagging followers are caught up once the leader has been idle for this long. With a data directory, this
+happens even if the leader is busy. A shorter delay would wake the followers between node heartbeats.
+"""
 
 
 class Replicas(Front):
-    """All members of the store, in the order of their ids."""
+    """Manages all members of an in-process store, ordered by ID."""
 
     def __init__(
         self,
@@ -46,9 +49,9 @@ class Replicas(Front):
         transport: Transport | None = None,
         directory: "StoreDirectory | None" = None,
     ) -> None:
-        """``transport`` carries the members' messages, by default by reference.
+        """``transport`` carries the members' messages. The default transport passes them by reference.
 
-        Without a ``directory`` the contents are lost when the process ends.
+        Without a ``directory``, the data is lost when the process exits.
         """
         self.voters = tuple(range(1, config.replicas + 1))
         storages: dict[int, StableStorage] = {} if directory is None else {**directory.storages}
@@ -78,7 +81,9 @@ class Replicas(Front):
     # ---- members
 
     def start_member(self, id_: int, submit: Callable[[Input], bool]) -> Member:
-        """If all members now run and none leads, the first starts an election without waiting for a timeout."""
+        """Starts a member. If all members are now running and there is no leader, the first member campaigns
+        immediately.
+        """
         config, replica = self.config, self._replicas[id_]
         raft = Config(
             id=id_,
@@ -87,7 +92,7 @@ class Replicas(Front):
             eager_commit=False,
             thrifty=THRIFTY,
         )
-        # The members take snapshots at different times, because each one blocks the loop for a while.
+        # Stagger the members' snapshots, because each snapshot blocks the event loop for a while.
         apart = (id_ - 1) * max(1, config.snapshot_entries // 8)
         member = self._built(replica, raft, config.snapshot_entries + apart)
         replica.submit = submit
@@ -123,11 +128,13 @@ class Replicas(Front):
         if self._leader is not None:
             self._submit_unsent()
 
-    def state_replaced(self, member: Member) -> None:  # noqa: ARG002  # all members are updated
+    def state_replaced(self, member: Member) -> None:  # noqa: ARG002  # all members are updated, not just this one
         self._share_versions()
 
     def _share_versions(self) -> None:
-        """Let the followers store the leader's key values instead of equal copies; see ``KVStore.twins``."""
+        """Lets the followers reuse the leader's KeyValue objects instead of storing equal copies; see
+        ``KVStore.twins``.
+        """
         serving = self.serving
         for replica in self._replicas.values():
             if replica.member is not None:
@@ -140,9 +147,9 @@ class Replicas(Front):
         await self.quiescence.passed()
 
     def tick_counts(self, id_: int) -> bool:
-        """A tick does not count while the leader waits for its disk, or while the members that don't wait for
-        theirs are no majority. Waiting members are silent but alive, and a new leader would wait for the same
-        disks.
+        """Ticks don't count while the leader is waiting for its disk, or while too many members are waiting
+        for theirs to leave a majority. A waiting member is silent but alive, and a new leader would wait for
+        the same disks.
         """
         if self.directory is None:
             return True
@@ -158,7 +165,7 @@ class Replicas(Front):
         self.quiescence.stir()
 
     def _tick_wanted_in(self) -> float:
-        """The seconds until the members need their next tick; see ``Quiescence``."""
+        """Returns the seconds until the members need their next tick; see ``Quiescence``."""
         leader = self.serving
         if leader is None or self._in_flight or self._unsent or self._changed or not self._is_in_process:
             return 0.0
@@ -181,7 +188,9 @@ class Replicas(Front):
         return min(self._catch_up_in(leader), leader.machine.lessor.due_in())
 
     def _catch_up_in(self, leader: Member) -> float:
-        """The seconds until ticks have to bring the followers up to date, or infinity if they are."""
+        """Returns the seconds until ticks are needed to catch up the followers, or infinity if they are up to
+        date.
+        """
         applied, now = leader.applied_index, self._timeline.time()
         members = [replica.member for replica in self._replicas.values()]
         if not any(each and each.applied_index < applied for each in members):
@@ -195,12 +204,14 @@ class Replicas(Front):
     # ---- proposals
 
     def _begin(self, proposal: Proposal) -> None:
-        if len(self._in_flight) == 1:  # ticks then go on until all proposals are answered
+        if len(self._in_flight) == 1:  # ticks then continue until all proposals have completed
             self.quiescence.stir()
         self._submit(proposal)
 
     def _submit(self, proposal: Proposal) -> None:
-        """Put the proposal into the leader's mailbox. ``Member.handle`` commits, applies and answers it."""
+        """Puts the proposal into the leader's mailbox. ``Member.handle`` then commits, applies and completes
+        it.
+        """
         leader = self._leader
         if self._closed:
             proposal.answer(StoppedError())
@@ -212,11 +223,11 @@ class Replicas(Front):
         proposal.owner = None
         self._unsent.append(proposal)
 
-    # ---- the leader, and members to read from
+    # ---- leadership and reads
 
     @property
     def leader(self) -> int:
-        """The id of the serving member, or 0 if none serves."""
+        """The ID of the serving leader, or 0 if there is no leader."""
         return 0 if self.serving is None else self.serving.id
 
     async def renew(self, lease: int) -> int:
@@ -236,9 +247,9 @@ class Replicas(Front):
         return member
 
     def confirmed(self) -> Member | None:
-        """The serving member, unless a majority has moved on to a newer term.
+        """Returns the serving leader if a majority is still in its term or an older one, otherwise None.
 
-        Without such a majority, no other member can have acknowledged a write.
+        In that case, no other member can have become leader and acknowledged a write.
         """
         member = self.serving
         if member is None:
@@ -250,7 +261,7 @@ class Replicas(Front):
                 agreed += 1
         return member if agreed >= self._quorum else None
 
-    # ---- comparison of hashes, and closing
+    # ---- corruption checks and shutdown
 
     async def check_corruption(self, pause: float = HASH_PAUSE) -> tuple[int, ...]:
         spaces = {

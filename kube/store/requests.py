@@ -1,6 +1,7 @@
-"""The requests in the log in addition to the ops of ``kv.py``, and the checks before a proposal.
+"""The log request types other than the operations in ``kv.py``, and the validation done before proposing a
+request.
 
-An op in the log has no note. Notes are objects of one process and stay there with the proposal.
+Operations in the log never carry a note. Notes are process-local objects and stay with the proposal.
 """
 
 from enum import IntEnum
@@ -20,13 +21,15 @@ from kube.store.key_ranges import KeyRanges
 from kube.store.kv import ALL_KEYS_END, CompareTarget, DeleteRange, Op, Put, Range, Txn
 
 _OVERHEAD = 64
-"""The approximate size of a request without its keys and values."""
+"""The approximate size of a request, excluding its keys and values."""
 
 
 PUT_GROWTH = 256
-"""The bytes that count towards the quota for a put, in addition to its key and value (etcd's kvOverhead)."""
+"""The overhead in bytes that a put counts toward the quota, in addition to its key and value (etcd's
+kvOverhead).
+"""
 _LEASE_GROWTH = 64
-"""The same for a lease (etcd's leaseOverhead)."""
+"""The bytes that a lease grant counts toward the quota (etcd's leaseOverhead)."""
 
 
 class OptimisticPut(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=True):
@@ -46,7 +49,7 @@ class Compact(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=True):
 
 
 class LeaseGrantRequest(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=True):
-    """``ttl`` in seconds."""
+    """``ttl`` is in seconds."""
 
     id: int
     ttl: int
@@ -57,7 +60,7 @@ class LeaseRevokeRequest(msgspec.Struct, frozen=True, gc=False, tag=True, array_
 
 
 class AlarmAction(IntEnum):
-    """The numbers of etcd's AlarmRequest."""
+    """The values match etcd's AlarmRequest.AlarmAction."""
 
     ACTIVATE = 1
     DEACTIVATE = 2
@@ -93,7 +96,7 @@ Request: TypeAlias = (
 
 
 def size_of(request: Request | Range) -> int:
-    """The approximate size of a request in bytes, for limits and flow control."""
+    """Returns the approximate size of a request in bytes, for limits and flow control."""
     if isinstance(request, (Put, OptimisticPut)):
         return len(request.key) + len(request.value) + _OVERHEAD
     if isinstance(request, Txn):
@@ -112,9 +115,9 @@ def size_of(request: Request | Range) -> int:
 
 
 def growth(request: Request) -> int:
-    """The approximate number of bytes that a request may add to the key space, for the quota.
+    """Estimates how many bytes a request may add to the keyspace, for the quota check.
 
-    A txn counts with its larger branch, even if the other one is taken, as in etcd.
+    As in etcd, a txn is charged for its larger branch, regardless of which branch runs.
     """
     if isinstance(request, (Put, OptimisticPut)):
         return len(request.key) + len(request.value) + PUT_GROWTH
@@ -124,7 +127,9 @@ def growth(request: Request) -> int:
 
 
 def frees_space(request: object) -> bool:
-    """Whether a store with a full disk still accepts the request, because it removes data and adds none."""
+    """Returns whether the request only removes data, in which case it is accepted even if the disk is
+    full.
+    """
     if isinstance(request, Txn):
         return not growth(request)
     return isinstance(request, (DeleteRange, OptimisticDelete, Compact, LeaseRevokeRequest))
@@ -135,7 +140,7 @@ def _op_growth(op: Op) -> int:
 
 
 def check_put(put: Put) -> None:
-    """Raises EmptyKeyError, ValueProvidedError, LeaseProvidedError."""
+    """Validates a put. Raises EmptyKeyError, ValueProvidedError or LeaseProvidedError."""
     if not put.key:
         raise EmptyKeyError
     if put.ignore_value and put.value:
@@ -145,10 +150,10 @@ def check_put(put: Put) -> None:
 
 
 def check_txn(txn: Txn, max_ops: int) -> None:
-    """The checks that etcd makes before it proposes a txn: checkTxnRequest and checkIntervals.
+    """Validates a txn before it is proposed, like etcd's checkTxnRequest and checkIntervals.
 
-    Raises TooManyOpsError, DuplicateKeyError, the errors of the txn's puts, and TypeError for an operand
-    whose type does not fit its target.
+    Raises TooManyOpsError, DuplicateKeyError or any error of ``check_put``. Raises TypeError if a compare's
+    operand has the wrong type for its target.
     """
     _check_ops(txn, max_ops)
     _written(txn.success)
@@ -156,7 +161,7 @@ def check_txn(txn: Txn, max_ops: int) -> None:
 
 
 def has_writes(txn: Txn) -> bool:
-    """Whether any branch writes. A txn without writes is a read."""
+    """Returns whether any branch of the txn contains a write."""
     return any(
         has_writes(op) if isinstance(op, Txn) else not isinstance(op, Range)
         for op in (*txn.success, *txn.failure)
@@ -164,7 +169,7 @@ def has_writes(txn: Txn) -> bool:
 
 
 def without_notes(txn: Txn, notes: dict[bytes, object]) -> Txn:
-    """The txn without its notes, which are added to ``notes`` by key."""
+    """Returns the txn with its notes removed, and adds them to ``notes`` by key."""
     if not _has_notes(txn):
         return txn
     return Txn(txn.compares, _strip(txn.success, notes), _strip(txn.failure, notes))
@@ -209,11 +214,11 @@ def _check_ops(txn: Txn, max_ops: int) -> None:
 
 
 def _written(ops: tuple[Op, ...]) -> tuple[dict[bytes, None], KeyRanges]:
-    """The keys that a branch puts and the ranges that it deletes, including those of nested txns.
+    """Returns the keys that a branch puts and the ranges that it deletes, including those of nested txns.
 
-    Like etcd, this refuses two puts of the same key, and a put of a key that is also deleted by the same txn,
-    by one around it, or by an earlier one. It allows a delete in a later txn of the same branch, and deletes
-    from a key on (``ALL_KEYS_END``). The last write of the revision then wins.
+    Like etcd, raises DuplicateKeyError for two puts of the same key, or for a put of a key that is deleted by
+    the same, an enclosing or an earlier txn. Deletes in a later nested txn and open-ended deletes
+    (``ALL_KEYS_END``) are allowed; the last write in the revision then wins.
     """
     deleted = KeyRanges()
     own: dict[bytes, None] = {}
@@ -238,7 +243,7 @@ def _written(ops: tuple[Op, ...]) -> tuple[dict[bytes, None], KeyRanges]:
 
 
 def _joined(one: dict[bytes, None], other: dict[bytes, None]) -> dict[bytes, None]:
-    """Add the smaller dict to the larger one, so that even deeply nested txns seldom copy keys."""
+    """Merges the smaller dict into the larger and returns it, so that deeply nested txns rarely copy keys."""
     larger, smaller = (other, one) if len(one) < len(other) else (one, other)
     larger |= smaller
     return larger

@@ -1,4 +1,4 @@
-"""Watches that outlive the member that they read from, and continue at another one."""
+"""Watches that survive the loss of the member they read from by resuming on another member."""
 
 import asyncio
 from collections import deque
@@ -13,24 +13,24 @@ from kube.store.kv import Event, WatchBatch, WatchFilter, WatchSink
 from kube.store.mvcc.watchable import RangeWatcher, WatchableStore
 
 CATCH_UP = 2_000
-"""The number of changes of the history that are read in one turn of the loop."""
+"""The number of historical changes read per loop iteration."""
 MAX_BUFFERED = 100_000
-"""The number of events that may wait for a stream's ``next``. With more, or with more than ``MAX_BYTES`` of
-new values, it ends with SlowWatcherError.
+"""The maximum number of events buffered for a stream's ``next``. The watch fails with SlowWatcherError beyond
+this, or beyond ``MAX_BYTES`` of new values.
 """
 PROGRESS_SECONDS = 10.0
-"""A watch with ``progress_notify`` gets a bookmark at the latest after this long without other batches."""
+"""A watch with ``progress_notify`` gets a bookmark after at most this many seconds without other batches."""
 _log = get_logger(__name__)
 
 
 def _unread(_: WatchBatch) -> None:
-    """The sink of a subscription without a stream."""
+    """A no-op sink, used until a stream is attached to the subscription."""
 
 
 class Subscription:
-    """A watch from its owner's point of view.
+    """The client's side of a watch, which can move between members.
 
-    All events below ``next_revision`` were delivered. It is 0 before the watch has begun.
+    All events before ``next_revision`` have been delivered. It is 0 until the watch has started.
     """
 
     def __init__(
@@ -44,7 +44,9 @@ class Subscription:
         sink: WatchSink | None,
         patient: bool = False,
     ) -> None:
-        """``patient`` allows the delivery of events a few turns of the loop later if many watch the range."""
+        """``patient`` allows events to be delivered a few loop iterations later if many watches share the
+        range.
+        """
         self.key = key
         self.range_end = range_end
         self.next_revision = start_revision
@@ -64,7 +66,7 @@ class Subscription:
         return self._watch is None or self._watch.group is None
 
     def attach(self, store: WatchableStore) -> RangeWatcher:
-        """Continue at ``store``. The caller must call ``catch_up`` afterwards."""
+        """Resumes the watch on ``store``. The caller must then call ``catch_up``."""
         self.detach()
         if self.next_revision <= 0:
             self.next_revision = store.kv.revision + 1
@@ -81,14 +83,14 @@ class Subscription:
 
     def detach(self) -> None:
         if self._store is not None and self._watch is not None:
-            # If the watched keys have not changed for long, this revision is newer than the last event. A
-            # compaction during the move then does no harm.
+            # Resume from the latest possible revision rather than the last event, so that a compaction during
+            # the move doesn't break an idle watch.
             self.next_revision = max(self.next_revision, self._store.resume_revision(self._watch))
             self._store.cancel(self._watch)
         self._store = self._watch = None
 
     def catch_up(self, limit: int = CATCH_UP) -> bool:
-        """Whether there is more history to read."""
+        """Delivers one batch of history. Returns whether more history remains."""
         if self._store is None or self._watch is None:
             return False
         if self._store.catch_up(self._watch, limit):
@@ -118,7 +120,7 @@ class Subscription:
             raise
 
     def end(self, error: StoreError | None) -> None:
-        """Stop all deliveries, after a last one with ``error``. Calls may be repeated."""
+        """Stops the watch, sending ``error`` as the final batch if it is given. This method is idempotent."""
         self.detach()
         if self.over:
             return
@@ -130,7 +132,7 @@ class Subscription:
 def stream_of(
     subscription: Subscription, sink: WatchSink | None, cancelled: Callable[[Subscription], None]
 ) -> "SinkStream":
-    """The handle of a new watch; without a ``sink`` it buffers the events."""
+    """Returns the stream for a new watch. If there is no ``sink``, the stream buffers the events."""
     require_sync("the sink of a watch", sink)
     return (BufferedStream if sink is None else SinkStream)(subscription, cancelled)
 
@@ -153,7 +155,7 @@ class SinkStream:
 
 
 class BufferedStream(SinkStream):
-    """A watch that is read by ``next``, which returns everything since the last call as one batch."""
+    """A watch stream that buffers events. ``next`` returns everything since the last call as one batch."""
 
     def __init__(self, subscription: Subscription, cancelled: Callable[[Subscription], None]) -> None:
         super().__init__(subscription, cancelled)
@@ -172,14 +174,15 @@ class BufferedStream(SinkStream):
         else:
             self._batches.append(batch)
             self._buffered += len(batch.events)
-            # The history has its own limit, and precedes the first `next`.
+            # Don't count historical events: they have their own limit and arrive before the first ``next``
+            # call.
             if not self._subscription.reads_history:
                 self._bytes += sum([len(event.kv.content) for event in batch.events])
         if self._sleeper is not None and not self._sleeper.done():
             self._sleeper.set_result(None)
 
     def _overflow(self) -> None:
-        """End the watch. The buffered events are still delivered, and the reader can resume after them."""
+        """Stops the watch. The buffered events are still delivered, and the reader can resume after them."""
         self._error = SlowWatcherError(self._batches[-1].revision + 1)
         self._cancelled(self._subscription)
 
@@ -214,20 +217,22 @@ class BufferedStream(SinkStream):
 
 
 class Subscriptions:
-    """All watches of this process. They read from one member, or wait while none serves."""
+    """All watches in this process. They read from a single member, and pause while no member is serving."""
 
     def __init__(self) -> None:
         self._all: dict[Subscription, None] = {}
         self.home: WatchableStore | None = None
         self._bookmarks_wanted = asyncio.Event()
         self._purge_at = 0
-        """When there are more watches, ``add`` removes those that have ended with an error."""
+        """When the number of watches exceeds this, ``add`` removes the watches that have failed."""
 
     def __len__(self) -> int:
         return sum([not subscription.over for subscription in self._all])
 
     def add(self, subscription: Subscription) -> None:
-        """If there is a member to read from, the caller must then call ``catch_up`` of the subscription."""
+        """Registers a watch. If a member is serving, the caller must then call the subscription's
+        ``catch_up``.
+        """
         if len(self._all) > self._purge_at:
             self._all = {each: None for each in self._all if not each.over}
             self._purge_at = 2 * len(self._all)
@@ -242,7 +247,9 @@ class Subscriptions:
         subscription.end(None)
 
     def move(self, home: WatchableStore | None) -> None:
-        """Continue at ``home`` without gaps or repetitions. None means to wait for another member."""
+        """Moves all watches to ``home`` without gaps or duplicates. None pauses them until another member is
+        available.
+        """
         if home is self.home:
             return
         self.home = home
@@ -253,10 +260,13 @@ class Subscriptions:
             return
         home.catch_up_all([each.attach(home) for each in subscriptions if not each.over])
         for subscription in subscriptions:
-            subscription.catch_up()  # no history is left to read
+            # History is already delivered; this only sends pending progress notifications.
+            subscription.catch_up()
 
     async def send_bookmarks(self, clock: Clock) -> None:
-        """Run until cancelled. No timer is set unless a watch has asked for bookmarks."""
+        """Sends periodic bookmarks until cancelled. No timer is set unless a watch has requested
+        bookmarks.
+        """
         while await self._bookmarks_wanted.wait():
             await clock.sleep(PROGRESS_SECONDS / 2)
             self.sweep(2)
@@ -264,7 +274,9 @@ class Subscriptions:
                 self._bookmarks_wanted.clear()
 
     def sweep(self, quiet_limit: int) -> None:
-        """Send bookmarks to watches without a batch for ``quiet_limit`` sweeps. Remove ended ones."""
+        """Sends a bookmark to each watch that has been idle for ``quiet_limit`` sweeps, and removes closed
+        watches.
+        """
         for subscription in tuple(self._all):
             if subscription.over:
                 self._all.pop(subscription, None)
@@ -278,6 +290,6 @@ class Subscriptions:
         for subscription in tuple(self._all):
             try:
                 subscription.end(StoppedError())
-            except Exception:  # noqa: BLE001  # a failing receiver must not keep the others from their last batch
+            except Exception:  # noqa: BLE001  # one failing sink must not keep the rest from getting their final batch
                 _log.exception("the receiver of a watch failed when the watch ended")
         self._all.clear()

@@ -1,7 +1,7 @@
-"""The protocol by which raft messages travel between members, and its implementation within one process.
+"""The transport protocol for Raft messages between members, and its in-process implementation.
 
-A transport never waits or raises, but it may lose, delay and reorder messages. It reports known losses to the
-sender, as well as the outcome of every snapshot, for which raft waits.
+A transport never blocks or raises, but it may lose, delay and reorder messages. It reports known losses to
+the sender. It also reports the outcome of every snapshot, because Raft waits for that.
 """
 
 from collections.abc import Callable, Sequence
@@ -19,7 +19,7 @@ class PeerUnreachable(msgspec.Struct, frozen=True):
 
 
 class SnapshotReported(msgspec.Struct, frozen=True):
-    """A snapshot was delivered to ``peer`` or lost on the way."""
+    """Reports whether a snapshot was delivered to ``peer``."""
 
     peer: int
     delivered: bool
@@ -27,18 +27,18 @@ class SnapshotReported(msgspec.Struct, frozen=True):
 
 Delivery: TypeAlias = Message | PeerUnreachable | SnapshotReported
 Inbox: TypeAlias = Callable[[Delivery], bool]
-"""Takes a message without waiting. Returns False if there is no room."""
+"""Accepts a message without blocking. Returns False if the inbox is full."""
 
 
 class Transport(Protocol):
     def attach(self, member: int, inbox: Inbox) -> None:
-        """Deliver messages for ``member`` to ``inbox`` from now on."""
+        """Delivers future messages for ``member`` to ``inbox``."""
         ...
 
     def detach(self, member: int) -> None: ...
 
     def send(self, messages: Sequence[Message]) -> None:
-        """Everything that the messages promise must already be in stable storage (persist before send)."""
+        """Sends the messages. Any state that they depend on must already be in stable storage."""
         ...
 
 

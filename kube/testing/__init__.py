@@ -1,4 +1,6 @@
-"""Help for the tests of users. ``plugin`` has the fixtures of pytest. The cluster imports nothing from here."""
+"""Helpers for users' tests. ``plugin`` provides the pytest fixtures. The cluster itself imports nothing from
+this package.
+"""
 
 from typing import TYPE_CHECKING
 

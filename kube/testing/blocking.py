@@ -1,4 +1,4 @@
-"""Derives blocking methods from asynchronous ones, which run on an event loop in another thread."""
+"""Builds blocking wrappers for async methods that run on an event loop in another thread."""
 
 import asyncio
 import inspect
@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Self
 if TYPE_CHECKING:
     from typing_extensions import TypeVar
 
-    T = TypeVar("T", default=Any)  # for a kind that is given by its name
+    T = TypeVar("T", default=Any)  # the default applies when a kind is passed as a string
 else:
     from typing import TypeVar
 
@@ -21,14 +21,14 @@ P = ParamSpec("P")
 
 
 class LoopThread:
-    """An event loop that runs in a thread of its own during a ``with`` block."""
+    """An event loop that runs in its own thread for the duration of a ``with`` block."""
 
     def __init__(self) -> None:
         self._loop: asyncio.AbstractEventLoop | None = None
 
     @contextmanager
     def running(self) -> Iterator[None]:
-        """At the end, the remaining tasks are cancelled, so no caller waits forever."""
+        """Runs the loop. On exit, the remaining tasks are cancelled, so that no caller waits forever."""
         loop, ending = asyncio.new_event_loop(), asyncio.Event()
 
         def serve() -> None:
@@ -46,7 +46,9 @@ class LoopThread:
             self._thread.join()
 
     def call(self, function: Callable[..., Any], /, *arguments: Any, **keywords: Any) -> Any:
-        """Call a function on the loop, and wait for its result, which is awaited there if it is awaitable."""
+        """Calls a function on the loop and blocks until it returns. An awaitable result is awaited on the
+        loop.
+        """
         __tracebackhide__ = True
 
         async def run() -> Any:
@@ -54,7 +56,7 @@ class LoopThread:
             try:
                 result = function(*arguments, **keywords)
                 return await result if inspect.isawaitable(result) else result, None
-            except Exception as error:  # noqa: BLE001  # a future would copy a TimeoutError without its notes
+            except Exception as error:  # noqa: BLE001  # a future would copy a TimeoutError and drop its notes
                 return None, error
 
         if self._loop is None:
@@ -68,16 +70,17 @@ class LoopThread:
         try:
             result, error = future.result()
         finally:
-            future.cancel()  # after Ctrl-C or a test's timeout
+            future.cancel()  # stops the call after Ctrl-C or a test timeout
         if error is not None:
             raise error
         return result
 
 
 class Blocking:
-    """Stands for an object of the loop's thread. It has that object's attributes, and its methods block.
+    """A blocking proxy for an object that lives on the loop's thread. It exposes that object's attributes and
+    methods.
 
-    Subclasses name the methods with ``blocking``, for type checkers and ``help``.
+    Subclasses declare their methods with ``blocking``, for type checkers and ``help``.
     """
 
     def __init__(self, target: Any, thread: LoopThread) -> None:
@@ -93,7 +96,7 @@ class Blocking:
             return BlockingContext(result, self._thread)
         return result
 
-    if not TYPE_CHECKING:  # so that type checkers report misspelt names
+    if not TYPE_CHECKING:  # hide __getattr__ so that type checkers report misspelled attributes
 
         def __getattr__(self, name: str) -> Any:
             value = getattr(self._target, name) if name[0] != "_" else object.__getattribute__(self, name)
@@ -101,7 +104,7 @@ class Blocking:
 
 
 class BlockingContext(Blocking, Generic[T]):
-    """An asynchronous context manager, for ``with``."""
+    """Wraps an async context manager for use in a plain ``with`` statement."""
 
     def __enter__(self) -> T:
         entered: T = self._call("__aenter__")
@@ -112,7 +115,9 @@ class BlockingContext(Blocking, Generic[T]):
 
 
 class BlockingStream(Blocking, Generic[T]):
-    """A watch or another asynchronous iterator, for ``for``. The end of a ``with`` block closes it."""
+    """Wraps a watch or another async iterator for use in a plain ``for`` loop. Exiting a ``with`` block
+    closes it.
+    """
 
     def __iter__(self) -> Self:
         return self
@@ -137,7 +142,9 @@ class BlockingStream(Blocking, Generic[T]):
 
 
 def _derived(method: Callable[..., Any]) -> Callable[..., Any]:
-    """The method for a subclass of ``Blocking``, with the same arguments and documentation."""
+    """Returns a blocking method for a ``Blocking`` subclass, with the signature and docstring of
+    ``method``.
+    """
 
     @wraps(method)
     def call(self: Blocking, /, *arguments: Any, **keywords: Any) -> Any:
@@ -147,7 +154,8 @@ def _derived(method: Callable[..., Any]) -> Callable[..., Any]:
     return call
 
 
-# These differ only in their types. With overloads of one function, mypy would make ``watch`` untyped.
+# These three functions differ only in their types. With overloads of a single function, mypy would treat
+# ``watch`` as untyped.
 
 
 def blocking(method: Callable[Concatenate[Any, P], Awaitable[T]]) -> Callable[Concatenate[Any, P], T]:

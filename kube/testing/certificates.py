@@ -8,7 +8,7 @@ from kube.base.clock import SystemClock
 
 
 class ServingCertificate(NamedTuple):
-    """PEM texts. ``authority`` is for the ``caBundle`` of a webhook."""
+    """A certificate, its key and its CA, as PEM strings. Use ``authority`` as a webhook's ``caBundle``."""
 
     certificate: str
     key: str
@@ -16,7 +16,7 @@ class ServingCertificate(NamedTuple):
 
 
 def serving_certificate(*names: str) -> ServingCertificate:
-    """A certificate for these names (``SERVICE.NAMESPACE.svc``), signed by a new authority."""
+    """Returns a certificate for these DNS names (such as ``SERVICE.NAMESPACE.svc``), signed by a new CA."""
     now = SystemClock().now()
     authority = CertificateAuthority.create(now, Chance.system(), "test")
     pair = authority.server(now, names)

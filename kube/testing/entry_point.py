@@ -1,7 +1,7 @@
 """The entry point of the pytest plugin, which is installed as the top-level module ``pytest_kube_actors``.
 
-pytest loads it in every project of the environment. Some have a module ``kube`` of their own, and importing ours would
-fail there or hide theirs.
+pytest loads this module for every project in the environment. If a project has its own ``kube`` module,
+importing this package would fail or shadow that module.
 """
 
 import sys
@@ -10,7 +10,9 @@ from pathlib import Path
 
 
 def _other_kube() -> Path | None:
-    """Return the path of an unrelated module named ``kube``, if there is one. Folders without ``__init__.py`` are ignored."""
+    """Returns the path of an unrelated module named ``kube``, or None. Directories without ``__init__.py``
+    are ignored.
+    """
     spec = PathFinder.find_spec("kube", [str(Path.cwd()), *sys.path])
     if spec is None or spec.origin is None:
         return None

@@ -1,5 +1,6 @@
-"""The pytest plugin: the fixtures ``kube_server``, ``kube_cluster`` and ``kube_kubeconfig``, their marker and snapshot,
-and a section in the report of a failed test. The cluster is imported when a fixture is first used.
+"""The pytest plugin. It provides the ``kube_server``, ``kube_cluster`` and ``kube_kubeconfig`` fixtures,
+their marker and snapshot support, and an extra section in the report of a failed test. Cluster code is
+imported only when a fixture is first used.
 """
 
 import asyncio
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
     from kube.testing.watchdog import Watchdog
 
 _REPORTS: Final = pytest.StashKey[dict[str, Callable[[], str]]]()
-"""In the configuration: what describes the cluster of each fixture that is set up."""
+"""Config stash key: maps each active fixture's name to a function that describes its cluster."""
 _WATCHDOG: Final["pytest.StashKey[Watchdog]"] = pytest.StashKey()
 _READ_MARKER: Final = pytest.StashKey[bool]()
 
@@ -43,10 +44,10 @@ _BLOCKED: Final = (
 
 
 class _PlainImports:
-    """Keeps pytest from rewriting the assertions of this package, as it does for every package that brings a
-    plugin.
+    """An import hook that keeps pytest from rewriting this package's assertions, which pytest does for every
+    package that provides a plugin.
 
-    That would delay the first cluster by seconds, because it imports 500 modules.
+    Rewriting would delay the first cluster by seconds, because a cluster imports 500 modules.
     """
 
     @staticmethod
@@ -66,11 +67,12 @@ else:
 
 @pytest.fixture
 def kube_server(request: pytest.FixtureRequest, kube_snapshot: "Snapshot | None") -> Iterator["KubeServer"]:
-    """A cluster for this test alone, with HTTPS and blocking methods, in a thread. $KUBECONFIG names it during the test.
+    """A per-test cluster that runs in a background thread, with HTTPS and blocking methods. $KUBECONFIG
+    points to it during the test.
 
     ``@pytest.mark.kube_cluster(nodes=3, manifests="deploy")`` passes arguments to ``KubeServer``.
     """
-    from kube.testing.thread import KubeServer  # noqa: PLC0415  # see the module
+    from kube.testing.thread import KubeServer  # noqa: PLC0415  # lazy, to keep pytest startup fast
 
     with KubeServer(**_settings(request, kube_snapshot)) as server, pytest.MonkeyPatch.context() as patch:
         patch.setenv("KUBECONFIG", server.kubeconfig)
@@ -94,15 +96,15 @@ def _kube_needs_asyncio(pytestconfig: pytest.Config) -> None:
 async def kube_cluster(
     request: pytest.FixtureRequest, kube_snapshot: "Snapshot | None", _kube_needs_asyncio: None
 ) -> AsyncIterator["Cluster"]:
-    """A cluster for this test alone, on the test's event loop.
+    """A per-test cluster that runs on the test's event loop.
 
     ``@pytest.mark.kube_cluster(nodes=3, manifests="deploy")`` passes arguments to ``Cluster``.
     """
-    from kube.actors.cluster.cluster import Cluster  # noqa: PLC0415  # see the module
-    from kube.testing.watchdog import Watchdog  # noqa: PLC0415  # see the module
+    from kube.actors.cluster.cluster import Cluster  # noqa: PLC0415  # lazy, to keep pytest startup fast
+    from kube.testing.watchdog import Watchdog  # noqa: PLC0415  # lazy, to keep pytest startup fast
 
     def report() -> str:
-        from kube.why.report import not_ready  # noqa: PLC0415  # only failures need it
+        from kube.why.report import not_ready  # noqa: PLC0415  # needed only when a test fails
 
         return loop.run_until_complete(not_ready(cluster.client, cluster.client.logs))
 
@@ -122,8 +124,8 @@ async def kube_cluster(
 
 @pytest.fixture(scope="session")
 def kube_kubeconfig(request: pytest.FixtureRequest) -> Iterator[Path]:
-    """The path of a kubeconfig. Its cluster serves HTTPS until the test session ends."""
-    from kube.testing.thread import KubeServer  # noqa: PLC0415  # see the module
+    """The path of a kubeconfig for a shared cluster that serves HTTPS until the test session ends."""
+    from kube.testing.thread import KubeServer  # noqa: PLC0415  # lazy, to keep pytest startup fast
 
     with KubeServer() as server:
         _report_with(request, server.report)
@@ -132,19 +134,23 @@ def kube_kubeconfig(request: pytest.FixtureRequest) -> Iterator[Path]:
 
 @pytest.fixture(scope="session")
 def kube_snapshot() -> "Snapshot | None":
-    """Override this fixture, and ``kube_server`` and ``kube_cluster`` give each test a copy of the snapshot that it returns."""
+    """Override this fixture to return a snapshot. ``kube_server`` and ``kube_cluster`` then start each test
+    from a copy of it.
+    """
     return None
 
 
 @pytest.fixture(scope="session")
 def kube_prepare(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory) -> "Prepare":
-    """``kube_prepare("shop", install, nodes=3)`` returns the snapshot of a ``KubeServer`` after ``install(server)``."""
-    from kube.testing.prepare import Prepare  # noqa: PLC0415  # see the module
+    """A factory for snapshots. ``kube_prepare("shop", install, nodes=3)`` returns a snapshot of a
+    ``KubeServer`` taken after ``install(server)``.
+    """
+    from kube.testing.prepare import Prepare  # noqa: PLC0415  # lazy, to keep pytest startup fast
 
     own = tmp_path_factory.getbasetemp()
     return Prepare(
         own.parent if hasattr(pytestconfig, "workerinput") else own
-    )  # a worker of xdist has a subfolder
+    )  # each xdist worker has its own subdirectory
 
 
 def _settings(request: pytest.FixtureRequest, snapshot: "Snapshot | None") -> dict[str, Any]:
@@ -180,7 +186,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
     try:
         yield from _naming_deadlock(item)
     finally:
-        # Only now, because a test can request a fixture while it runs.
+        # Check after the test has run, because a test can request a fixture dynamically.
         if why := _why_marker_is_idle(item):
             item.warn(pytest.PytestWarning(f"The marker kube_cluster has no effect: {why}."))
     if deadlock := _describe_deadlock(item):
@@ -188,7 +194,9 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
 
 
 def _naming_deadlock(item: pytest.Item) -> Generator[None, None, None]:
-    """The error of a client whose connection the watchdog has closed says nothing about the cause."""
+    """Replaces the test's exception with a deadlock report if the watchdog fired, because the client's
+    connection error does not explain the cause.
+    """
     __tracebackhide__ = True
     try:
         yield
@@ -200,13 +208,15 @@ def _naming_deadlock(item: pytest.Item) -> Generator[None, None, None]:
 
 
 def _describe_deadlock(item: pytest.Item) -> str:
-    """Empty unless the watchdog has ended one."""
+    """Returns a description of the deadlock that the watchdog broke, or an empty string."""
     stack = item.stash[_WATCHDOG].stack if _WATCHDOG in item.stash else ""
     return stack and f"{_BLOCKED}\nThe loop was blocked here:\n{stack}"
 
 
 def _why_marker_is_idle(item: pytest.Item) -> str:
-    """Empty if the marker has its effect. That of a class or module may be meant for only some of its tests."""
+    """Returns why the ``kube_cluster`` marker had no effect, or an empty string. An unused class or module
+    marker is not reported, since it may be meant for other tests.
+    """
     closest = item.get_closest_marker("kube_cluster")
     if closest is None:
         return ""

@@ -1,4 +1,4 @@
-"""Prepares a snapshot once for a test run, even if pytest-xdist has several processes."""
+"""Prepares a snapshot once per test run, even across pytest-xdist workers."""
 
 import sqlite3
 from collections.abc import Callable
@@ -17,7 +17,7 @@ _ONLY_FOR_THE_ORIGINAL: Final = ("data_dir", "manifests", "nodes", "snapshot", "
 
 
 class Prepare:
-    """The value of the fixture ``kube_prepare``. All processes of a run share ``folder``."""
+    """The value of the ``kube_prepare`` fixture. All processes of a test run share ``folder``."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
@@ -25,16 +25,17 @@ class Prepare:
     def __call__(
         self, name: str, steps: Callable[[KubeServer], object] | None = None, **settings: Any
     ) -> Snapshot:
-        """Start a ``KubeServer`` with these settings, call ``steps`` with it, and return its snapshot once it has settled.
+        """Starts a ``KubeServer`` with these settings, calls ``steps`` with it, and returns a snapshot once
+        the cluster has settled.
 
-        That happens once for each ``name``. Copies have the settings too.
+        This happens only once per ``name``. Clusters started from the snapshot inherit the settings.
         """
         if not isinstance(cast("object", name), str) or iscoroutinefunction(steps):
             raise TypeError(
                 'pass a name, and a function without async: kube_prepare("shop", install, nodes=3)'
             )
         file = self._folder / f"{quote(name, safe='')}.snapshot"
-        # SQLite's lock works on every system, and ends with its process.
+        # Use SQLite as a file lock, because it is portable and is released when the process exits.
         with closing(sqlite3.connect(file.with_suffix(".lock"), timeout=_WAIT_SECONDS)) as lock:
             lock.execute("BEGIN EXCLUSIVE")
             if not file.exists():

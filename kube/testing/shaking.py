@@ -1,4 +1,4 @@
-"""``kube shake`` as a function for tests."""
+"""The Python API of ``kube shake``, for use in tests."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -29,15 +29,17 @@ def shake(
     check: bool = True,
     **cluster: Any,
 ) -> ShakeResult:
-    """Run the test against the operator with one fault at a time, as ``kube shake`` does. This call blocks.
+    """Runs the test against the operator with one fault at a time, as ``kube shake`` does. This call blocks.
 
-    Each of the two is a line for the shell, a list of a program and its arguments, or an async function that takes a
-    ``Client``. ``setup`` and ``samples`` are what ``Client.apply`` takes, kustomize folders or Helm charts. Without a test, one
-    is derived from the samples. With ``image``, the operator runs for the pod in the set-up that has this image. With ``virtual_time``
-    waiting costs nothing, but the functions can reach only their client. Further keywords are those of ``Cluster``.
+    ``operator`` and ``test`` are each a shell command line, an argument list, or an async function that takes
+    a ``Client``. ``setup`` and ``samples`` accept any source that ``Client.apply`` accepts, as well as
+    kustomize directories and Helm charts. If ``test`` is omitted, a test is generated from the samples. With
+    ``image``, the operator runs in place of the setup's container with that image. With ``virtual_time``,
+    waiting takes no real time, but the functions can only use their client. Other keyword arguments are
+    passed to ``Cluster``.
 
-    Raises AssertionError with the report if there are findings, or trials that were not reached or not confirmed, unless
-    ``check`` is False. Raises ShakeSetupError if the test does not pass without faults.
+    Unless ``check`` is False, raises AssertionError with the report if there are findings or if any trial was
+    not reached or not confirmed. Raises ShakeSetupError if the test does not pass without faults.
     """
     __tracebackhide__ = True
     settings = settings_of(
@@ -62,7 +64,7 @@ def shake(
     if virtual_time:
         loop.run(shaker.shake())
     else:
-        with (thread := LoopThread()).running():  # the caller's thread may have a running loop
+        with (thread := LoopThread()).running():  # the caller's thread may already have a running event loop
             thread.call(shaker.shake)
     if check and exit_status(shaker.result):
         raise AssertionError(text(shaker.result))

@@ -1,4 +1,4 @@
-"""A cluster in a thread with its own event loop, for programs and tests that have none."""
+"""Runs a cluster on an event loop in a background thread, for synchronous programs and tests."""
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
@@ -18,7 +18,7 @@ P = ParamSpec("P")
 
 
 class BlockingClient(Blocking):
-    """The methods of ``Client`` without ``await``. Watches and followed logs are read with ``for``."""
+    """A synchronous version of ``Client``. Iterate over watches and followed logs with a plain ``for``."""
 
     apply = blocking(Client.apply)
     bind = blocking(Client.bind)
@@ -54,7 +54,7 @@ class BlockingClient(Blocking):
 
 
 class BlockingRule(Blocking):
-    """A ``Rule`` of a cluster in another thread."""
+    """A blocking proxy for a ``Rule`` of a cluster that runs in another thread."""
 
     hits: int
 
@@ -72,7 +72,7 @@ class BlockingRule(Blocking):
 
 
 def _setting(method: Callable[Concatenate[Any, P], Rule]) -> Callable[Concatenate[Any, P], BlockingRule]:
-    """Like ``blocking``, for a method that sets a rule."""
+    """Like ``blocking``, but wraps the returned rule in a ``BlockingRule``."""
 
     @wraps(method)
     def call(self: Any, /, *arguments: Any, **keywords: Any) -> BlockingRule:
@@ -82,7 +82,7 @@ def _setting(method: Callable[Concatenate[Any, P], Rule]) -> Callable[Concatenat
 
 
 class BlockingFaults(Blocking):
-    """The ``Faults`` of a cluster in another thread."""
+    """A blocking proxy for the ``Faults`` of a cluster that runs in another thread."""
 
     add = _setting(Faults.add)
     break_watches = _setting(Faults.break_watches)
@@ -101,10 +101,10 @@ class BlockingFaults(Blocking):
 
 
 class KubeServer(Blocking):
-    """``with KubeServer(nodes=3) as server`` runs a ``Cluster`` in a thread, and serves HTTPS on a free port of
-    127.0.0.1. The methods of the cluster and of its client block.
+    """``with KubeServer(nodes=3) as server`` runs a ``Cluster`` in a background thread and serves HTTPS on a
+    free port of 127.0.0.1. The methods of the cluster and its client are synchronous.
 
-    ``settings`` are the arguments of ``Cluster``.
+    ``settings`` are passed to ``Cluster``.
     """
 
     client: BlockingClient
@@ -112,7 +112,9 @@ class KubeServer(Blocking):
     published: dict[str, int]
     requests: RequestLog
     kubeconfig: str
-    """The path of the administrator's kubeconfig. It is a string, because the official client takes no Path."""
+    """The path of the admin kubeconfig. It is a string because the official Python client does not accept a
+    Path.
+    """
     url: str
 
     def __init__(self, **settings: Any) -> None:
@@ -145,15 +147,17 @@ class KubeServer(Blocking):
     stop_component = blocking(Cluster.stop_component)
 
     def report(self) -> str:
-        """The objects that are not ready, with their warnings and last log lines, on one screen."""
-        from kube.why.report import not_ready  # noqa: PLC0415  # only failures need it
+        """Returns a one-screen report of the objects that are not ready, with their warnings and last log
+        lines.
+        """
+        from kube.why.report import not_ready  # noqa: PLC0415  # needed only when a test fails
 
         return str(self._thread.call(not_ready, self._target.client, self._target.client.logs))
 
 
 @contextmanager
 def cluster_in_thread(path: Path, **settings: Any) -> Iterator[None]:
-    """Run a ``KubeServer`` with these settings, and write its kubeconfig to ``path``."""
+    """Runs a ``KubeServer`` with these settings and writes its kubeconfig to ``path``."""
     with KubeServer(**settings) as server:
-        kubeconfig.write(path, server._call("kubeconfig"))  # noqa: SLF001  # of this module
+        kubeconfig.write(path, server._call("kubeconfig"))  # noqa: SLF001  # same module
         yield

@@ -1,4 +1,6 @@
-"""Ends a deadlock of a test that blocks its event loop while it waits for a server on that same loop."""
+"""Breaks the deadlock that occurs when a test blocks its event loop while waiting for a server on the same
+loop.
+"""
 
 import asyncio
 import selectors
@@ -11,19 +13,22 @@ from contextlib import suppress
 from typing import Final, Self
 
 PERIOD: Final = 0.1
-"""Seconds between two checks."""
+"""Seconds between checks."""
 MAX_BLOCKED_CHECKS: Final = 100
-"""The timeout: the number of checks for which the loop may be blocked while a request waits."""
+"""The number of checks for which the loop may stay blocked with a request pending before the watchdog
+intervenes.
+"""
 _DEBUGGERS: Final = ("bdb.py", "pydevd.py")
-"""A loop that has stopped at a breakpoint has one of these files on its stack."""
+"""Debugger source files. One of them is on the stack if the loop is stopped at a breakpoint."""
 _FRAMES: Final = 12
-"""How many of the innermost frames are reported."""
+"""The number of innermost stack frames to report."""
 
 
 class Watchdog:
-    """During its ``with`` block on the server's loop, a thread closes connections that the blocked loop can't serve.
+    """A context manager, entered on the server's loop, whose thread closes connections that the blocked loop
+    can't serve.
 
-    So the blocking call fails, and the loop runs again. ``stack`` then shows where it was blocked.
+    The blocking call then fails and the loop resumes. ``stack`` shows where the loop was blocked.
     """
 
     def __init__(self, sockets: Callable[[], Sequence[socket.socket]]) -> None:
@@ -53,7 +58,7 @@ class Watchdog:
                     self._time_out(ready)
 
     def _time_out(self, ready: list[socket.socket]) -> None:
-        frames = traceback.extract_stack(sys._current_frames()[self._watched])  # noqa: SLF001  # documented
+        frames = traceback.extract_stack(sys._current_frames()[self._watched])  # noqa: SLF001  # a documented function
         if not any(frame.filename.endswith(_DEBUGGERS) for frame in frames):
             self.stack = self.stack or "".join(traceback.format_list(frames[-_FRAMES:]))
             for each in ready:
@@ -69,18 +74,20 @@ class Watchdog:
 
 
 def _copy(original: socket.socket) -> socket.socket:
-    """Event loops hand out wrappers that can't send or receive."""
+    """Duplicates a socket, because event loops expose wrappers that can't send or receive."""
     copy = socket.fromfd(original.fileno(), original.family, original.type)
     copy.setblocking(False)
     return copy
 
 
 def _has_request(readable: socket.socket) -> bool:
-    """A connection that the client has closed is readable too."""
+    """Returns whether a readable socket has a pending request or connection, rather than just having been
+    closed by the client.
+    """
     with _copy(readable) as copy:
         try:
             return bool(copy.recv(1, socket.MSG_PEEK))
-        except OSError as error:  # a listening socket can't receive
+        except OSError as error:  # recv() fails on a listening socket
             return not isinstance(error, ConnectionError | BlockingIOError)
 
 
@@ -88,5 +95,5 @@ def _disconnect(ready: socket.socket) -> None:
     with suppress(OSError), _copy(ready) as copy:
         try:
             copy.accept()[0].close()
-        except OSError:  # it is a connection already
+        except OSError:  # not a listening socket, so shut down the connection
             copy.shutdown(socket.SHUT_RDWR)

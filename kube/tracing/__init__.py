@@ -1,6 +1,6 @@
-"""Traces in the form of OpenTelemetry. Only ``options`` is imported unless a cluster is traced.
+"""OpenTelemetry tracing. Only ``options`` is imported unless tracing is enabled for a cluster.
 
-A trace follows the causes (``kube.base.cause``): a write is stored with its cause, its watch event has the same cause,
-and so has the work of every controller and kubelet that gets the event. ``tracer`` puts the context of a span into
-causes, so that it needs no place in the objects that users see.
+Traces follow causes (``kube.base.cause``): a write is stored with its cause, which is passed on to its watch
+event and to the work of every controller and kubelet that receives the event. ``tracer`` stores the span
+context in the cause, so it never appears in user-visible objects.
 """

@@ -1,7 +1,7 @@
-"""Reads and checks the TracingConfiguration of kube-apiserver.
+"""Reads and validates kube-apiserver's TracingConfiguration.
 
-Semantics: k8s.io/component-base/tracing/api/v1. That knows only endpoints for gRPC; here URLs of OTLP over HTTP are
-valid too.
+The semantics follow k8s.io/component-base/tracing/api/v1. Upstream accepts only gRPC endpoints; this module
+also accepts OTLP/HTTP URLs.
 """
 
 from collections.abc import Iterator
@@ -31,7 +31,7 @@ class _Configuration(Struct, rename="camel"):
 
 
 def read(data: bytes, source: str = "") -> TracingOptions:
-    """Reads a YAML or JSON file. Raises ConfigurationError."""
+    """Parses a YAML or JSON configuration. Raises ConfigurationError if it is invalid."""
     file = ConfigFile(data, source)
     found = file.decode_kind(_Configuration, _KIND, _VERSIONS)
     options = TracingOptions(
@@ -43,14 +43,16 @@ def read(data: bytes, source: str = "") -> TracingOptions:
 
 
 def of_all_requests(endpoint: str) -> TracingOptions:
-    """Raises ConfigurationError."""
+    """Returns options that trace every request. Raises ConfigurationError if the endpoint is invalid."""
     options = TracingOptions(endpoint=endpoint, sampling_rate_per_million=MILLION)
     check(options)
     return options
 
 
 def check(options: TracingOptions) -> None:
-    """Raises ConfigurationError, also if the endpoint needs a package that is missing."""
+    """Raises ConfigurationError if the options are invalid or the endpoint needs a package that is not
+    installed.
+    """
     if errors := _errors(options):
         raise ConfigurationError(aggregate(errors))
     if not is_http(options.endpoint) and find_spec("grpc") is None:
@@ -80,7 +82,7 @@ def _endpoint_errors(endpoint: str) -> Iterator[FieldError]:
     path = Path("endpoint")
     try:
         url = urlsplit(endpoint if "//" in endpoint else f"dns://{endpoint}")
-        _ = url.port  # which raises for a port that is no number
+        _ = url.port  # raises ValueError if the port is not a number
     except ValueError as error:
         yield invalid(path, endpoint, str(error))
         return

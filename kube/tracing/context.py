@@ -1,4 +1,4 @@
-"""The context of a span, and its form in headers (W3C Trace Context)."""
+"""Span contexts and their encoding in HTTP headers (W3C Trace Context)."""
 
 import re
 from collections.abc import Mapping
@@ -18,11 +18,11 @@ class SpanContext(Struct, frozen=True):
     span_id: int
     is_sampled: bool = True
     until: float = float("inf")
-    """The wall time at which the trace ends, even if its work continues."""
+    """The wall-clock time after which no more spans are added to the trace, even if its work continues."""
 
 
 def to_headers(context: SpanContext) -> dict[str, str]:
-    """For a context that is sampled."""
+    """Returns the trace headers for a sampled context."""
     return {
         PARENT: f"00-{context.trace_id:032x}-{context.span_id:016x}-{_SAMPLED:02x}",
         STATE: f"kube-actors={context.until:.0f}",
@@ -30,7 +30,7 @@ def to_headers(context: SpanContext) -> dict[str, str]:
 
 
 def from_headers(headers: Mapping[str, str]) -> SpanContext | None:
-    """None if the headers name no trace, or are not valid."""
+    """Returns the span context from the headers, or None if it is missing or invalid."""
     match = _PARENT.fullmatch(headers.get(PARENT, "").strip())
     if match is None or match[1] == "ff" or (match[1] == "00" and match[5]):
         return None

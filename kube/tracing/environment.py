@@ -1,6 +1,7 @@
 """The environment variables that configure the export of traces.
 
-Semantics: the OpenTelemetry specification, "Environment Variable Specification" and "OTLP Exporter".
+The semantics follow the OpenTelemetry specification ("Environment Variable Specification" and "OTLP
+Exporter").
 """
 
 import re
@@ -13,13 +14,13 @@ from msgspec import Struct
 from kube.base.logging import get_logger
 
 _PREFIXES: Final = ("OTEL_EXPORTER_OTLP_TRACES_", "OTEL_EXPORTER_OTLP_")
-"""The first takes precedence."""
+"""Environment variable prefixes, in order of precedence."""
 _ATTRIBUTES: Final = "OTEL_RESOURCE_ATTRIBUTES"
 _USED: Final = frozenset(
     (_ATTRIBUTES, *(prefix + name for prefix in _PREFIXES for name in ("HEADERS", "TIMEOUT", "COMPRESSION")))
 )
 _HEADER: Final = re.compile(r"[0-9A-Za-z_.-]+=[ -~]*")
-"""What both HTTP and gRPC can send."""
+"""Matches a header that is valid in both HTTP and gRPC."""
 _ATTRIBUTE: Final = re.compile(r"[^=]+=.*", re.DOTALL)
 _MILLISECONDS: Final = re.compile(r"[1-9][0-9]{0,8}")
 _COMPRESSION: Final = re.compile(r"gzip|none")
@@ -29,10 +30,10 @@ log = get_logger(__name__)
 
 class ExportSettings(Struct, frozen=True, kw_only=True):
     headers: Mapping[str, str] = {}
-    """The names are in lower case."""
+    """The header names are lowercase."""
     resource_attributes: Mapping[str, str] = {}
     timeout: float = 10.0
-    """Seconds for one export request."""
+    """The timeout of one export request, in seconds."""
     gzip: bool = False
 
 
@@ -40,7 +41,9 @@ DEFAULTS: Final = ExportSettings()
 
 
 def export_settings(environ: Mapping[str, str]) -> ExportSettings:
-    """Variables that have no effect, and invalid values, are ignored with a warning."""
+    """Reads the export settings. Unsupported OTEL_ environment variables and invalid values are ignored with
+    a warning.
+    """
     given = {name: value.strip() for name, value in environ.items() if name.startswith("OTEL_") and value}
     if unused := sorted(given.keys() - _USED):
         log.warning("these variables have no effect on the cluster's traces", variables=", ".join(unused))
@@ -66,7 +69,9 @@ def export_settings(environ: Mapping[str, str]) -> ExportSettings:
 
 
 def _pairs(given: Mapping[str, str], name: str, valid: re.Pattern[str]) -> dict[str, str]:
-    """Parse ``a=1,b=2``, whose values are percent-encoded. The log gets none of it, because headers have secrets."""
+    """Parses ``a=1,b=2`` with percent-encoded values. Entries are never logged, because headers may contain
+    secrets.
+    """
     found = {}
     for number, entry in enumerate(given.get(name, "").split(","), 1):
         key, equals, encoded = (part.strip() for part in entry.partition("="))

@@ -1,4 +1,4 @@
-"""Buffers finished spans and sends them to a receiver in batches. The cluster never waits for that."""
+"""Buffers finished spans and sends them to a receiver in batches, without ever blocking the cluster."""
 
 import asyncio
 from collections import deque
@@ -19,14 +19,18 @@ from kube.tracing.receivers import ExportError, Receiver
 from kube.tracing.tracer import Span
 
 MAX_SPANS: Final = 10_000
-"""When so many wait, new ones are dropped. A Deployment with 500 pods makes about as many in two seconds."""
+"""New spans are dropped while this many are buffered. A Deployment with 500 pods produces about this many in
+two seconds.
+"""
 MAX_BYTES: Final = 16 << 20
-"""The same for the spans' texts, because clients choose the paths and user agents in them."""
+"""The limit on the total size of the buffered spans' strings, which include client-controlled paths and user
+agents.
+"""
 BATCH: Final = 512
 DELAY: Final = 1.0
-"""Seconds from the first span until it is sent, so that a batch can fill."""
+"""Seconds to wait after the first span before sending, so that a batch can fill."""
 MAX_RETRY_AFTER: Final = 600.0
-"""The longest pause in seconds that a receiver can ask for."""
+"""The longest Retry-After delay that is honored, in seconds."""
 _CLOSE_SECONDS: Final = 1.0
 
 
@@ -41,7 +45,7 @@ class Exporter:
         self._tasks = TaskOwner("traces")
         self._sending: asyncio.Task[None] | None = None
         self._full = asyncio.Event()
-        """Set when a batch is complete, so that it is sent at once."""
+        """Set when a batch is full, so that it is sent immediately."""
         self._closing = asyncio.Event()
         self._backoff = BackoffState(Backoff(1.0, 30.0))
         self._last_error = ""
@@ -50,7 +54,7 @@ class Exporter:
         self._sent, self._dropped = counter.child("sent"), counter.child("dropped")
 
     def start(self) -> None:
-        """Send a request without spans. If it fails, the log says at once what is wrong with the endpoint."""
+        """Sends an empty export request, so that a misconfigured endpoint is logged immediately."""
         self._begin(0)
 
     def add(self, span: Span) -> None:
@@ -65,11 +69,11 @@ class Exporter:
             self._begin(DELAY)
 
     def _begin(self, delay: float) -> None:
-        # An empty context, because the task belongs to no request.
+        # Use an empty context, so that the task is not attributed to the current request.
         self._sending = Context().run(self._tasks.start, self._send_all(delay), name="export")
 
     async def _send_all(self, delay: float) -> None:
-        """Send until no span waits."""
+        """Sends batches until the buffer is empty."""
         await _pause(delay, self._full)
         while True:
             self._full.clear()
@@ -93,13 +97,13 @@ class Exporter:
         self._sending = None
 
     def _log_once(self, why: str) -> None:
-        """Log an error unless it repeats the previous one."""
+        """Logs an error unless it is the same as the previous error."""
         if why and why != self._last_error:
             self._log.warning("traces can't be exported", error=why)
         self._last_error = why
 
     async def aclose(self) -> None:
-        """Flush the buffer, for at most a second."""
+        """Flushes the buffer for up to a second, and then closes the receiver."""
         self._closing.set()
         self._full.set()
         if self._sending is not None:
@@ -113,7 +117,7 @@ def _text_bytes(span: Span) -> int:
 
 
 async def _pause(seconds: float, end: asyncio.Event) -> None:
-    """Wait so many seconds, or until the event is set."""
+    """Waits for ``seconds``, or until the event is set."""
     with suppress(TimeoutError):
         async with asyncio.timeout(seconds):
             await end.wait()

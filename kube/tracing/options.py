@@ -1,12 +1,12 @@
-"""What a user can choose for traces."""
+"""The user-facing tracing options."""
 
 from msgspec import Struct
 
 
 class TracingOptions(Struct, frozen=True, kw_only=True):
-    """By default, only those requests are traced whose client traces them."""
+    """Tracing options. By default, a request is traced only if its client has sampled it."""
 
     endpoint: str = "localhost:4317"
-    """``HOST:PORT`` of an OTLP receiver for gRPC, or the URL of one for HTTP."""
+    """``HOST:PORT`` of an OTLP/gRPC receiver, or the URL of an OTLP/HTTP receiver."""
     sampling_rate_per_million: int = 0
-    """How many of a million requests begin a trace."""
+    """The number of requests per million that start a trace."""

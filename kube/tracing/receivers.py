@@ -1,6 +1,6 @@
-"""Sends encoded spans to an OTLP receiver, by HTTP or by gRPC.
+"""Sends encoded spans to an OTLP receiver over HTTP or gRPC.
 
-Semantics: the OpenTelemetry Protocol Specification.
+The semantics follow the OpenTelemetry Protocol Specification.
 """
 
 import gzip
@@ -31,9 +31,9 @@ _RETRYABLE_CODES: Final = (
 
 
 class ExportError(Exception):
-    """The receiver did not accept the spans. With ``is_retryable``, it may accept them later.
+    """The receiver did not accept the spans. If ``is_retryable`` is true, a later attempt may succeed.
 
-    ``retry_after`` is the number of seconds for which the receiver asks to be left alone.
+    ``retry_after`` is the delay in seconds that the receiver requested before the next attempt.
     """
 
     def __init__(self, message: str, *, is_retryable: bool, retry_after: float = 0.0) -> None:
@@ -44,7 +44,9 @@ class ExportError(Exception):
 
 class Receiver(Protocol):
     async def send(self, request: bytes) -> str:
-        """Returns why the receiver has refused some of the spans, or "". Raises ExportError."""
+        """Sends an export request. Returns the receiver's message if it rejected some spans, otherwise "".
+        Raises ExportError.
+        """
 
     async def aclose(self) -> None: ...
 
@@ -55,7 +57,7 @@ def receiver(endpoint: str, settings: ExportSettings = DEFAULTS) -> Receiver:
 
 class HTTPReceiver:
     def __init__(self, endpoint: str, settings: ExportSettings) -> None:
-        import aiohttp  # noqa: PLC0415  # few clusters are traced, and fewer by HTTP
+        import aiohttp  # noqa: PLC0415  # rarely needed
 
         self._aiohttp = aiohttp
         self._settings = settings
@@ -75,7 +77,7 @@ class HTTPReceiver:
                 self._url, data=request, headers=headers, allow_redirects=False
             ) as answer:
                 body = await read_at_most(answer.content, 4096)
-                if answer.status < 300:  # Zipkin answers 202
+                if answer.status < 300:  # Zipkin responds with 202
                     return _refusal(body)
                 raise ExportError(
                     f"{self._url} answers {answer.status} {answer.reason}",
@@ -86,7 +88,7 @@ class HTTPReceiver:
             raise ExportError(
                 f"{self._url} does not answer within {settings.timeout:g} s", is_retryable=True
             ) from None
-        except ValueError as error:  # such as credentials both in the URL and in a header
+        except ValueError as error:  # for example, credentials in both the URL and a header
             raise ExportError(str(error), is_retryable=False) from None
         except (aiohttp.ClientError, OSError) as error:
             number = getattr(error, "errno", None)
@@ -101,7 +103,7 @@ class HTTPReceiver:
 
 class GRPCReceiver:
     def __init__(self, endpoint: str, settings: ExportSettings) -> None:
-        import grpc.aio  # noqa: PLC0415  # an optional extra
+        import grpc.aio  # noqa: PLC0415  # an optional dependency
 
         self._endpoint = endpoint
         self._settings = settings
@@ -135,7 +137,9 @@ class GRPCReceiver:
 
 
 def _retry_after(headers: Mapping[str, str]) -> float:
-    """The seconds of Retry-After, or 0. A date is compared with the response's own, because clocks differ."""
+    """Returns the Retry-After delay in seconds, or 0. An HTTP date is compared with the response's Date
+    header, because clocks may differ.
+    """
     value = headers.get("Retry-After", "").strip()
     with suppress(ValueError, TypeError, OverflowError):
         if value.isdecimal():
@@ -145,7 +149,7 @@ def _retry_after(headers: Mapping[str, str]) -> float:
 
 
 def _retry_delay(status: Any) -> float:
-    """The seconds of the RetryInfo among the details of a google.rpc.Status, or 0."""
+    """Returns the RetryInfo delay in seconds from the details of a google.rpc.Status, or 0."""
 
     def message(data: Value | None) -> dict[int, Any]:
         return dict(fields(data)) if isinstance(data, bytes) else {}
@@ -159,7 +163,9 @@ def _retry_delay(status: Any) -> float:
 
 
 def _refusal(answer: bytes) -> str:
-    """The text of an ExportTracePartialSuccess. The spans count as accepted if it can't be read."""
+    """Returns the error message of an ExportTracePartialSuccess. An unparsable response is treated as full
+    success.
+    """
     try:
         partial = dict(fields(answer)).get(1)
         text = dict(fields(partial)).get(2) if isinstance(partial, bytes) else b""

@@ -1,6 +1,6 @@
-"""Makes spans and carries their context from cause to cause.
+"""Creates spans and propagates their context from each cause to the causes that follow from it.
 
-Semantics: the OpenTelemetry specification, and k8s.io/component-base/tracing for what is sampled.
+The semantics follow the OpenTelemetry specification, and k8s.io/component-base/tracing for sampling.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -16,11 +16,13 @@ from kube.base.clock import Clock
 from kube.tracing.context import SpanContext, from_headers, to_headers
 
 TRACE_SECONDS: Final = 300.0
-"""A trace ends after this time. Otherwise periodic work, such as probes, would extend it forever."""
+"""The maximum duration of a trace. Without a limit, periodic work such as probes would extend a trace
+forever.
+"""
 
 
 class Span(Struct):
-    """Times are nanoseconds since the epoch. ``parent_id`` is 0 for the first span of a trace."""
+    """Times are in nanoseconds since the epoch. ``parent_id`` is 0 for the root span."""
 
     service: str
     name: str
@@ -31,17 +33,17 @@ class Span(Struct):
     attributes: Attributes = {}
     error: str = ""
     link: SpanContext | None = None
-    """A span outside of the trace that has led to this one."""
+    """A span from another trace that led to this span."""
 
 
 class TracedCause(Cause, frozen=True, kw_only=True):
-    """Everything that follows from it belongs to the trace of ``span``."""
+    """A cause whose consequences all belong to the trace of ``span``."""
 
     span: SpanContext
 
 
 class TracedCauses(Causes):
-    """Gives each cause the span of its parent cause."""
+    """Creates causes that inherit their parent cause's span."""
 
     def __init__(self, tracer: "SpanTracer") -> None:
         super().__init__()
@@ -58,8 +60,8 @@ def _with_span(cause: Cause | None, span: SpanContext) -> TracedCause:
 
 
 class SpanTracer:
-    """Implements ``kube.base.cause.Tracer``. ``finish`` gets each span at its end, and ``rate`` is the fraction of all
-    requests that begin a trace.
+    """Implements ``kube.base.cause.Tracer``. ``finish`` is called with each finished span, and ``rate`` is
+    the fraction of requests that start a trace.
     """
 
     def __init__(self, rate: float, finish: Callable[[Span], object], clock: Clock, chance: Chance) -> None:
@@ -104,7 +106,9 @@ class SpanTracer:
         return None if context is None else _with_span(None, context)
 
     def _is_sampled(self, trace_id: int) -> bool:
-        """As TraceIDRatioBased of the Go SDK, so that servers with the same rate agree about a trace."""
+        """Samples like the Go SDK's TraceIDRatioBased, so that servers with the same rate make the same
+        decision for a trace.
+        """
         return (trace_id & 2**64 - 1) >> 1 < self._limit
 
     @contextmanager

@@ -1,4 +1,4 @@
-"""Puts the parts together for one cluster."""
+"""Wires up the tracer and the exporter for one cluster."""
 
 import os
 
@@ -14,10 +14,12 @@ from kube.tracing.tracer import SpanTracer, TracedCauses
 
 
 class Tracing:
-    """``causes`` are those of the traced cluster."""
+    """Tracing for one cluster, which must create its causes with ``causes``."""
 
     def __init__(self, wanted: TracingOptions | str, clock: Clock, chance: Chance, metrics: Metrics) -> None:
-        """A string is the endpoint for traces of all requests. Raises ConfigurationError."""
+        """If ``wanted`` is a string, it is the endpoint and every request is traced. Raises
+        ConfigurationError.
+        """
         options = of_all_requests(wanted) if isinstance(wanted, str) else wanted
         check(options)
         settings = export_settings(os.environ)

@@ -1,6 +1,6 @@
-"""Why a pod is where it is, and why it does not run: the answers of ``kube why``.
+"""Implements ``kube why``, which explains why a pod is on its node and why it is not running.
 
-``findings`` is pure: it turns the objects around a pod into reasons. ``decision`` lets the scheduler's core repeat a
-decision. ``answer`` reads the objects from any API server, and ``summary`` shortens a decision. ``report`` describes
-what is not ready after a failed wait or test.
+``findings`` derives reasons from a pod's related objects, without I/O. ``decision`` replays a scheduling
+decision with the scheduler's core. ``answer`` reads the objects from any API server, and ``summary``
+condenses a decision. ``report`` describes what is not ready after a failed wait or test.
 """

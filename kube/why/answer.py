@@ -1,4 +1,4 @@
-"""Reads a pod and its surroundings from an API server, and explains its node and its state."""
+"""Reads a pod and its related objects from an API server, and explains the pod's placement and state."""
 
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import suppress
@@ -32,36 +32,40 @@ if TYPE_CHECKING:
     from kube.scheduler.config.load import SchedulerConfiguration
 
 ReadLog = Callable[[Pod, str, bool], Awaitable[str]]
-"""Takes a pod, the name of a container, and whether its previous run is meant; returns the last lines."""
+"""Returns the last lines of a container's log. The arguments are the pod, the container name, and whether to
+read the previous run.
+"""
 _LOGS: Final = 2
-"""The number of containers whose logs are read."""
+"""The maximum number of containers whose logs are read."""
 
 
 class PodAnswer(Struct, frozen=True, rename="camel"):
     name: str
     namespace: str
     status: str
-    """As ``kubectl get pods`` shows it, like ``ready`` and ``restarts``."""
+    """``status``, ``ready`` and ``restarts`` are formatted as in ``kubectl get pods``."""
     ready: str
     restarts: str
     age: str
     node: str
     findings: tuple[Finding, ...]
-    """The reasons for its state, the cause first; empty if all is well."""
+    """The reasons for the pod's state, root cause first. Empty if the pod is healthy."""
     decision: Decision | None
-    """Why it is on its node, or why no node fits. None for a gated pod, and if ``notes`` say what could not be read."""
+    """Why the pod is on its node, or why no node fits. None if the pod is gated or the necessary objects
+    could not be read (see ``notes``).
+    """
     notes: tuple[str, ...] = ()
-    """What could not be read."""
+    """Messages about objects that could not be read."""
     simulated: bool = False
-    """Whether its node is simulated, so that its images do not run."""
+    """Whether the pod's node is simulated, which means that its containers don't really run."""
 
 
 class Answer(Struct, frozen=True, rename="camel"):
     pod: PodAnswer | None
     workload: Workload | None = None
-    """If the name was not that of a pod. ``pod`` is then one of its pods, if there is one."""
+    """Set if the name refers to a workload. ``pod`` is then one of the workload's pods, if it has any."""
     deleted: tuple[Finding, ...] = ()
-    """Why there is no pod of this name any more."""
+    """If the pod has been deleted, the reasons why."""
 
 
 async def why(
@@ -74,10 +78,10 @@ async def why(
     configuration: "SchedulerConfiguration | None" = None,
     decide: bool = True,
 ) -> Answer:
-    """Explain a pod, or a workload named as in kubectl: ``deployment/web``. Raises ApiError.
+    """Explains a pod, or a workload named as in kubectl (``deployment/web``). Raises ApiError.
 
-    ``decide``: whether to repeat the scheduler's decision, for which all nodes and pods are read.
-    ``now`` is in wall seconds since the epoch, by default the system's time. ``configuration``: see ``decision``.
+    ``decide`` replays the scheduling decision, which requires reading all nodes and pods. ``now`` is a Unix
+    timestamp and defaults to the system time. For ``configuration``, see ``decision``.
     """
     now = SystemClock().now() if now is None else now
     namespace = namespace or client.namespace
@@ -103,10 +107,12 @@ async def why(
 async def _with_namespace(
     client: TypedClient, kinds: Sequence[Resource], name: str, namespace: str, error: ApiError
 ) -> ApiError:
-    """The error for a missing object, which names another namespace that has one."""
+    """Returns the error, with a hint added if it is NotFound and the name exists in another namespace or as
+    another kind.
+    """
     if is_not_found(error):
         for resource in kinds:
-            with suppress(ApiError):  # the user may not read all namespaces
+            with suppress(ApiError):  # the user may lack permission to list across namespaces
                 for found in await client.list(resource, field_selector=fields.equals("metadata.name", name)):
                     other, what = found.metadata.namespace, f"a {resource.kind}"
                     if other == namespace:
@@ -119,7 +125,9 @@ async def _with_namespace(
 
 
 async def _resolve(client: TypedClient, text: str, namespace: str) -> tuple[Resource, str]:
-    """The kind and the name. A name alone is that of a pod, or else that of an object with pods. Raises ApiError."""
+    """Returns the resource and name that ``text`` refers to. A bare name is tried as a pod first, then as a
+    workload. Raises ApiError.
+    """
     pods = client.resource(Pod)
     word, slash, name = text.partition("/")
     if slash:
@@ -146,7 +154,7 @@ async def _about(
     notes: list[str] = []
 
     async def read(what: Awaitable[Any]) -> Any:
-        """None, with a note, if the user may not read it. None without a note if it does not exist."""
+        """Awaits a read and returns None if it fails. Errors other than NotFound are added to the notes."""
         try:
             return await what
         except ApiError as error:
@@ -171,7 +179,7 @@ async def _about(
     if explain is not None and not pod.spec.scheduling_gates:
         made = await read(explain(pod))
     events = await _events(client, read, (pod, *filter(None, claims.values())))
-    # The cluster's clock may be ahead of this one, as after a jump in a test.
+    # The cluster's clock may be ahead of the local clock, for example after a test has advanced it.
     stamps = (meta.creation_timestamp, *(each.last_transition_time for each in pod.status.conditions))
     now = max([now, *map(to_seconds, filter(None, stamps)), *map(last_seen, events)])
     evidence = Evidence(
@@ -201,10 +209,10 @@ async def _about(
 
 
 async def _redacted(client: TypedClient, pod: Pod, found: tuple[Finding, ...]) -> tuple[Finding, ...]:
-    """Hide the values of the pod's Secrets. Findings quote what containers and their probes have printed."""
+    """Redacts the values of the pod's Secrets, because findings quote the output of containers and probes."""
     secrets = []
     for name in sorted(set(filter(None, secrets_of(pod)))) if found else ():
-        with suppress(ApiError):  # the user may read logs, but not Secrets
+        with suppress(ApiError):  # the user may be allowed to read logs but not Secrets
             secrets.append(await client.get(Secret, name, namespace=pod.metadata.namespace))
     hide = partial(redact, secrets=spellings(secrets))
     return tuple(replace(each, text=hide(each.text), lines=tuple(map(hide, each.lines))) for each in found)
@@ -213,7 +221,9 @@ async def _redacted(client: TypedClient, pod: Pod, found: tuple[Finding, ...]) -
 async def _events(
     client: TypedClient, read: Callable[[Awaitable[Any]], Awaitable[Any]], objects: Sequence[Any]
 ) -> tuple[Event, ...]:
-    """The objects' events, without those of earlier objects with the same names, as in a StatefulSet."""
+    """Returns the objects' events, excluding those of earlier objects with the same name, such as a
+    StatefulSet's previous pod.
+    """
     found: list[Event] = []
     for obj in objects:
         meta = obj.metadata
@@ -221,14 +231,14 @@ async def _events(
         listed = await read(client.list(Event, namespace=meta.namespace, field_selector=selector))
         if listed is None:
             break
-        # Kubelets report on a static pod by the uid that they have given it.
+        # Events for a static pod use the UID that the kubelet assigned, not the mirror pod's UID.
         uids = "", meta.uid, meta.annotations.get(MIRROR_POD_ANNOTATION)
         found += (event for event in listed.items if event.involved_object.uid in uids)
     return tuple(sorted(found, key=last_seen))
 
 
 def _failed(pod: Pod) -> Iterator[tuple[str, bool]]:
-    """The containers that have failed, and whether their previous run has."""
+    """Yields the name of each failed container, and whether the failure was in its previous run."""
     for status in (*pod.status.init_container_statuses, *pod.status.container_statuses):
         end, last = status.state.terminated, status.last_state.terminated
         if (end is not None and end.exit_code) or (end is None and last is not None):

@@ -1,4 +1,4 @@
-"""Why a pod that has a node is not ready, and why its containers were restarted."""
+"""Explains why a scheduled pod is not ready, and why its containers restarted."""
 
 import re
 from collections.abc import Iterator
@@ -29,7 +29,7 @@ _PREPARING: Final = (
     "NetworkNotReady",
     "FailedSync",
 )
-"""The events about a pod whose containers can't be created yet."""
+"""Event reasons that explain why a pod's containers can't be created yet."""
 _ADVICE: Final = {
     "ErrImageNeverPull": "Bring the image to the node, or allow pulls with imagePullPolicy: IfNotPresent.",
     "InvalidImageName": "Correct the name of the image.",
@@ -54,7 +54,7 @@ def not_ready(evidence: Evidence) -> Iterator[Finding]:
             is_blocked = True
             yield finding
             if container in pod.spec.init_containers:
-                return  # the others wait for it
+                return  # the remaining containers are waiting for this init container
         elif status.state.waiting is not None:
             waiting = waiting or container.name
     if is_blocked:
@@ -67,7 +67,9 @@ def not_ready(evidence: Evidence) -> Iterator[Finding]:
 
 
 def restarted(evidence: Evidence) -> Iterator[Finding]:
-    """Findings for restarted containers that are running. ``not_ready`` covers the others."""
+    """Yields findings for running containers that have restarted. ``not_ready`` covers containers that are
+    not running.
+    """
     if is_pod_terminal(evidence.pod):
         return
     for container, status in _containers(evidence.pod):
@@ -86,7 +88,7 @@ def restarted(evidence: Evidence) -> Iterator[Finding]:
 
 
 def lost_node(evidence: Evidence) -> Iterator[Finding]:
-    """A finding if the pod's node is not ready."""
+    """Yields a finding if the pod's node is not ready."""
     name, node = evidence.pod.spec.node_name, evidence.node
     if node is not None and not is_node_ready(node):
         condition = find_condition(node.status.conditions, "Ready")
@@ -108,7 +110,7 @@ def _containers(pod: Pod) -> Iterator[tuple[Container, ContainerStatus | None]]:
 
 
 def _blocked(evidence: Evidence, container: Container, status: ContainerStatus) -> Finding | None:
-    """Why the container keeps the pod from being ready; None if it does not."""
+    """Returns why the container keeps the pod from being ready, or None if it does not."""
     state, name = status.state, container.name
     is_init = container in evidence.pod.spec.init_containers
     if state.waiting is not None:
@@ -162,7 +164,7 @@ def _waiting(
                 " default for the tag latest and for no tag."
             )
             advice = "To run the node's image, create the pod again with imagePullPolicy: IfNotPresent."
-        else:  # a node lists only its largest images, and new ones after a delay
+        else:  # the image may still be present: a node lists only its largest images, and with a delay
             advice += " An image that was imported to the node needs imagePullPolicy: IfNotPresent."
     return Finding(reason, text, advice)
 
@@ -176,11 +178,11 @@ def _node_has(evidence: Evidence, image: str) -> bool:
 
 
 def _preparing(evidence: Evidence, otherwise: str) -> Finding:
-    """Why no container of the pod is created yet."""
+    """Returns why the pod's containers have not been created yet."""
     event = evidence.last(*_PREPARING, "Pulling", "Pulled")
     if event is None or event.reason == "Pulled":
         return Finding("ContainerCreating", otherwise)
-    if event.reason == "Pulling":  # so the volumes and the sandbox are there, even if they failed before
+    if event.reason == "Pulling":  # volumes and sandbox are ready by now, even if they failed earlier
         return Finding("ContainerCreating", f"{otherwise} {event.message}.")
     said = event.message.strip()
     return Finding(event.reason, f"The pod can't start: {_sentence(said)}", _create(said))

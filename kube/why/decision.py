@@ -1,7 +1,8 @@
-"""Lets the scheduler's core repeat a decision, from the objects that it had then.
+"""Replays a scheduling decision with the scheduler's core, using the objects as they were at that time.
 
-The scheduler keeps no record for this, and it may be any scheduler with the same plugins. Its decisions can differ a
-little: pods that were being bound at the same time are not in the state that the server had.
+This needs no record from the scheduler, so it works for any scheduler with the same plugins. The result can
+differ slightly from the real decision, because pods that were being bound concurrently are not in the
+server's state.
 """
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
@@ -33,31 +34,31 @@ if TYPE_CHECKING:
 _Plugins = tuple[Sequence[Profile], Mapping[str, PluginFactory]]
 CHOSEN_BY_CREATOR: Final = "the pod was created with this spec.nodeName, so no scheduler chose it"
 _WORK: Final = 120
-"""The units of ``kube.base.cost`` that an explanation takes for each node."""
+"""The cost of explaining one node, in ``kube.base.cost`` units."""
 _INSUFFICIENT: Final = "Insufficient "
 _LOST: Final = "The server no longer has the state in which the pod got its node, so {} one is shown."
 
 
 class Shortage(Struct, frozen=True, rename="camel"):
-    """A resource that too few nodes have. All are quantities."""
+    """A resource of which the nodes have too little. The amounts are quantity strings."""
 
     resource: str
     asked: str
     most_free: str
     largest: str
-    """The most that a node has for pods."""
+    """The largest allocatable amount on any node."""
     is_hopeless: bool
-    """Whether the pod would not even fit on an empty node."""
+    """Whether the pod would not fit even on an empty node."""
 
 
 class Decision(Struct, frozen=True, rename="camel"):
     explanation: Explanation
     node: str
-    """The pod's node, or "" if it has none yet."""
+    """The pod's node, or "" if the pod is not scheduled yet."""
     resource_version: str
-    """The state that explains the decision; "" for the present one."""
+    """The resourceVersion of the state that was replayed, or "" for the current state."""
     notes: tuple[str, ...] = ()
-    """What may make the explanation differ from the decision."""
+    """Caveats on why the explanation may differ from the real decision."""
     shortages: tuple[Shortage, ...] = ()
     held_back: str = ""
     """Why the scheduler does not consider the pod yet."""
@@ -66,9 +67,9 @@ class Decision(Struct, frozen=True, rename="camel"):
 async def decision(
     client: TypedClient, pod: Pod, configuration: "SchedulerConfiguration | None" = None
 ) -> Decision:
-    """Why the pod got its node, or why none fits. Raises ApiError.
+    """Explains why the pod was scheduled to its node, or why no node fits. Raises ApiError.
 
-    ``configuration`` is that of the cluster's scheduler. By default it has the default plugins.
+    ``configuration`` is the cluster's scheduler configuration. If it is None, the default plugins are used.
     """
     node, version = pod.spec.node_name, ""
     notes: list[str] = []
@@ -117,14 +118,14 @@ def _held_back(scheduler: Scheduler, pod: Pod) -> str:
     framework = scheduler.cycles[pod.spec.scheduler_name].framework
     try:
         return framework.run_pre_enqueue(pod).message
-    except Exception as error:  # noqa: BLE001  # whatever a plugin raises holds the pod back
+    except Exception as error:  # noqa: BLE001  # any plugin error keeps the pod out of the queue
         return describe(error, framework.weights)
 
 
 async def _repeat(
     client: TypedClient, plugins: _Plugins, pod: Pod, version: str, chosen: str = ""
 ) -> tuple[Replay, Explanation]:
-    """``chosen``: see ``Replay``."""
+    """Replays the scheduling of the pod at a resourceVersion. For ``chosen``, see ``Replay``."""
     replay = Replay(client, pod, version, *plugins, chosen=chosen)
     await replay.load()
 
@@ -140,10 +141,11 @@ async def _while_it_waited(
     earlier: Unbound | None,
     node: str,
 ) -> tuple[str, Replay, Explanation] | None:
-    """The decision for a pod that was nominated while its volumes or devices were prepared, with its state. ``earlier`` is
-    the state before the nomination.
+    """Replays the decision for a pod that was nominated while its volumes or devices were being prepared.
+    ``earlier`` is the state before the nomination. Returns that state's resourceVersion, the replay and the
+    explanation.
 
-    None if the pod was nominated because others had to make room for it: then it did not fit at first.
+    Returns None if the pod did not fit in that state, which means that it was nominated through preemption.
     """
     if earlier is None or earlier.pod is None:
         return None
@@ -154,7 +156,7 @@ async def _while_it_waited(
 
 
 def _difference(node: str, explanation: Explanation, version: str) -> Iterator[str]:
-    """Why the scheduler's decision may differ from the one that this state gives."""
+    """Yields a note if the real decision differs from the replayed decision, with possible reasons."""
     if version and explanation.nodes and all(each.name != node for each in explanation.fitting()):
         yield (
             "Another program may have chosen the node, or a scheduler with other settings: --scheduler-config names "
@@ -171,7 +173,9 @@ def _difference(node: str, explanation: Explanation, version: str) -> Iterator[s
 
 
 def _plugins(name: str, configuration: "SchedulerConfiguration | None") -> tuple[_Plugins, list[str]]:
-    """The plugins of the scheduler with this name, and notes about what is unknown of it."""
+    """Returns the profiles and plugin registry for the named scheduler, and notes on what can't be
+    replayed.
+    """
     if configuration is not None and name in {profile.scheduler_name for profile in configuration.profiles}:
         notes = ["The scheduler also asks extenders, which are not asked here."]
         return (configuration.profiles, configuration.registry), notes if configuration.extenders else []
@@ -183,7 +187,7 @@ def _plugins(name: str, configuration: "SchedulerConfiguration | None") -> tuple
 
 
 def _shortages(scheduler: Scheduler, pod: Pod, explanation: Explanation) -> tuple[Shortage, ...]:
-    """For the resources that some node lacks, if the pod fits nowhere."""
+    """Returns a Shortage for each resource reported as insufficient, if the pod fits on no node."""
     if explanation.best:
         return ()
     columns, requests = scheduler.cache.columns, scheduler.cache.facts.of(pod).requests

@@ -1,4 +1,4 @@
-"""Why a pod does not exist any more, from the events that outlive it by an hour, and from the server's history."""
+"""Explains why a pod was deleted, using its events (which outlive it by an hour) and the server's history."""
 
 from typing import Final
 
@@ -18,16 +18,16 @@ _CAUSES: Final = (
     "Preempting",
     "TaintManagerEviction",
 )
-"""The reasons of events that say why a pod was evicted."""
+"""Event reasons that explain an eviction."""
 _CANCELLED: Final = "Cancelling"
-"""The prefix of such an event's message if the eviction was cancelled."""
+"""The message prefix of an eviction event that reports a cancelled eviction."""
 _BY_OWNER: Final = "SuccessfulDelete"
 _FIRST: Final = ("FailedScheduling", "Scheduled")
-"""The reasons of a pod's first events. Older events belong to an earlier pod with the same name."""
+"""The reasons of a pod's first events. Any older events belong to an earlier pod with the same name."""
 
 
 async def deleted(client: TypedClient, name: str, namespace: str, now: float) -> tuple[Finding, ...]:
-    """Empty if there are no events about a pod of this name, or the user may not read them."""
+    """Returns why the pod was deleted, or an empty tuple if it has no events or the user can't read them."""
 
     async def events(selector: str) -> list[Event]:
         listed = await client.list(Event, namespace=namespace, field_selector=selector)
@@ -58,7 +58,9 @@ async def deleted(client: TypedClient, name: str, namespace: str, now: float) ->
 
 
 async def _lost_owner(client: TypedClient, pod: ObjectReference) -> Finding | None:
-    """A finding if no owner of the pod exists any more. It needs the pod's last version from the history."""
+    """Returns a finding if all of the pod's owners have been deleted. This needs the pod's last version from
+    the server's history.
+    """
     try:
         listed = await client.list(
             Pod,
@@ -83,10 +85,10 @@ async def _lost_owner(client: TypedClient, pod: ObjectReference) -> Finding | No
 
 
 async def _exists(client: TypedClient, owner: OwnerReference, namespace: str) -> bool:
-    """Raises ApiError."""
+    """Returns whether the owner still exists with the same UID. Raises ApiError."""
     resource = client.resources.by_api_version(owner.api_version, owner.kind)
     if resource is None:
-        return True  # it may be of a kind that this client does not know
+        return True  # assume that an owner of an unknown kind exists
     try:
         found = await client.get(resource, owner.name, namespace=namespace)
     except ApiError as error:

@@ -1,4 +1,4 @@
-"""How a container has ended, in words."""
+"""Describes how a container terminated."""
 
 from typing import Final
 
@@ -25,15 +25,17 @@ _BY_SHELLS: Final = {
 }  # fmt: skip
 _PROBES: Final = ("liveness", "startup")
 _BY_KUBELETS: Final = (9, 15)
-"""The signals that stop a container when its probe fails."""
+"""The signals that the kubelet uses to stop a container whose probe has failed."""
 
 
 _DELAY: Final = 2.0
-"""The seconds by which the time of an event can be later than what it reports."""
+"""Seconds by which an event's timestamp may lag behind what it reports."""
 
 
 def how(evidence: Evidence, container: Container, end: ContainerStateTerminated) -> tuple[str, str]:
-    """A clause such as ``it ended with exit code 1``, and advice, which can be empty."""
+    """Returns a clause that describes the termination, such as ``it ended with exit code 1``, and advice,
+    which may be empty.
+    """
     name, code = container.name, end.exit_code
     if end.reason == "OOMKilled":
         limit = container.resources.limits.get("memory")
@@ -68,7 +70,9 @@ def how(evidence: Evidence, container: Container, end: ContainerStateTerminated)
 
 
 def _failed_before(evidence: Evidence, container: str) -> str:
-    """The probe that has stopped an earlier run. Kubelets rate-limit events, so this run may have none."""
+    """Returns the probe that caused an earlier run to be killed, or "". Kubelets rate-limit events, so the
+    latest run may have no such event.
+    """
     for probe in _PROBES:
         if evidence.last("Killing", container=container, text=f"failed {probe} probe") is not None:
             return probe
@@ -76,7 +80,7 @@ def _failed_before(evidence: Evidence, container: str) -> str:
 
 
 def _is_during(event: Event, end: ContainerStateTerminated) -> bool:
-    """Whether the event happened during the run that ``end`` describes."""
+    """Returns whether the event happened during the container run that ``end`` describes."""
     started, finished = (to_seconds(each) if each else None for each in (end.started_at, end.finished_at))
     seen = last_seen(event)
     return (started is None or seen >= started) and (finished is None or seen <= finished + _DELAY)

@@ -1,4 +1,4 @@
-"""Why a pod has failed, and why a deleted pod is still there."""
+"""Explains why a pod failed, and why a deleted pod is still terminating."""
 
 from collections.abc import Iterator
 
@@ -12,7 +12,9 @@ from kube.why.evidence import Evidence, Finding
 
 
 def failed(evidence: Evidence) -> Iterator[Finding]:
-    """Eviction, preemption and the like, and the containers of a pod that has failed."""
+    """Yields findings for disruptions such as eviction or preemption, and for the failed containers of a
+    failed pod.
+    """
     pod = evidence.pod
     disruption = find_condition(pod.status.conditions, DISRUPTION_TARGET)
     if disruption is not None and disruption.status == "True":
@@ -23,7 +25,7 @@ def failed(evidence: Evidence) -> Iterator[Finding]:
         yield Finding(
             pod.status.reason or FAILED, pod.status.message or f"The pod failed: {pod.status.reason}."
         )
-        return  # the containers were stopped for this reason
+        return  # the pod-level reason already explains why the containers stopped
     containers = {each.name: each for each in (*pod.spec.init_containers, *pod.spec.containers)}
     for status in (*pod.status.init_container_statuses, *pod.status.container_statuses):
         end = status.state.terminated
@@ -36,7 +38,7 @@ def failed(evidence: Evidence) -> Iterator[Finding]:
 
 
 def terminating(evidence: Evidence) -> Iterator[Finding]:
-    """``deletionTimestamp`` is the end of the grace period."""
+    """Yields findings for a terminating pod. Its ``deletionTimestamp`` marks the end of the grace period."""
     pod = evidence.pod
     meta = pod.metadata
     if meta.deletion_timestamp is None:

@@ -1,4 +1,4 @@
-"""What is known about a pod, and the reasons that follow from it."""
+"""The data collected about a pod, and the findings derived from it."""
 
 from collections.abc import Mapping
 
@@ -10,38 +10,39 @@ from kube.apimachinery.time import to_seconds
 
 
 class Finding(Struct, frozen=True, rename="camel"):
-    """One reason, in a sentence."""
+    """One reason for an object's state, described in a sentence."""
 
     reason: str
-    """Kubernetes' word for it, if it has one."""
+    """The Kubernetes reason string, where a standard one exists."""
     text: str
     advice: str = ""
-    """What to do. Empty if that is not certain."""
+    """A suggested fix, or empty if the fix is not certain."""
     lines: tuple[str, ...] = ()
-    """Output that belongs to it, such as the end of a log."""
+    """Related output, such as the tail of a log."""
 
 
 class Evidence(Struct, frozen=True):
     pod: Pod
     now: float
-    """Wall seconds since the epoch."""
+    """The current time as a Unix timestamp."""
     events: tuple[Event, ...] = ()
-    """Those of the pod and of its claims, the oldest first."""
+    """The events of the pod and its PVCs, oldest first."""
     node: Node | None = None
-    """The pod's node, if it has one that exists."""
+    """The pod's node, or None if the pod is unscheduled or the node does not exist."""
     claims: Mapping[str, PersistentVolumeClaim | None] = field(default_factory=dict)
-    """The claims that the pod names. None: there is no such claim."""
+    """The PVCs that the pod references, by name. The value is None if the PVC does not exist."""
     logs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """The last lines of containers that have failed."""
+    """The last log lines of each failed container."""
     group: PodGroup | None = None
-    """The PodGroup of a pod without a node."""
+    """The pod's PodGroup. It is set only for unscheduled pods."""
     held_back: str = ""
     """Why the scheduler does not consider the pod yet."""
 
     def last(self, *reasons: str, container: str = "", about: str = "", text: str = "") -> Event | None:
-        """The newest event with one of these reasons.
+        """Returns the newest event with one of these reasons, or None.
 
-        ``container`` and ``about`` are the names of its container and its object, and ``text`` is a part of its message.
+        ``container`` filters by container name, ``about`` by involved object name (the pod by default), and
+        ``text`` by a substring of the message.
         """
         for event in reversed(self.events):
             involved = event.involved_object
@@ -56,13 +57,15 @@ class Evidence(Struct, frozen=True):
 
 
 def last_seen(event: Event) -> float:
-    """When the event happened last, in whole seconds since the epoch, because only some events have fractions."""
+    """Returns the Unix time of the event's last occurrence. It is truncated to whole seconds, because only
+    some events have fractions.
+    """
     moment = event.series.last_observed_time if event.series is not None else event.last_timestamp
     moment = moment or event.event_time or event.metadata.creation_timestamp
     return to_seconds(moment) // 1 if moment else 0.0
 
 
 def first_seen(event: Event) -> float:
-    """The same for the first time."""
+    """Returns the Unix time of the event's first occurrence, in whole seconds."""
     moment = event.first_timestamp or event.event_time or event.metadata.creation_timestamp
     return to_seconds(moment) // 1 if moment else 0.0

@@ -1,4 +1,4 @@
-"""The reasons for the state of a pod, the cause first."""
+"""Collects the reasons for a pod's state, root cause first."""
 
 from collections.abc import Callable, Iterator
 from typing import Final
@@ -18,5 +18,7 @@ _PARTS: Final[tuple[Callable[[Evidence], Iterator[Finding]], ...]] = (
 
 
 def findings(evidence: Evidence) -> tuple[Finding, ...]:
-    """Empty for a pod that runs and is ready, and for one that has succeeded."""
+    """Returns the findings for a pod. The result is empty for a healthy running pod and for a pod that has
+    succeeded.
+    """
     return tuple(finding for part in _PARTS for finding in part(evidence))

@@ -1,10 +1,11 @@
-"""Finds the state of the cluster in which a pod got its node.
+"""Finds the cluster state in which a pod was scheduled.
 
-Servers keep the history for some minutes (upstream's --etcd-compaction-interval), and lists can ask for one revision
-of it. Whether the pod had its node changes once, so a binary search finds the revision of its binding.
+API servers keep a few minutes of history (upstream's --etcd-compaction-interval), and a list can request an
+exact revision. A pod is bound only once, so a binary search finds the revision of its binding.
 
-A pod that waits for its volumes or devices has the node as its ``nominatedNodeName`` before. Its decision is explained
-by the state before that: afterwards a new volume can be the reason why only this node fits.
+A pod that waits for volumes or devices gets a ``nominatedNodeName`` before it is bound. The state before the
+nomination is used to explain the decision, because afterwards a newly provisioned volume may make that node
+the only one that fits.
 """
 
 from collections.abc import Awaitable, Callable
@@ -18,20 +19,24 @@ from kube.client.typed import TypedClient
 
 
 class Unbound(Struct, frozen=True):
-    """The last state of the pod without a node."""
+    """The last state of the pod before it was assigned a node."""
 
     pod: Pod | None
-    """None if the pod never was without a node: its creator chose it."""
+    """None if the pod was created with a node name."""
     resource_version: str
 
 
 async def before_binding(client: TypedClient, pod: Pod) -> Unbound | None:
-    """None if the server does not have that state any more. Raises ApiError."""
+    """Returns the pod's last state before its binding, or None if that state has been compacted. Raises
+    ApiError.
+    """
     return await _before(client, pod, pod.metadata.resource_version, lambda at: bool(at.spec.node_name))
 
 
 async def before_nomination(client: TypedClient, unbound: Unbound) -> Unbound | None:
-    """The last state before the pod had its ``nominatedNodeName``. None and errors as above."""
+    """Returns the pod's last state before it got its ``nominatedNodeName``, or None if that state is
+    unavailable. Raises ApiError.
+    """
     pod = unbound.pod
     if pod is None:
         return None
@@ -45,14 +50,16 @@ async def before_nomination(client: TypedClient, unbound: Unbound) -> Unbound | 
 async def _before(
     client: TypedClient, pod: Pod, version: str, has_changed: Callable[[Pod], bool]
 ) -> Unbound | None:
-    """The last state before ``has_changed``, which is true at ``version``."""
+    """Returns the pod's last state before ``has_changed`` became true. It must be true at ``version``."""
     meta = pod.metadata
-    if not version.isdecimal():  # the server's store is not an etcd
+    if not version.isdecimal():  # the server is not backed by etcd
         return None
     found: dict[int, Pod | None] = {}
 
     async def holds(revision: int) -> bool:
-        """Also false if the server does not have the revision; ``found`` lacks it then."""
+        """Evaluates ``has_changed`` at a revision. A compacted revision counts as false and is not added to
+        ``found``.
+        """
         try:
             listed = await client.list(
                 Pod,
@@ -74,7 +81,9 @@ async def _before(
 
 
 async def _last_false(holds: Callable[[int], Awaitable[bool]], end: int) -> int:
-    """The last number before ``end`` for which ``holds`` is false, or 0. It is true from then on, also for ``end``."""
+    """Returns the largest number below ``end`` for which ``holds`` is false, or 0. ``holds`` must be true for
+    all larger numbers up to ``end``.
+    """
     step, high = 1, end
     while (low := max(high - step, 0)) and await holds(low):
         high, step = low, step * 2

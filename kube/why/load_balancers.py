@@ -1,4 +1,4 @@
-"""Why a Service of type LoadBalancer has no address."""
+"""Explains why a Service of type LoadBalancer has no address."""
 
 from collections.abc import Sequence
 
@@ -8,7 +8,7 @@ from kube.why.evidence import Finding
 
 
 def without_address(service: Service, events: Sequence[Event]) -> Finding:
-    """``events`` are those of the Service, the oldest first."""
+    """``events`` are the Service's events, oldest first."""
     if (name := service.spec.load_balancer_class) is not None:
         text = f"The Service has no external address. Only a controller for its loadBalancerClass {name} gives it one."
         return Finding(NO_LOAD_BALANCER, text, "Check that this controller runs.")

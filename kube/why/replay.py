@@ -1,4 +1,4 @@
-"""A scheduler's core that knows the objects of one moment: a revision of the past, or the present."""
+"""A scheduler core that is loaded with the objects from one past revision or from the present."""
 
 import random
 from collections.abc import Mapping, Sequence
@@ -23,7 +23,9 @@ _LIVING: Final = "status.phase!=Succeeded,status.phase!=Failed"
 
 
 class Replay:
-    """``scheduler`` knows everything but ``pod`` itself after ``load``."""
+    """Loads a cluster state into a scheduler. After ``load``, ``scheduler`` knows every relevant object
+    except ``pod`` itself.
+    """
 
     def __init__(
         self,
@@ -35,16 +37,16 @@ class Replay:
         *,
         chosen: str = "",
     ) -> None:
-        """``resource_version`` is "" for the present. ``chosen``: see ``_undecided``."""
+        """An empty ``resource_version`` means the current state. For ``chosen``, see ``_undecided``."""
         self._client = client
         self._pod = pod
         self._version = resource_version
         self._chosen = chosen
         self._caches: dict[type[Any], Indexer[Any]] = {}
-        """The kinds that plugins have asked for."""
+        """A cache for each kind that a plugin has requested."""
         self._read: set[type[Any]] = set()
         self.complaints: list[str] = []
-        """Notes about objects that the user may not read."""
+        """Notes about objects that could not be read, for example for lack of permission."""
         self.scheduler = Scheduler(
             random.Random(0), profiles=profiles, registry=registry, lister=self._lister
         )
@@ -58,12 +60,12 @@ class Replay:
         """Raises ApiError if the nodes or pods can't be read."""
         framework = self.scheduler.cycles[self._pod.spec.scheduler_name].framework
         framework.admit(self._pod)
-        with suppress(Exception):  # the explanation names a plugin that fails
-            framework.run_pre_enqueue(self._pod)  # plugins ask now for what this pod needs
+        with suppress(Exception):  # a failing plugin is reported later, in the explanation
+            framework.run_pre_enqueue(self._pod)  # makes plugins request the listers that this pod needs
         await self._read_asked()
         for kind in (Node, Pod):
             self._lister(kind)
-            await self._read_asked()  # the pods can make plugins ask for more
+            await self._read_asked()  # loading pods can make plugins request more kinds
 
     async def _read_asked(self) -> None:
         while unread := [kind for kind in self._caches if kind not in self._read]:
@@ -97,9 +99,11 @@ class Replay:
             await checkpoint()
 
     def _undecided(self, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
-        """A claim of the pod as it was before the scheduler asked for a volume on the ``chosen`` node.
+        """Returns one of the pod's PVCs as it was before the scheduler selected the ``chosen`` node for its
+        volume.
 
-        This project's scheduler writes that first, and then the pod's ``nominatedNodeName``.
+        This is needed because the kube-actors scheduler annotates the PVC before it sets the pod's
+        ``nominatedNodeName``.
         """
         meta = claim.metadata
         is_own = meta.namespace == self._pod.metadata.namespace and meta.name in volume_claims_of(self._pod)
@@ -109,7 +113,7 @@ class Replay:
         return replace(claim, metadata=replace(meta, annotations=kept))
 
     def _counts(self, pod: Pod | None) -> bool:
-        """Whether the pod is bound or nominated to a node."""
+        """Returns whether this is a different pod that is bound or nominated to a node."""
         if pod is None or pod.metadata.uid == self._pod.metadata.uid:
             return False
         return bool(pod.spec.node_name or pod.status.nominated_node_name)

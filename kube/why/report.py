@@ -1,4 +1,4 @@
-"""What is wrong, on one screen: for a wait that has timed out, and for a test that has failed."""
+"""Builds a one-screen report of what is wrong, for a timed-out wait or a failed test."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
@@ -25,31 +25,31 @@ from kube.why.workloads import KINDS
 HEIGHT: Final = 24
 WIDTH: Final = 110
 SECONDS: Final = 10.0
-"""The time for all requests of a report: the server may be what does not work."""
+"""The total timeout for a report's requests, since the server itself may be the problem."""
 _LOG_LINES: Final = 5
 _SOME: Final = 3
-"""The number of warnings, dependents or names that are shown for one object."""
+"""The maximum number of warnings, dependents or names shown for one object."""
 _HEALTHY: Final = ("Ready", "Available", "Established")
-"""The conditions that are true for a healthy object."""
+"""The condition types that are True on a healthy object."""
 _BUILT_IN: Final = (
     *("nodes", "deployments", "statefulsets", "daemonsets", "jobs", "replicasets", "replicationcontrollers"),
     *("pods", "persistentvolumeclaims", "namespaces", "customresourcedefinitions"),
 )
-"""The resources that can be not ready, besides custom ones. Owners come before what they own."""
+"""The built-in resources that are checked for readiness. Owners are listed before their dependents."""
 
 
 Logs = Callable[..., Awaitable[str]]
-"""``Client.logs``."""
+"""The type of ``Client.logs``."""
 
 
 async def last_state(
     client: TypedClient, logs: Logs, resource: Resource, name: str, namespace: str, *, last: Any
 ) -> str:
-    """Describe the last state that a wait saw. Pass ``last=None`` if the object did not exist."""
+    """Describes the last state that a wait observed. Pass ``last=None`` if the object did not exist."""
     report = _Report(client, logs, namespace)
     async with report.reading():
         await report.begin()
-        if last is None:  # the time may have ended before the server's first answer
+        if last is None:  # the wait may have timed out before the server's first response
             listed = await client.list(
                 resource, namespace=namespace, field_selector=fields.equals("metadata.name", name)
             )
@@ -58,7 +58,7 @@ async def last_state(
             await report.add_missing(resource, name)
         else:
             await report.add(last)
-        if isinstance(last, CustomObject):  # an operator has made its workloads
+        if isinstance(last, CustomObject):  # include the workloads that its operator created
             owned = [each for each in await report.unready() if last.metadata.uid in _owners(each)]
             for each in owned[:_SOME]:
                 await report.add(each)
@@ -66,13 +66,15 @@ async def last_state(
 
 
 async def not_ready(client: TypedClient, logs: Logs) -> str:
-    """Describe the objects of all namespaces that are not ready, and the warnings about others."""
+    """Describes the objects in all namespaces that are not ready, and the warnings about any other
+    objects.
+    """
     report = _Report(client, logs, "")
     async with report.reading():
         await report.begin()
         unready = await report.unready()
         workloads = {each.metadata.uid for each in unready if each.kind in KINDS}
-        # A workload's description has one of its pods, which stands for the others.
+        # Skip objects owned by a listed workload, whose description already includes a representative pod.
         roots = [each for each in unready if not _owners(each) & workloads]
         for each in roots[:HEIGHT]:
             await report.add(each)
@@ -87,7 +89,7 @@ async def not_ready(client: TypedClient, logs: Logs) -> str:
 
 
 class _Report:
-    """Collects a block of lines for each object. The first line of a block can stand alone."""
+    """Collects a block of lines for each object. A block's first line must make sense without the rest."""
 
     def __init__(self, client: TypedClient, logs: Logs, namespace: str) -> None:
         self.blocks: list[list[str]] = []
@@ -100,7 +102,7 @@ class _Report:
 
     @asynccontextmanager
     async def reading(self) -> AsyncIterator[None]:
-        """Errors end the block, and become a line of the report."""
+        """Applies the report's timeout, and turns an API error or a timeout into a line of the report."""
         try:
             async with asyncio.timeout(SECONDS):
                 yield
@@ -114,7 +116,9 @@ class _Report:
         self.warnings = sorted(await self._list(Event, field_selector="type!=Normal"), key=last_seen)
 
     async def _list(self, kind: Any, **options: Any) -> Sequence[Any]:
-        """Empty if the user may not read them. Other errors become a line of the report."""
+        """Returns an empty result on errors. Errors other than Forbidden and NotFound are added to the
+        report.
+        """
         try:
             return (await self._client.list(kind, **{"namespace": self._namespace, **options})).items
         except ApiError as error:
@@ -150,7 +154,7 @@ class _Report:
         self.blocks.append(block)
         block += _warnings(each for each in self.warnings if each.involved_object.uid == meta.uid)
         if obj.kind in ("Pod", *KINDS) and not isinstance(obj, CustomObject):
-            with suppress(ApiError):  # it has been deleted since, or the user may not read pods
+            with suppress(ApiError):  # the object was deleted meanwhile, or the user can't read pods
                 await self._add_why(block, await self._why(obj.kind, meta.namespace, meta.name))
 
     async def _add_why(self, block: list[str], answer: Answer) -> None:
@@ -185,7 +189,9 @@ class _Report:
         return await read(container=container, previous=previous, tail_lines=_LOG_LINES)
 
     async def _logs(self, pod: Pod) -> list[str]:
-        """``why`` reads only the logs of containers that have ended. This is that of one which runs but is not ready."""
+        """Returns the log tail of a container that is running but not ready. ``why`` only reads the logs of
+        terminated containers.
+        """
         for status in (*pod.status.init_container_statuses, *pod.status.container_statuses):
             if status.state.running is not None and not status.ready:
                 with suppress(ApiError):
@@ -195,7 +201,9 @@ class _Report:
         return []
 
     def text(self) -> str:
-        """As much of each block as fits, with room for the first lines of some later ones."""
+        """Renders as much of each block as fits on the screen, leaving room for the first lines of a few
+        later blocks.
+        """
         secrets = spellings(self._secrets)
         lines: list[str] = []
         for number, block in enumerate(self.blocks):
@@ -230,7 +238,7 @@ def _is_ready(obj: Any) -> bool:
 
 
 def _status(obj: Any) -> dict[str, Any]:
-    """As JSON, so that built-in and custom resources look alike."""
+    """Returns the status as a JSON dict, so that built-in and custom resources can be handled alike."""
     status = msgspec.json.decode(serializer.encode(getattr(obj, "status", None)))
     return status if isinstance(status, dict) else {}
 
@@ -241,13 +249,15 @@ def _conditions(obj: Any) -> list[dict[str, Any]]:
 
 
 def _state(obj: Any) -> Iterator[str]:
-    """The conditions and the rest of the status. Other fields are not shown, so neither is a Secret's data."""
+    """Yields lines for the conditions and the rest of the status. No other fields are shown, so Secret data
+    never appears.
+    """
     meta, status, conditions = obj.metadata, _status(obj), _conditions(obj)
     if meta.deletion_timestamp is not None:
         yield f"  It is being deleted. Finalizers: {', '.join(meta.finalizers) or 'none'}"
     if conditions:
         yield "  Conditions: " + ", ".join(f"{each.get('type')}={each.get('status')}" for each in conditions)
-    if obj.kind == "Pod":  # the findings say the rest
+    if obj.kind == "Pod":  # the findings cover the rest of a pod's status
         return
     said = [
         each
@@ -272,7 +282,7 @@ def _findings(found: Iterable[Finding]) -> Iterator[str]:
 
 
 def _warnings(events: Iterable[Event], *, named: bool = False) -> list[str]:
-    """The last ones, each text once."""
+    """Formats the latest warning events, without duplicates."""
     lines: dict[str, None] = {}
     for event in events:
         about = event.involved_object
@@ -295,7 +305,9 @@ def _title(kind: str, namespace: str, name: str) -> str:
 
 
 def _printable(line: str) -> str:
-    """At most three rows of the screen, without control characters. The terminal wraps it, so a search finds each phrase."""
+    """Truncates a line to three screen rows and removes control characters. Wrapping is left to the terminal,
+    so that phrases stay searchable.
+    """
     if len(line) > 3 * WIDTH:
         line = f"{line[: 3 * WIDTH - 1]}…"
     return "".join(char if char.isprintable() else " " for char in line).rstrip()

@@ -12,10 +12,12 @@ HIDDEN: Final = "***"
 
 
 def spellings(secrets: Iterable[Secret]) -> set[str]:
-    """Return the values as programs print them: in base64, and each line as it is, in JSON and as Python's bytes."""
+    """Returns the forms in which Secret values may be printed: base64, and each line as plain text, as JSON
+    and as a Python bytes literal.
+    """
     found = set()
     for secret in secrets:
-        if secret.type == "helm.sh/release.v1":  # large archives
+        if secret.type == "helm.sh/release.v1":  # Helm release Secrets hold large archives
             continue
         for value in (*secret.data.values(), *(each.encode() for each in secret.string_data.values())):
             found.add(b64encode(value).decode())
@@ -23,14 +25,16 @@ def spellings(secrets: Iterable[Secret]) -> set[str]:
                 text = line.decode(errors="replace")
                 found |= {text, repr(line)[2:-1]}
                 found |= {json.dumps(text, ensure_ascii=each)[1:-1] for each in (True, False)}
-    # Hiding "1" or "true" would garble the counts and states of a report, and thereby reveal the value.
+    # Redacting "1" or "true" would garble the counts and states in a report, and would thereby reveal the
+    # value.
     return {each for each in found if len(each) > 2 and each.lower() not in ("true", "false")}
 
 
 def redact(text: str, secrets: Collection[str]) -> str:
-    """``secrets`` come from ``spellings``. Very short ones match only as whole words.
+    """Replaces the ``secrets``, which come from ``spellings``, with asterisks. Very short values match only
+    as whole words.
 
-    Call this before the text is shortened, or a part of a value would remain.
+    Call this before truncating the text, or part of a value could remain visible.
     """
     found = sorted((each for each in secrets if each in text), key=len, reverse=True)
     patterns = (re.escape(each) if len(each) > 3 else rf"(?<!\w){re.escape(each)}(?!\w)" for each in found)

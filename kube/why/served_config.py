@@ -1,4 +1,6 @@
-"""Reads the scheduler's configuration from an API server's /configz, so that its decisions can be repeated."""
+"""Reads the scheduler configuration from an API server's /configz, so that scheduling decisions can be
+replayed.
+"""
 
 from collections.abc import Awaitable, Callable
 
@@ -13,7 +15,9 @@ from kube.scheduler.plugins.registry import IN_TREE
 async def served_scheduler_config(
     read: Callable[[str], Awaitable[bytes]], warn: Callable[[str], object]
 ) -> SchedulerConfiguration | None:
-    """Return None if the configuration is the default or is not published. ``read`` gets a path of the server."""
+    """Returns the configuration, or None if it is the default or is not published. ``read`` fetches a path
+    from the server.
+    """
     try:
         tree = msgspec.json.decode(await read("/configz"))["componentconfig"]
         own: set[str] = set()
@@ -24,7 +28,7 @@ async def served_scheduler_config(
             profile["pluginConfig"] = [each for each in profile["pluginConfig"] if each["name"] in IN_TREE]
         found = load(tree)
     except (ApiError, ConfigurationError, ValueError, LookupError, TypeError):
-        return None  # other API servers have no such page, or another one
+        return None  # other API servers lack /configz or serve something else there
     if own:
         warn(
             f"Only the cluster's own program has these plugins, so they are left out: {', '.join(sorted(own))}"

@@ -1,4 +1,6 @@
-"""A decision in a few lines, however many nodes there are: for ``kube why`` and for the dashboard."""
+"""Summarizes a scheduling decision in a few lines regardless of cluster size, for ``kube why`` and the
+dashboard.
+"""
 
 from collections.abc import Iterator, Sequence
 from itertools import islice
@@ -10,24 +12,24 @@ from kube.scheduler.explain import Explanation, NodeExplanation
 from kube.why.decision import Decision, Shortage
 
 NODES: Final = 3
-"""The number of nodes whose scores are shown, the pod's own included."""
+"""The number of nodes whose scores are shown, including the pod's node."""
 REASONS: Final = 6
 EXAMPLES: Final = 3
 
 
 class PluginScores(Struct, frozen=True, rename="camel"):
-    """What one plugin gave the nodes of ``Summary.nodes``, in their order."""
+    """One plugin's scores for the nodes in ``Summary.nodes``, in the same order."""
 
     plugin: str
     weight: int
     scores: tuple[int, ...]
-    """Weighted: their sum over the plugins is the node's total."""
+    """The weighted scores. A node's total is the sum of these over all plugins."""
     raw: tuple[int, ...]
-    """As the plugin gave them, before they were scaled and weighted."""
+    """The plugin's raw scores, before normalization and weighting."""
 
 
 class Reason(Struct, frozen=True, rename="camel"):
-    """Why some nodes don't fit."""
+    """A reason why some nodes don't fit, with a count and example node names."""
 
     text: str
     plugin: str
@@ -38,24 +40,24 @@ class Reason(Struct, frozen=True, rename="camel"):
 class Summary(Struct, frozen=True, rename="camel"):
     title: str
     state: str = ""
-    """The state of the cluster that explains the decision."""
+    """A sentence that says which cluster state the explanation is based on."""
     nodes: tuple[str, ...] = ()
-    """The pod's node and the best of the others."""
+    """The pod's node, followed by the best other nodes."""
     totals: tuple[int, ...] = ()
     plugins: tuple[PluginScores, ...] = ()
     rejected: int = 0
     """The number of nodes that don't fit."""
     reasons: tuple[Reason, ...] = ()
-    """The most common ones."""
+    """The most common reasons why nodes don't fit."""
     more_reasons: int = 0
     shortages: tuple[str, ...] = ()
     why_not: str = ""
-    """Why the node that was asked about did not fit."""
+    """Why the node that the user asked about did not fit."""
     notes: tuple[str, ...] = ()
 
 
 def summarize(made: Decision, other: str = "") -> Summary:
-    """``other`` is a node to compare with the pod's."""
+    """``other`` names a node to compare with the pod's node."""
     if other == made.node:
         other = ""
     explanation = made.explanation
@@ -97,14 +99,14 @@ def counted(nodes: int) -> str:
 
 
 def _in_order(names: Sequence[str], fitting: Sequence[NodeExplanation]) -> Iterator[NodeExplanation]:
-    """Those with these names first."""
+    """Yields the fitting nodes, starting with those in ``names``."""
     for name in names:
         yield from (node for node in fitting if node.name == name)
     yield from (node for node in fitting if node.name not in names)
 
 
 def _why_not(explanation: Explanation, name: str) -> str:
-    """Why the node did not fit; empty if it did."""
+    """Returns why the node did not fit, or an empty string if it did."""
     for node in explanation.nodes:
         if node.name == name:
             if node.status.is_success:

@@ -1,4 +1,4 @@
-"""Prints the answers of ``kube why`` so that they fit on one screen, however many nodes there are."""
+"""Formats the output of ``kube why`` to fit on one screen, regardless of cluster size."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
@@ -12,14 +12,16 @@ from kube.why.evidence import Finding
 from kube.why.summary import EXAMPLES, Summary, counted, summarize
 from kube.why.workloads import Workload
 
-_wrap: Final = partial(wrap, break_on_hyphens=False)  # names stay whole
+_wrap: Final = partial(wrap, break_on_hyphens=False)  # don't split names at hyphens
 _LONGEST_NAME: Final = 24
 _RANKS: Final = ("chosen", "next best", "then")
 _COMPARED: Final = ("chosen", "asked about", "next best")
 
 
 def lines(answer: Answer, width: int, other: str = "") -> Iterator[str]:
-    """``other`` is a node to compare with the pod's. No line is wider than ``width`` characters, unless it has a longer word, and none has control characters."""
+    """Yields the output lines, without control characters. Lines are wrapped at ``width`` unless a single
+    word is longer. ``other`` names a node to compare with the pod's node.
+    """
     for line in _lines(answer, width, other):
         yield "".join(char if char.isprintable() else "\N{REPLACEMENT CHARACTER}" for char in line)
 

@@ -1,4 +1,4 @@
-"""Why a pod has no node yet."""
+"""Explains why a pod has not been scheduled yet."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -14,7 +14,7 @@ from kube.scheduler.plugins.gang_scheduling import SCHEDULED
 from kube.why.evidence import Evidence, Finding
 
 SOON: Final = 3.0
-"""After so many seconds without an attempt, the scheduler counts as missing."""
+"""If no scheduling attempt is made within this many seconds, the scheduler is assumed not to be running."""
 _WAITS_FOR_POD: Final = "WaitForFirstConsumer"
 _PROVISIONING: Final = ("ProvisioningFailed", "FailedBinding", "ExternalProvisioning", _WAITS_FOR_POD)
 
@@ -69,7 +69,7 @@ def unscheduled(evidence: Evidence) -> Iterator[Finding]:
 
 
 def _has_selected(evidence: Evidence, node: str) -> bool:
-    """Whether a volume is to be made on the node, because the scheduler has chosen it for the pod."""
+    """Returns whether one of the pod's unbound PVCs has this node as its selected node."""
     return any(
         claim is not None
         and claim.status.phase != "Bound"
@@ -96,7 +96,7 @@ def _claim(evidence: Evidence, name: str, claim: PersistentVolumeClaim | None) -
     elif claim.status.phase != "Bound":
         event = evidence.last(*_PROVISIONING, about=name)
         if event is not None and event.reason == _WAITS_FOR_POD:
-            return  # it gets a volume as soon as a node fits
+            return  # the PVC will get a volume as soon as a node fits
         why = f": {event.message}" if event is not None else "."
         yield Finding(
             f"Claim{claim.status.phase or 'Pending'}", f"Its PersistentVolumeClaim {name} has no volume{why}"

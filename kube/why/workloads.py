@@ -1,4 +1,4 @@
-"""The pods of a Deployment, a Service or another object that selects pods."""
+"""Explains the pods of a Deployment, a Service or any other object that selects pods."""
 
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
@@ -44,16 +44,18 @@ _WANTED: Final[Mapping[str, Callable[[Any, int], int | None]]] = {
     "CronJob": lambda _, __: None,
     "Service": lambda _, __: None,
 }
-"""How many pods each kind wants to have, including succeeded ones; None if it has no fixed number."""
+"""Maps each kind to a function that returns its desired pod count, including succeeded pods, or None if there
+is no fixed count.
+"""
 KINDS: Final = tuple(_WANTED)
 _FAILURES: Final = ("ReplicaFailure", "Failed", "Suspended")
-"""Conditions that say why there are no pods."""
+"""Condition types that explain why a workload has no pods."""
 _NOT_STARTED: Final = ("FailedCreate", "MissSchedule")
-"""Events that say why a CronJob has not started a job."""
+"""Event reasons that explain why a CronJob did not start a Job."""
 
 
 class Group(Struct, frozen=True, rename="camel"):
-    """Pods in the same state, which ``kubectl get pods`` shows in the same words."""
+    """Pods that have the same readiness and the same STATUS in ``kubectl get pods``."""
 
     status: str
     is_ready: bool
@@ -68,13 +70,13 @@ class Workload(Struct, frozen=True, rename="camel"):
     groups: tuple[Group, ...]
     """The groups that are not ready come first."""
     findings: tuple[Finding, ...]
-    """Why there are fewer pods than there should be, and why a load balancer has no address."""
+    """Why there are fewer pods than desired, or why a load balancer has no address."""
 
 
 async def workload(
     client: TypedClient, resource: Resource, name: str, namespace: str, now: float
 ) -> tuple[Workload, Pod | None]:
-    """Also returns the pod to look at: one in the first group. Raises ApiError."""
+    """Returns a summary of the workload, and a representative pod from its first group. Raises ApiError."""
     if resource.kind not in _WANTED:
         raise bad_request(f"{resource.kind} has no pods of its own; ask for one of: pod, {', '.join(KINDS)}")
     obj: Any = await client.get(resource, name, namespace=namespace)
@@ -108,7 +110,7 @@ async def _pods(client: TypedClient, kind: str, obj: Any) -> list[Pod]:
     if not selector.selectable or (kind == "Service" and selector.empty):
         return []
     listed = await client.list(Pod, namespace=namespace, label_selector=str(selector))
-    # A Deployment's finished pods belong to the past, a Job's are its result.
+    # Skip finished pods that have an owner, except for a Job, where they are the result.
     return [
         pod
         for pod in listed.items
@@ -128,14 +130,16 @@ def _selector(selector: Any) -> Selector:
 
 
 def _succeeded(job: Job, pods: Iterable[Pod]) -> int:
-    """Includes pods that have been deleted since, and those that the controller has not counted yet."""
+    """Counts the Job's succeeded pods, including deleted pods and pods that the controller has not counted
+    yet.
+    """
     return max(job.status.succeeded or 0, sum(pod.status.phase == "Succeeded" for pod in pods))
 
 
 async def _missing(
     client: TypedClient, kind: str, obj: Any, wanted: int | None, present: int
 ) -> tuple[Finding, ...]:
-    """Why the controller has not made all pods, or why none are wanted."""
+    """Returns why the controller has not created all pods, or why no pods are desired."""
     if not present and kind == "CronJob" and (hindered := await _hindered_run(client, obj)):
         return hindered
     if not present and not wanted and kind in _IDLE:
@@ -162,7 +166,7 @@ async def _missing(
 
 
 async def _events(client: TypedClient, obj: Any) -> list[Event]:
-    """The object's events, the oldest first."""
+    """Returns the object's events, oldest first."""
     events = await client.list(
         Event,
         namespace=obj.metadata.namespace,
@@ -172,7 +176,7 @@ async def _events(client: TypedClient, obj: Any) -> list[Event]:
 
 
 async def _hindered_run(client: TypedClient, cron_job: CronJob) -> tuple[Finding, ...]:
-    """Why its running job has no pods, or why the last job that was due did not start."""
+    """Returns why the CronJob's active Job has no pods, or why its last scheduled Job did not start."""
     for job in await _jobs_of(client, cron_job):
         succeeded = job.status.succeeded or 0
         if not _has_ended(job) and (
@@ -223,11 +227,11 @@ _IDLE: Final[Mapping[str, Callable[[Any], Finding]]] = {
     "CronJob": _between_runs,
     "Service": _unselected,
 }
-"""Why an object of this kind has no pods although its controller has done everything."""
+"""Maps each kind to a function that explains why an object of that kind is expected to have no pods."""
 
 
 async def find(client: TypedClient, name: str, namespace: str) -> Resource | None:
-    """The first kind that has an object of this name."""
+    """Returns the first workload resource that has an object with this name, or None."""
     for kind in KINDS:
         resource = client.resources.resolve(kind)[0]
         try:

@@ -1,4 +1,5 @@
-"""Plans trials from recorded runs, judges them, and words the report. Pure.
+"""Plans trials from recorded runs, evaluates their results, and formats the report. Does no I/O.
 
-The method is that of Sieve (Sun et al., "Automatic Reliability Testing for Cluster Management Controllers", OSDI 2022).
+The approach follows Sieve (Sun et al., "Automatic Reliability Testing for Cluster Management Controllers",
+OSDI 2022).
 """

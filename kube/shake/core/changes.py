@@ -1,4 +1,4 @@
-"""Derives changes of a custom resource from its CRD's schema, as Acto does (Gu et al., SOSP 2023)."""
+"""Generates changes to a custom resource from its CRD schema, as Acto does (Gu et al., SOSP 2023)."""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -26,7 +26,9 @@ Steps = tuple[str | int, ...]
 
 
 class Sample(Struct, frozen=True):
-    """``schema`` is that of the version in which ``manifest`` is written."""
+    """A sample custom resource. ``schema`` is the OpenAPI schema of the API version that ``manifest``
+    uses.
+    """
 
     ref: Ref
     manifest: Json
@@ -34,11 +36,13 @@ class Sample(Struct, frozen=True):
 
 
 class Change(Struct, frozen=True, kw_only=True):
-    """``patch`` is a merge patch. The most promising changes have the ``rank`` 0."""
+    """A single-field change to a sample. ``patch`` is a merge patch. Changes with a lower ``rank`` are more
+    likely to find bugs.
+    """
 
     sample: Sample
     words: str
-    """As in ``set spec.size to 2``."""
+    """A description of the change, such as ``set spec.size to 2``."""
     patch: Json
     rank: int
     is_immutable: bool
@@ -48,14 +52,16 @@ class Change(Struct, frozen=True, kw_only=True):
 
 
 def content(obj: Json) -> Json:
-    """The fields that users write."""
+    """Returns the object without apiVersion, kind, metadata and status."""
     return {key: value for key, value in obj.items() if key not in _NOT_CONTENT}
 
 
 def samples_of(
     objects: Sequence[Json], crds: Sequence[Json], namespace: str
 ) -> tuple[list[Sample], list[Json]]:
-    """The custom resources, and the other objects. Those without a namespace get this one. Raises ValueError."""
+    """Splits the objects into custom resource samples and other objects. ``namespace`` is the default for
+    namespaced samples. Raises ValueError if there is no sample or a sample has no name.
+    """
     schemas = {
         (f"{spec['group']}/{version['name']}", spec["names"]["kind"]): (spec["scope"], version)
         for spec in (each["spec"] for each in crds)
@@ -66,7 +72,8 @@ def samples_of(
         if (found := schemas.get((obj["apiVersion"], obj["kind"]))) is None:
             others.append(obj)
             continue
-        # A scaffolded sample ends with "spec:", which is null. Merging removes the other nulls.
+        # A scaffolded sample ends with an empty "spec:", which parses as null. The merge drops all other
+        # nulls.
         manifest = merge({}, obj | {"spec": {}} if obj.get("spec", {}) is None else obj)
         if not isinstance(metadata := manifest.get("metadata"), dict) or not metadata.get("name"):
             raise ValueError(f"a sample of the kind {obj['kind']} has no metadata.name")
@@ -82,7 +89,7 @@ def samples_of(
 
 
 def changes_of(sample: Sample) -> list[Change]:
-    """Each one changes one field."""
+    """Returns single-field changes to the sample, sorted by rank."""
     old = {"spec": {}, **content(sample.manifest)}
     schema = {"properties": content(sample.schema.get("properties", {})), "required": ["spec"]}
     changes = []
@@ -109,7 +116,9 @@ def _at(value: Any, steps: Steps) -> Any:
 
 
 def _replaced(whole: Any, steps: Steps, value: Any) -> Any:
-    """None removes the field or the item."""
+    """Returns a copy of ``whole`` with ``value`` at the path. A value of None removes the field or list
+    item.
+    """
     step = steps[0]
     inner = _replaced(whole[step], steps[1:], value) if steps[1:] else value
     if isinstance(step, int):
@@ -118,7 +127,9 @@ def _replaced(whole: Any, steps: Steps, value: Any) -> Any:
 
 
 def _variants(value: Any, schema: Json, steps: Steps) -> Iterator[tuple[Steps, Any, bool]]:
-    """Each field with a new value, or with None to remove it, and whether the schema declares it immutable."""
+    """Yields (path, new value, is immutable) for each possible field change. A new value of None removes the
+    field.
+    """
     if not isinstance(value, dict | list):
         yield from ((steps, each, False) for each in _other_values(value, schema, str(steps[-1])))
         return
@@ -135,9 +146,10 @@ def _variants(value: Any, schema: Json, steps: Steps) -> Iterator[tuple[Steps, A
 
 
 def _parts(value: Json | list[Any], schema: Json) -> Iterator[tuple[str | int, Json, bool]]:
-    """The fields or items to change, present or not, each with its schema and whether it may be absent.
+    """Yields (key or index, schema, is optional) for each child field or item to change, including absent
+    ones.
 
-    The last item of a list or a map stands for all.
+    Of the existing entries of a list or map, only the last is changed.
     """
     if isinstance(value, list):
         if value:
@@ -155,7 +167,7 @@ def _parts(value: Json | list[Any], schema: Json) -> Iterator[tuple[str | int, J
 
 def _is_immutable(schema: Json) -> bool:
     rules = (each.get("rule", "") for each in schema.get("x-kubernetes-validations", ()))
-    # The description of an object may speak of one of its fields.
+    # Ignore an object's description, because "immutable" there may refer to just one of its fields.
     is_said = "properties" not in schema and _SAID_IMMUTABLE.search(schema.get("description", ""))
     return bool(is_said) or any(map(_SAME_AS_BEFORE.fullmatch, rules))
 
@@ -172,17 +184,21 @@ def _other_values(value: Any, schema: Json, name: str) -> list[Any]:
     if amount := _AMOUNT.fullmatch(value):  # a quantity, a duration or a percentage
         number = int(amount[1])
         return [f"{each}{amount[2]}" for each in (2 * number or 1, number // 2) if each]
-    # No pod can start with the second image, so that is a bad change for every operator.
+    # No pod can start with "Invalid/Image", so it is a bad change for any operator.
     return [f"{value}-{_WORD}", *(["Invalid/Image"] if name.lower().endswith("image") else [])]
 
 
 def _key(schema: Json) -> str:
-    """For a map with such values. Those with quantities are lists of resources."""
+    """Returns a key for a map whose values have this schema. A map of quantities is assumed to be a
+    ResourceList.
+    """
     return "memory" if schema.get("x-kubernetes-int-or-string") else _WORD
 
 
 def _new_item(items: Sequence[Any], schema: Json) -> Any:
-    """A variation of the last item is more likely to be valid than an example."""
+    """Returns an item to append. Prefers a variation of the last item, which is more likely to be valid than
+    a generated example.
+    """
     last = items[-1] if items else None
     if isinstance(last, dict) and isinstance(last.get("name"), str):
         return {**last, "name": f"{last['name']}-{_WORD}"}
@@ -192,7 +208,9 @@ def _new_item(items: Sequence[Any], schema: Json) -> Any:
 
 
 def _example(schema: Json, name: str, depth: int = _DEPTH) -> Any:
-    """A small value that differs from the default, or None."""
+    """Returns a small example value that differs from the schema's default, or None if there is no such
+    value.
+    """
     kind, default = schema.get("type"), schema.get("default")
     if default is not None and not isinstance(default, dict | list):
         return next(iter(_other_values(default, schema, name)), None)

@@ -1,4 +1,6 @@
-"""The state of a trial's fault. The tap reports what it sees, and ``TrialMachine`` decides when the fault ends."""
+"""Tracks the fault injected in a trial. The tap reports the requests it intercepts, and ``TrialMachine``
+decides when the fault ends.
+"""
 
 from enum import Enum, auto
 
@@ -8,17 +10,17 @@ from kube.shake.core.records import Read, Ref, Write
 
 
 class Stage(Enum):
-    """What the fault does to the operator at the moment."""
+    """The fault's current effect on the operator."""
 
     NOTHING = auto()
     DOWN = auto()
-    """It has been killed."""
+    """The operator has been killed."""
     HOLDING = auto()
-    """Events wait for it."""
+    """Watch events are being withheld from the operator."""
 
 
 class Injection:
-    """Tracks the fault of one run. Learning runs inject nothing, and pass None as ``fault``."""
+    """Tracks the fault of one run. ``fault`` is None in baseline runs, which inject nothing."""
 
     def __init__(self, fault: Fault | None, names: Names) -> None:
         self.fault = fault
@@ -29,14 +31,16 @@ class Injection:
         self.reads: dict[Read, None] = {}
         self.times: list[float] = []
         self.test_steps = 0
-        """The number of the test's writes that have changed something."""
+        """The number of writes by the test that changed an object."""
         self.began_at: int | None = None
-        """The number of writes before the fault, once it has happened."""
+        """The number of writes before the fault was injected, or None if it has not been injected yet."""
         self.old_revision = 0
-        """The state that the fault ``stale`` shows."""
+        """The old store revision that the ``stale`` fault serves to the operator."""
         self.serves_old_lists = False
         self.hidden: Ref | None = None
-        """The object whose state the fault ``hide`` conceals, until a later write ends that state."""
+        """The object whose current state the ``hide`` fault conceals, until a later write replaces that
+        state.
+        """
         self.lagging: set[str] = set()
         """The kinds whose events are held back."""
         self.was_killed = False
@@ -44,18 +48,19 @@ class Injection:
         self._points = Points(names)
 
     def action_at(self, write: Write) -> Action | None:
-        """The action of the fault if this write is its target."""
+        """Returns the fault's action if this write triggers the fault, otherwise None."""
         if self.fault is None or self.began_at is not None or self.fault.target != self._points.next(write):
             return None
         return self.action
 
     def record_read(self, read: Read) -> Action | None:
-        """Begins the fault and returns its action if this read is its target."""
+        """Records a read. If the read triggers the fault, starts the fault and returns its action."""
         self.reads[read] = None
         fault = self.fault
         if fault is None or fault.action not in READ_ACTIONS or self.began_at is not None:
             return None
-        # If the test is quicker than usual, the read comes after a later step.
+        # Also match earlier step numbers: if the test runs faster than usual, the read happens after a later
+        # step.
         if all(fault.target != self._names.read(read, step) for step in range(read.step + 1)):
             return None
         self.begin()
@@ -84,12 +89,16 @@ class Injection:
         self.stage = Stage.HOLDING
 
     def rewind(self) -> None:
-        """From now on, lists that allow it get the state of ``old_revision``, and the watches after them lag."""
+        """Starts serving ``old_revision`` to lists that accept cached data, and delays the watches that
+        follow those lists.
+        """
         self.serves_old_lists = self.was_killed = True
 
     def catches_up_after(self, write: Write) -> bool:
-        """Ends the old state of a kind whose update has got a conflict, because the operator would get no further. Real
-        caches catch up one by one too. The kinds that the test writes stay old, because an outdated spec does the harm.
+        """Stops serving stale data for a kind once the operator's update of it conflicts, because the
+        operator would otherwise be stuck. Real caches also catch up one kind at a time. Kinds that the test
+        writes stay stale, because an outdated spec is what triggers bugs. Returns whether the kind catches
+        up.
         """
         kind = write.ref.kind
         is_conflict = write.by == "operator" and write.status == 409 and write.is_conditional
@@ -101,7 +110,9 @@ class Injection:
         return True
 
     def release(self, *, lags_again: bool = False) -> None:
-        """Let the operator work again."""
+        """Ends the fault so that the operator can continue. With ``lags_again``, later events of the lagging
+        kinds are still delayed.
+        """
         self.stage, self.serves_old_lists, self.hidden = Stage.NOTHING, False, None
         if not lags_again:
             self.lagging.clear()

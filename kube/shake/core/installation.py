@@ -1,6 +1,7 @@
-"""Adapts a project's manifests to a cluster that has no cert-manager, and in which the operator is a program of the host.
+"""Adapts a project's manifests to a cluster without cert-manager, in which the operator runs as a host
+process.
 
-The functions change the objects that they get.
+The functions in this module mutate their arguments.
 """
 
 import re
@@ -14,13 +15,15 @@ Json = dict[str, Any]
 
 WEBHOOKS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 ADD_ONS: Final = ("cert-manager.io", "monitoring.coreos.com")
-"""The groups of add-ons that the manifests of kubebuilder and operator-sdk expect in the cluster."""
+"""API groups of the add-ons that kubebuilder and operator-sdk manifests expect to be installed."""
 _INJECT: Final = "cert-manager.io/inject-ca-from"
 _LISTEN_ADDRESS: Final = re.compile(r"(?:^|=)(?:0\.0\.0\.0|127\.0\.0\.1|\[::\])?:([1-9][0-9]{3,4})$")
 
 
 class Deployed(Struct, frozen=True, kw_only=True):
-    """The operator's container. ``workload`` is as in ``deployment/web``, and ``container`` as in the manifests, with its probes."""
+    """The operator's container and its workload. ``workload`` has the form ``deployment/web``. ``container``
+    is the original spec, including probes.
+    """
 
     namespace: str
     workload: str
@@ -33,7 +36,9 @@ class Deployed(Struct, frozen=True, kw_only=True):
 
     @property
     def watched_namespace(self) -> str:
-        """The first one in $WATCH_NAMESPACE, by which both scaffolds restrict an operator, or "" for all."""
+        """The first namespace in $WATCH_NAMESPACE (the kubebuilder and operator-sdk convention), or "" for
+        all namespaces.
+        """
         for variable in self.container.get("env") or ():
             if variable.get("name") == "WATCH_NAMESPACE":
                 path = variable.get("valueFrom", {}).get("fieldRef", {}).get("fieldPath")
@@ -43,7 +48,9 @@ class Deployed(Struct, frozen=True, kw_only=True):
 
 
 def _below(value: Any, *path: str) -> Any:
-    """None if it is absent. The objects have not been validated yet."""
+    """Returns the value at the path, or None. Tolerates wrong types, because the objects have not been
+    validated yet.
+    """
     for key in path:
         value = value.get(key) if isinstance(value, dict) else None
     return value
@@ -62,14 +69,18 @@ def _containers(objects: Sequence[Json]) -> Iterator[tuple[Json, Json]]:
 
 
 def manager_image(objects: Sequence[Json]) -> str | None:
-    """That of the only container, or of the one with the scaffolds' name."""
+    """Returns the image of the only container, or of the container named "manager". Returns None if there is
+    no unique match.
+    """
     containers = [container for _, container in _containers(objects)]
     named = [each for each in containers if each.get("name") == "manager"] or containers
     return named[0]["image"] if len(named) == 1 else None
 
 
 def deploy(objects: Sequence[Json], image: str, fits: Callable[[str], bool]) -> Deployed:
-    """Prepare the container whose image ``fits`` for a program that is killed and restarted. Raises ValueError."""
+    """Adapts the container whose image satisfies ``fits`` so that its process can be killed and restarted.
+    Raises ValueError unless exactly one container matches.
+    """
     containers = list(_containers(objects))
     found = [each for each in containers if fits(each[1]["image"])]
     if len(found) != 1:
@@ -81,10 +92,12 @@ def deploy(objects: Sequence[Json], image: str, fits: Callable[[str], bool]) -> 
     workload, container = found[0]
     pod, original = workload["spec"]["template"]["spec"], dict(container)
     workload["spec"]["replicas"] = 1
-    # The kubelet would restart an operator that a fault has killed, and each trial would wait for the probes' delays.
+    # Remove the probes. Otherwise the kubelet would restart an operator killed by a fault, and each trial
+    # would wait for the probe delays.
     for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
         container.pop(probe, None)
-    # Only declared ports are replaced by free ones, and the scaffolds don't declare that of the metrics.
+    # Declare the ports found in the arguments: only declared ports are remapped to free ones, and scaffolded
+    # manifests omit the metrics port.
     words = [*(container.get("command") or ()), *(container.get("args") or ())]
     named = {int(address[1]) for word in words if (address := _LISTEN_ADDRESS.search(str(word)))}
     ports = list(container.get("ports") or ())
@@ -103,7 +116,7 @@ def group_of(obj: Json) -> str:
 
 
 def missing_add_ons(objects: Sequence[Json]) -> set[str]:
-    """The groups of ``ADD_ONS`` whose CRDs are not among the objects."""
+    """Returns the groups in ``ADD_ONS`` that have no CRD among the objects."""
     crds = (each for each in objects if each["kind"] == "CustomResourceDefinition")
     return {*ADD_ONS} - {_below(each, "spec", "group") for each in crds}
 
@@ -111,9 +124,10 @@ def missing_add_ons(objects: Sequence[Json]) -> set[str]:
 def issue_certificates(
     objects: Sequence[Json], issue: Callable[[Sequence[str]], dict[str, bytes]]
 ) -> tuple[list[Json], list[str]]:
-    """Do the work of cert-manager and its CA injector. Returns the Secrets, and a sentence for each CA that is missing.
+    """Emulates cert-manager and its CA injector. Returns the TLS Secrets and a message for each missing CA.
 
-    ``issue`` takes host names and returns the data of a Secret. Raises ValueError.
+    ``issue`` takes host names and returns Secret data. Raises ValueError if a Certificate has no
+    ``secretName``.
     """
     secrets, bundles, problems = [], {}, []
     given = {
@@ -149,7 +163,7 @@ def issue_certificates(
 
 
 def _clients(obj: Json) -> list[Json]:
-    """The parts of an object that have a ``caBundle``."""
+    """Returns the parts of an object that take a ``caBundle``."""
     parts = [_below(each, "clientConfig") for each in obj.get("webhooks") or ()]
     parts.append(_below(obj, "spec", "conversion", "webhook", "clientConfig"))
     parts.append(obj.get("spec") if obj["kind"] == "APIService" else None)

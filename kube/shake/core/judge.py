@@ -1,4 +1,6 @@
-"""Compares a trial with the runs without faults. Whatever differs among those runs is not compared."""
+"""Compares a trial with the fault-free baseline runs. Anything that varies among the baseline runs is
+ignored.
+"""
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
@@ -21,14 +23,16 @@ State = dict[Ref, list[Fields]]
 
 
 class Difference(Struct, frozen=True):
-    """``what`` is the same whenever one bug shows. ``detail`` has the values, which need not be."""
+    """A deviation from the baseline. ``what`` is stable across occurrences of the same bug; ``detail`` holds
+    the values, which may vary.
+    """
 
     what: str
     detail: str = ""
 
     @property
     def pattern(self) -> str:
-        """What ``--ignore`` takes to leave out this field, or "" if the difference is not in a field."""
+        """The ``--ignore`` pattern that excludes this field, or "" if the difference is not in a field."""
         ref, _, field = self.what.partition(_DIFFERS)
         return f"{ref.partition(' ')[0]}:{field}" if field else ""
 
@@ -40,13 +44,17 @@ def differences(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Differ
 
 
 def refusals(learned: Sequence[Run], trial: Run) -> list[Difference]:
-    """Those that the runs without faults have too are findings of their own."""
+    """Returns the RBAC denials that occur only in the trial. Denials in the baseline runs are reported
+    separately.
+    """
     new = trial.refusals.difference(*(run.refusals for run in learned))
     return [Difference(f"RBAC refuses to let the operator {each}") for each in sorted(new)]
 
 
 def differences_before_fault(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Difference]:
-    """Those at the checkpoints that the trial has passed before its fault, which therefore can't have caused them."""
+    """Returns the differences at checkpoints before the fault was injected, which the fault can't have
+    caused.
+    """
     comparable = trial.checkpoints[: min(len(run.checkpoints) for run in learned)]
     early = [each for each in comparable if each.fault_at is None]
     return [*{each.what: each for run in early for each in differences(learned, run, masks)}.values()]
@@ -58,7 +66,7 @@ def differences_after_fault(learned: Sequence[Run], trial: Run, masks: Masks) ->
 
 
 def _as_far_as(trial: Run, learned: Sequence[Run]) -> Sequence[Run]:
-    """The learned runs, until the place at which the trial has ended."""
+    """Returns the baseline runs, truncated to the checkpoint at which the trial stopped."""
     passed = len(trial.checkpoints)
     if trial.is_complete or any(len(run.checkpoints) <= passed for run in learned):
         return learned
@@ -66,7 +74,9 @@ def _as_far_as(trial: Run, learned: Sequence[Run]) -> Sequence[Run]:
 
 
 def state_differences(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Difference]:
-    """The differences that the operator may still mend. Missing and surplus objects come before fields."""
+    """Returns the differences in cluster state, which the operator may still fix. Missing and extra objects
+    are listed before field differences.
+    """
     learned = _as_far_as(trial, learned)
     names, untouched = Names(learned), trial.objects.intersection(*(run.objects for run in learned))
 
@@ -101,14 +111,18 @@ def state_differences(learned: Sequence[Run], trial: Run, masks: Masks) -> list[
 
 
 def _histories(fields: Fields) -> Iterator[Path]:
-    """Lists of conditions that have a type twice. They tell what has happened, and a fault rightly changes that."""
+    """Yields the paths of condition lists that repeat a type. Such lists record history, which a fault
+    legitimately changes.
+    """
     for path, values in fields.items():
         if len(values) > 1 and path[-3:-2] == (".conditions",) and path[-1] == ".type":
             yield path[:-2]
 
 
 def _merged(objects: Sequence[Fields], left_out: Collection[Path]) -> Fields:
-    """Objects with generated names can't be matched one by one, so their values are compared together."""
+    """Merges the field values of several objects. Objects with generated names can't be paired up, so they
+    are compared as a group.
+    """
     paths = {path for fields in objects for path in fields}
     paths -= {path for path in paths for each in left_out if path[: len(each)] == each}
     return {path: sorted(value for fields in objects for value in fields.get(path, ())) for path in paths}
@@ -123,7 +137,8 @@ def _field_differences(
     def parent(path: Path) -> Path:
         return next((path[:end] for end in range(len(path), 0, -1) if path[:end] in common), ())
 
-    # The maps and lists in which every run has a key of its own have random keys.
+    # A map or list is assumed to have random keys if every baseline run has a key in it that is not common to
+    # all runs.
     random = set.intersection(*({parent(path) for path in each - common} for each in branches))
     for path in sorted({*found, *expected[0]}):
         values, value = [fields.get(path, []) for fields in expected], found.get(path, [])
@@ -143,14 +158,17 @@ def _shown(values: Sequence[str], secrets: Collection[str]) -> str:
 
 
 def _needless_deletions(learned: Sequence[Run], trial: Run) -> Iterator[Difference]:
-    """An operator with an old cache may well create a surplus object and remove it again. So only objects count that have
-    a name of their own, and that the runs without faults have too.
+    """Yields objects that were needlessly deleted or recreated. Only objects with fixed names that also occur
+    in the baseline runs count, because an operator with a stale cache may legitimately create an extra object
+    and then delete it.
     """
     learned = _as_far_as(trial, learned)
     names = Names(learned)
 
     def creations(run: Run) -> Counter[Ref]:
-        """Those since the last checkpoint without the object. An old cache may have revived the child of a deleted owner."""
+        """Counts each object's creations since the last checkpoint at which it was absent. Earlier ones are
+        skipped because a stale cache may have recreated the child of a deleted owner.
+        """
         states = [(len(each.writes), {ref for ref, _ in each.objects}) for each in run.checkpoints]
         return Counter(
             names.of(write.ref)
@@ -161,7 +179,9 @@ def _needless_deletions(learned: Sequence[Run], trial: Run) -> Iterator[Differen
         )
 
     def early_deletions(run: Run) -> Counter[Ref]:
-        """After the test's last write, the operator and the garbage collector may race to clean up."""
+        """Counts the operator's deletions before the test's last write. After that write, the operator and
+        the garbage collector may race to clean up.
+        """
         last = max((at for at, write in enumerate(run.writes) if write.by == "test"), default=0)
         own = (write for write in run.writes[:last] if write.by == "operator" and write.changed)
         return Counter(names.of(write.ref) for write in own if write.is_deletion)
@@ -175,6 +195,7 @@ def _needless_deletions(learned: Sequence[Run], trial: Run) -> Iterator[Differen
     recreated = (creations(trial) - usual_creations).keys() & lasting
     deleted = (early_deletions(trial) - usual_deletions).keys() & (lasting | created)
     for ref in sorted(recreated | deleted):
-        if not ref.is_generated and ref.kind != "Endpoints":  # those follow their Service, without an owner
+        # Endpoints are deleted with their Service but have no owner reference.
+        if not ref.is_generated and ref.kind != "Endpoints":
             what = "was deleted and created again" if ref in recreated else "was deleted by the operator"
             yield Difference(f"{ref} {what}", "without faults it is left alone")

@@ -1,4 +1,4 @@
-"""The result as JUnit XML, with a test case for each planned trial."""
+"""Formats the result as JUnit XML, with one test case per planned trial."""
 
 import re
 from collections import Counter
@@ -13,11 +13,13 @@ _TAGS: Final[dict[Verdict, str]] = {
     "not run": "skipped",
 }
 _NOT_IN_XML: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
-"""Logs have such characters in their color codes."""
+"""Control characters that XML forbids. They occur in the ANSI color codes of logs."""
 
 
 def junit(result: ShakeResult, error: str = "") -> bytes:
-    """``error`` is what has stopped the trials. It becomes a test case, so that the file does not look like a success."""
+    """Returns the JUnit XML. ``error`` is the error that aborted the trials; it becomes a test case so that
+    the report does not look like a success.
+    """
     suite = Element("testsuite", name="kube shake", time=str(result.seconds))
     findings = {trial: pair for pair in enumerate(result.findings, 1) for trial in pair[1].trials}
     for outcome in result.outcomes:

@@ -1,15 +1,17 @@
-"""The findings that a project has accepted, so that only new ones fail."""
+"""The file of known findings that a project has accepted, so that only new findings cause a failure."""
 
 import msgspec
 
 from kube.shake.core.report import ShakeResult
 
 Known = dict[str, list[str]]
-"""The accepted differences by trial. A difference alone would not do, because many bugs show as ``the test fails``."""
+"""Maps each trial to its accepted differences. The trial is part of the key because many different bugs show
+up as ``the test fails``.
+"""
 
 
 def parse(content: bytes) -> Known:
-    """Raises ValueError."""
+    """Parses a known-findings file. Raises ValueError if it is malformed."""
     try:
         return msgspec.json.decode(content, type=Known)
     except msgspec.DecodeError as error:
@@ -19,7 +21,9 @@ def parse(content: bytes) -> Known:
 
 
 def with_findings(known: Known, result: ShakeResult) -> bytes:
-    """The file that accepts these findings. It keeps the trials that have no verdict, such as those of other shards."""
+    """Returns the file content updated to accept the result's findings. Entries for trials without a verdict,
+    such as those of other shards, are kept.
+    """
     clean = {each.trial for each in result.outcomes if each.verdict == "clean"}
     accepted = {trial: whats for trial, whats in known.items() if trial not in clean}
     for finding in result.findings:
@@ -28,7 +32,7 @@ def with_findings(known: Known, result: ShakeResult) -> bytes:
 
 
 def mark(known: Known, result: ShakeResult) -> None:
-    """Mark the findings that are accepted in all of their trials."""
+    """Marks a finding as known if its differences are accepted for all of its trials."""
     for finding in result.findings:
         whats = {each.what for each in finding.differences}
         finding.is_known = all(whats <= {*known.get(trial, ())} for trial in finding.trials)

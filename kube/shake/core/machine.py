@@ -1,11 +1,12 @@
-"""One run as a state machine: observations and ticks go in, and commands come out.
+"""The state machine of one run. It takes observations and ticks, and returns commands.
 
     CONNECTING -> WARMING_UP -> TESTING -> SETTLING -> (DOUBTING ->) SETTLED
 
-A change leads from DOUBTING back to SETTLING. At a checkpoint, SETTLED leads back to TESTING.
+A write moves DOUBTING back to SETTLING. At a checkpoint, SETTLED moves back to TESTING.
 
-A timer alone never ends a trial badly. The machine's clock counts ticks, and almost stands still while the server has a
-request or a program computes or waits for a processor. A short silence ends a trial only if the state is the learned one.
+A slow host alone never fails a trial: the state machine's clock counts ticks, and nearly stops while the
+server handles a request or a process is running or waiting for a CPU. A short quiet period ends a trial only
+if the cluster state matches the baseline.
 """
 
 from enum import Enum, auto
@@ -17,45 +18,55 @@ from kube.shake.core.injection import Injection, Stage
 from kube.shake.core.records import Pace
 
 _TICKS: Final = 10
-"""The number of ticks in the time ``quiet``."""
+"""The number of ticks per ``quiet`` interval."""
 _BUSY_SHARE: Final = 0.1
-"""The share of a busy tick that counts, so that the run of an operator that never rests ends too."""
+"""The fraction of a tick by which the clock advances while busy, so that a run finishes even if the operator
+is never idle.
+"""
 _LONGEST_PAUSE: Final = 3.0
-"""The seconds after which a killed operator is started and held events are delivered, even if the others are not silent.
-The operator's period is added.
+"""Seconds after which a killed operator is restarted and held events are delivered, even if the cluster is
+not quiet. The operator's polling period is added to this.
 """
 _ALL_PAUSES: Final = 10.0
-"""The seconds after which a watch stops lagging until the test's next write, because the test has timeouts of its own."""
+"""Limit on the total seconds that watches are delayed between two writes of the test, because the test has
+its own timeouts.
+"""
 _LIFETIMES: Final = 10.0
-"""A state is hidden for at most this many of its usual lifetimes, because a test may go on after a wait has timed out."""
+"""The longest time an object state is hidden, as a multiple of its usual lifetime. It is limited because a
+test may continue after a wait times out.
+"""
 _FEW_LIFETIMES: Final = 1.5
-"""The same while the test does not run."""
+"""The longest time an object state is hidden while the test is not running, as a multiple of the state's
+usual lifetime.
+"""
 _LONGEST_SEARCH: Final = 30.0
-"""The most seconds by which a run without faults waits longer than a new period, to see whether that was the whole one."""
+"""The maximum extra seconds that a baseline run waits to confirm a newly measured polling period."""
 _TEST_TIMEOUTS: Final = 10
-"""A test is stopped when nothing has changed for one timeout, or after this many."""
+"""The limit on a test's total duration, as a multiple of the timeout. A test is also stopped if nothing
+changes for one timeout.
+"""
 _RESTARTS: Final = 5
 _CHANGES: Final = 10_000
-"""A run with more changes than this is in an endless loop."""
+"""A run with more changes than this is assumed to be in an endless loop."""
 _ENDLESS: Final = "the test does not end"
 UNSETTLED: Final = "the cluster never settles"
 TEST_FAILS: Final = "the test fails"
 GAVE_UP: Final = "the test gives up while a state is hidden"
-"""This is no finding. The trial is repeated with ``Fault.is_brief``."""
+"""This failure is not reported as a finding. The trial is repeated with ``Fault.is_brief`` set."""
 
 
 class Phase(Enum):
     CONNECTING = auto()
-    """Until the operator's first request."""
+    """Waiting for the operator's first request."""
     WARMING_UP = auto()
-    """Until the operator has opened its watches and is silent."""
+    """Waiting for the operator to open its watches and become idle."""
     TESTING = auto()
-    """Until the test ends or begins to delete."""
+    """The test is running. This phase lasts until the test exits or starts deleting objects."""
     SETTLING = auto()
-    """Until a short silence."""
+    """Waiting for a short period without writes."""
     DOUBTING = auto()
-    """The state is not the learned one. The operator may be in a back-off, or a timer may be pending, so this takes a long
-    silence.
+    """The cluster state differs from the baseline. Waiting for a long period without writes, because the
+    operator may be backing off or a timer may be pending.
     """
     SETTLED = auto()
 
@@ -65,39 +76,42 @@ class Command(Enum):
     """Sleep for ``tick_seconds``, and call ``tick``."""
     START_TEST = auto()
     STOP_TEST = auto()
-    """Kill what the test has left running."""
+    """Kill any processes that the test left running."""
     RESTART = auto()
     """Start the operator again."""
     CATCH_UP = auto()
     """Deliver the events that were held back."""
     COMPARE = auto()
-    """Compare the state with the learned one, and call ``compared``."""
+    """Compare the cluster state with the baseline, and call ``compared`` with the result."""
     CHECKPOINT = auto()
-    """Record the state. Unless the trial has failed, let the test delete."""
+    """Record the cluster state. Then let the test's deletion proceed, unless the trial has failed."""
     FINISH = auto()
 
 
 class Limits(Struct, frozen=True, kw_only=True):
-    """Timeouts in seconds. ``patience`` is how long an idle operator gets to recover from an unexpected state."""
+    """Timeouts in seconds. ``patience`` is how long an idle operator is given to recover from an unexpected
+    state.
+    """
 
     quiet: float
     patience: float
     timeout: float
     pace: Pace = Pace()
     lifetime: float = 0.0
-    """That of the state which the fault ``hide`` conceals."""
+    """The usual lifetime of the object state that the ``hide`` fault conceals."""
 
 
 class Observation(Struct, frozen=True, kw_only=True):
-    """What the trial sees at one tick.
+    """The status of the operator and the test at one tick.
 
-    An ``*_ending`` field is None while that program runs, "" after a success, and otherwise describes the failure.
+    An ``*_ending`` field is None while the process runs, "" if it succeeded, and otherwise a description of
+    the failure.
     """
 
     has_called: bool = True
     """Whether the operator has sent a request since its last start."""
     has_watches: bool = True
-    """Whether the watches are open that it had in the learned runs."""
+    """Whether the operator has opened all the watches that it opened in the baseline runs."""
     operator_ending: str | None = None
     test_ending: str | None = None
     is_at_checkpoint: bool = False
@@ -111,17 +125,18 @@ class RunFailedError(Exception):
 
 
 class TrialMachine:
-    """The operator has just been started."""
+    """The state machine of one run. Create it immediately after starting the operator."""
 
     def __init__(self, limits: Limits, injection: Injection) -> None:
         self.phase = Phase.CONNECTING
         self.tick_seconds = limits.quiet / _TICKS
         self.has_passed = False
-        """Whether the test has."""
+        """Whether the test has passed."""
         self._limits = limits
         self._injection = injection
         self._period = self._checked_period = limits.pace.period
-        # After a fault, an operator that polls needs a round to fail, one to try again, and one to report.
+        # After a fault, a polling operator needs three periods: one to fail, one to retry, and one to report
+        # status.
         rounds = 3 * self._period
         self._patience = limits.patience if injection.fault is None else max(limits.patience, rounds)
         self._timeout = limits.timeout + (
@@ -129,21 +144,23 @@ class TrialMachine:
         )
         self._now = 0.0
         self._deadline = self._timeout
-        """Of the present step: the operator's start, the test, or the settling."""
+        """The deadline of the current step: operator startup, the test, or settling."""
         self._test_seconds_left = _TEST_TIMEOUTS * self._timeout
         self._ready_at = self._silent_since = limits.pace.start
-        """Silence counts only after the pause at the operator's start."""
+        """Quiet time is counted only after the operator's startup delay."""
         self._timers = self._longest_timers = 0.0
         self._paused_since: float | None = None
         self._lag_seconds_left = _ALL_PAUSES
         self._changes = self._restarts = self._test_steps = 0
         self._has_hidden_long = False
-        """Whether the fault ``hide`` has used up more of the test's timeouts than a test must allow for."""
+        """Whether the ``hide`` fault has lasted longer than a test's timeouts can be expected to tolerate."""
         self._is_rewound = False
-        """Whether the fault ``stale`` has happened in this settling."""
+        """Whether the ``stale`` fault has been injected during the current settling phase."""
 
     def tick(self, changes: int, *, is_busy: bool) -> None:
-        """``changes`` is the number of all writes that have changed something. Raises RunFailedError."""
+        """Advances the clock. ``changes`` is the total number of writes that changed an object. Raises
+        RunFailedError if the cluster never settles.
+        """
         self._now += self.tick_seconds * (_BUSY_SHARE if is_busy else 1)
         if changes > self._changes:
             self._changes = changes
@@ -155,16 +172,19 @@ class TrialMachine:
                 raise RunFailedError(UNSETTLED)
 
     def compared(self, *, is_usual: bool, timers: float = 0.0, period: float = 0.0) -> None:
-        """``timers`` is how long the cluster may still change by itself, and ``period`` is what this run has measured."""
+        """Records the result of a comparison with the baseline. ``timers`` is how long the cluster's own
+        timers may still run, and ``period`` is the polling period measured in this run.
+        """
         self.phase = Phase.SETTLED if is_usual else Phase.DOUBTING
         self._period = max(self._period, period)
-        # A period is measured from the last change, so a new one may be only the end of the operator's pause.
+        # Periods are measured from the last change, so a newly measured period may be only the tail of a
+        # longer pause.
         is_new = self._period > 1.5 * self._checked_period
         self._timers = max(timers, min(3 * self._period, _LONGEST_SEARCH) if is_new else period / 4)
         self._longest_timers = max(self._timers, self._longest_timers)
 
     def advance(self, seen: Observation) -> Command:
-        """Raises RunFailedError."""
+        """Returns the next command. Raises RunFailedError if the run has failed."""
         if self._injection.stage is not Stage.DOWN and seen.operator_ending is not None:
             return self._restart_after_crash(seen.operator_ending)
         if command := self._end_pause(seen) or self._follow_phase(seen):
@@ -172,7 +192,7 @@ class TrialMachine:
         self._check_timeouts()
         return Command.WAIT
 
-    # -- the phases
+    # -- phase transitions
 
     def _follow_phase(self, seen: Observation) -> Command | None:
         quiet = self._limits.quiet
@@ -240,10 +260,12 @@ class TrialMachine:
         return self._silence >= seconds and self._injection.stage is Stage.NOTHING and self._is_back(seen)
 
     def _is_back(self, seen: Observation) -> bool:
-        """Whether the operator has connected, or has been waited for long enough."""
+        """Returns whether the operator has connected and opened its watches, or the wait for that has timed
+        out.
+        """
         return (seen.has_called and seen.has_watches) or self._silence >= self._patience
 
-    # -- the fault
+    # -- fault handling
 
     def _restart(self) -> Command:
         self._ready_at = self._now + self._limits.pace.start
@@ -251,17 +273,21 @@ class TrialMachine:
         return Command.RESTART
 
     def _restart_after_crash(self, ending: str) -> Command:
-        """To end after an error is no bug, because Kubernetes would start the operator again."""
+        """Restarts an operator that exited after a fault. Such an exit is not a bug, because Kubernetes would
+        restart the operator too.
+        """
         self._restarts += 1
         if self._injection.began_at is None or self._restarts > _RESTARTS:
             raise RunFailedError("the operator ends", ending or "it must keep running, in the foreground")
         return self._restart()
 
     def _end_pause(self, seen: Observation) -> Command | None:
-        """A fault lasts until the test, the cluster and the operator have done all that they can do meanwhile."""
+        """Ends the fault once the test, the cluster and the operator can make no more progress, or once its
+        time limit has passed.
+        """
         injection = self._injection
         if injection.stage is Stage.NOTHING or (injection.old_revision and not self._is_back(seen)):
-            return None  # in the second case, it has not read all of the old state yet
+            return None  # no active fault, or the operator is still reading the stale state
         if self._paused_since is None:
             self._break_silence()
             self._paused_since = self._silent_since

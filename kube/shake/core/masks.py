@@ -1,4 +1,4 @@
-"""Turns an object into the fields that are compared, without those that are known to differ from run to run."""
+"""Flattens an object into comparable fields, omitting those that are known to vary between runs."""
 
 import re
 from collections.abc import Collection, Iterator, Sequence
@@ -11,14 +11,16 @@ from kube.api.helpers.volumes import SELECTED_NODE
 from kube.base.cache import LruCache
 
 Path = tuple[str, ...]
-"""As in ``(".status", ".conditions", "[Ready]", ".reason")``."""
+"""A field path, such as ``(".status", ".conditions", "[Ready]", ".reason")``."""
 Fields = dict[Path, list[str]]
-"""The sorted values at each path, as JSON. There are several for the items of a list, whose order does not count."""
+"""Maps each path to its sorted JSON-encoded values. List items can share a path, and their order is
+ignored.
+"""
 
 TOUCH: Final = "kube-actors.dev/shaken"
 """The annotation that is added and removed again to give an object a new resourceVersion."""
 LEADER: Final = "control-plane.alpha.kubernetes.io/leader"
-"""With this annotation, older clients use a ConfigMap or Endpoints like a Lease."""
+"""Older clients use this annotation on a ConfigMap or Endpoints for leader election, instead of a Lease."""
 
 _ALWAYS: Final = (
     "Event",
@@ -32,7 +34,7 @@ _ALWAYS: Final = (
     "*.nodeName",
     f"*.{SELECTED_NODE}",
     "PersistentVolume:spec.nodeAffinity.*.values",
-    "ControllerRevision:metadata.annotations",  # a copy of its owner's, at a moment that a race decides
+    "ControllerRevision:metadata.annotations",  # copied from the owner at an unpredictable moment
     "apiVersion",
     "metadata.managedFields",
     "metadata.generation",
@@ -61,18 +63,21 @@ def spelled(path: Path) -> str:
 
 
 class Masks:
-    """``ignored`` has the user's patterns: ``KIND``, ``FIELD`` or ``KIND:FIELD``, where ``*`` stands for any text. A field
-    includes those below it. ``ranges`` are the CIDRs from which the cluster assigns addresses. Raises ValueError.
+    """Hides the fields and values that vary between runs. ``ignored`` holds the user's patterns: ``KIND``,
+    ``FIELD`` or ``KIND:FIELD``, where ``*`` is a wildcard. A field also matches its subfields. ``ranges`` are
+    the CIDRs from which the cluster assigns addresses. Raises ValueError for an invalid pattern.
     """
 
     def __init__(self, ignored: Sequence[str] = (), ranges: Collection[str] = ()) -> None:
         self._pattern = re.compile("|".join(map(_expression, (*_ALWAYS, *ignored))))
         self._ranges = [ip_network(each, strict=False) for each in ranges]
-        # Each comparison needs the learned objects again.
+        # Cache the flattened objects, because every comparison needs the baseline objects again.
         self._remembered = LruCache[tuple[str, bytes, frozenset[str]], Fields](1024, 4 << 20)
 
     def plain(self, text: str, suffixes: Collection[str]) -> str:
-        """The text with placeholders for uids, times and addresses, and with ``*`` for these suffixes of generated names."""
+        """Replaces UIDs, timestamps and IP addresses with placeholders, and the given generated-name suffixes
+        with ``*``.
+        """
         text = _VARYING.sub(self._placeholder, text)
         return _SUFFIX.sub(lambda found: "*" if found[0] in suffixes else found[0], text)
 
@@ -88,11 +93,11 @@ class Masks:
         return any(address in each for each in self._ranges)
 
     def hides(self, kind: str, path: Path = ()) -> bool:
-        """Without a path, whether all objects of the kind are ignored."""
+        """Returns whether the field is ignored or, if no path is given, whether the whole kind is ignored."""
         return self._pattern.fullmatch(f"{kind}:{spelled(path)}") is not None
 
     def fields(self, kind: str, encoded: bytes, suffixes: Collection[str]) -> Fields:
-        """The result is shared, and must not be changed."""
+        """Returns the object's comparable fields. The result is cached and must not be mutated."""
         key = kind, encoded, frozenset(suffixes)
         found = self._remembered[key] = self._remembered.get(key) or self._fields(*key)
         return found
@@ -117,7 +122,7 @@ class Masks:
 
 
 def _key_of(item: object) -> str:
-    """What tells an item of a list from the others, or ""."""
+    """Returns the name or type that identifies a list item, or ""."""
     return str(item.get("name") or item.get("type") or "") if isinstance(item, dict) else ""
 
 

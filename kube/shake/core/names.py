@@ -1,4 +1,4 @@
-"""Gives an object, and a write, the same name in every run."""
+"""Gives objects and writes names that are stable across runs."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -7,7 +7,9 @@ from kube.shake.core.records import Read, Ref, Run, Write
 
 
 class Names:
-    """Learns from runs without faults where the operator or the test chooses names at random. Such names become ``*``."""
+    """Replaces randomly chosen object and namespace names with ``*``. It learns which names are random from
+    the baseline runs.
+    """
 
     def __init__(self, runs: Sequence[Run] = ()) -> None:
         seen = [
@@ -19,7 +21,8 @@ class Names:
         self._has_random_spaces = all(each - self._spaces for each in spaces)
         placed = [set(map(self._placed, refs)) for refs in seen]
         self._stable = set.intersection(*placed)
-        # An object that only some runs have is no sign of random names: then every run has one of its own.
+        # Names are considered random only if every run has an object, of that kind and namespace, that is not
+        # common to all runs.
         self._random = set.intersection(
             *({(ref.kind, ref.namespace) for ref in refs - self._stable} for refs in placed)
         )
@@ -34,18 +37,21 @@ class Names:
         return Ref(ref.kind, ref.namespace, "*") if is_random else ref
 
     def action(self, write: Write) -> str:
-        """As in ``update Site default/blog/status``."""
+        """Returns a description of the write, such as ``update Site default/blog/status``."""
         return f"{write.verb} {self.of(write.ref)}/{write.subresource}".rstrip("/")
 
     def read(self, read: Read, step: int = 0) -> str:
-        """As in ``get Site default/blog after step 2``, or ``list Pod default (empty)`` if it finds nothing."""
+        """Returns a description of the read, such as ``get Site default/blog after step 2``, or ``list Pod
+        default (empty)`` if it found nothing.
+        """
         ref = self.of(read.ref) if read.ref.name else self._placed(read.ref)
         return f"{read.verb} {ref}" + " (empty)" * (not read.has_found) + f" after step {step}" * (step > 0)
 
 
 class Points:
-    """Names the writes of one run. A point is such a name: ``create Pod default/web-*#2`` is the second of these writes of
-    the operator that changes something. Those of others begin with ``test`` or ``cluster``.
+    """Assigns a stable name (an injection point) to each write in a run. For example, ``create Pod
+    default/web-*#2`` is the operator's second such write that changed something. Writes by other clients are
+    prefixed with ``test`` or ``cluster``.
     """
 
     def __init__(self, names: Names) -> None:
@@ -53,7 +59,7 @@ class Points:
         self._counts = Counter[tuple[str, str]]()
 
     def next(self, write: Write) -> str:
-        """The point that the write is if it changes something."""
+        """Returns the injection point name that this write gets if it changes an object."""
         action = self._names.action(write)
         number = self._counts[write.by, action] + 1
         return f"{write.by} {action}".removeprefix("operator ") + (f"#{number}" if number > 1 else "")

@@ -1,4 +1,6 @@
-"""Finds the fields that differ whatever the fault is, such as a counter, and suggests ``--ignore`` for them."""
+"""Detects fields that differ regardless of the fault, such as counters, and suggests ``--ignore`` patterns
+for them.
+"""
 
 import shlex
 from collections.abc import Iterable
@@ -12,7 +14,7 @@ from kube.shake.core.report import counted
 class Noise:
     def __init__(self) -> None:
         self._faults: dict[str, set[Fault]] = {}
-        """By the pattern of a field."""
+        """Maps each field's ignore pattern to the faults after which the field differed."""
         self._early: set[Difference] = set()
 
     def add(self, fault: Fault, found: Iterable[Difference]) -> None:
@@ -20,7 +22,7 @@ class Noise:
             self._faults.setdefault(each.pattern, set()).add(fault)
 
     def add_early(self, found: Iterable[Difference]) -> bool:
-        """Add differences from before a fault. Returns whether one of them is new."""
+        """Records differences seen before a fault was injected. Returns whether any of them is new."""
         new = {Difference(each.what) for each in found} - self._early
         self._early |= new
         return bool(new)
@@ -38,6 +40,8 @@ class Noise:
 
 
 def _are_unrelated(one: Fault, other: Fault) -> bool:
-    """One bug often shows in all faults at one write, or in all faults that restart the operator."""
+    """Returns whether two faults are unlikely to expose the same bug. One bug often shows up in all faults at
+    one write, or in all faults that restart the operator.
+    """
     actions = {one.action, other.action}
     return one.target != other.target and len(actions) > 1 and actions != {"kill", "stale"}

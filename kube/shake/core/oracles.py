@@ -1,4 +1,6 @@
-"""Acto's two oracles, which need no fault: the history of an object must not show in the cluster."""
+"""Acto's two fault-free oracles. Both check that the cluster state depends only on an object's current spec,
+not on its history.
+"""
 
 import re
 from collections.abc import Collection, Iterator, Sequence
@@ -22,7 +24,7 @@ HISTORY: Final = (
     "status.conditions[*].reason",
     "status.conditions[*].message",
 )
-"""What records history on purpose, as patterns of ``Masks``."""
+"""``Masks`` patterns for the objects and fields that record history by design."""
 TAKEN_BACK: Final = "after taking it back: "
 _REFUSAL: Final = re.compile(
     rb"immutable|invalid|forbidden|refus|reject|unsupported|not (?:supported|allowed)|can(?:not|'t) ",
@@ -32,8 +34,9 @@ _CONDITION: Final = re.compile(r" differs in status\.conditions\[")
 
 
 class Experiment(Struct, frozen=True, kw_only=True):
-    """``changed`` is the run that changes the sample and takes the change back, with a checkpoint before each of the two.
-    ``fresh`` creates the changed sample. It is None if the server has refused the change or that object.
+    """The runs that test one change. ``changed`` applies the change to the sample and then reverts it, with a
+    checkpoint before each step. ``fresh`` creates the changed sample from scratch; it is None if the server
+    rejected the change or the new object.
     """
 
     sample: Ref
@@ -44,7 +47,7 @@ class Experiment(Struct, frozen=True, kw_only=True):
 
 
 class Oracles:
-    """``learned`` are the runs without faults, and ``masks`` include ``HISTORY``."""
+    """Evaluates experiments. ``learned`` holds the baseline runs, and ``masks`` must include ``HISTORY``."""
 
     def __init__(self, learned: Sequence[Run], masks: Masks) -> None:
         self._learned = learned
@@ -56,7 +59,9 @@ class Oracles:
     def differences(
         self, experiments: Sequence[Experiment], beside: Sequence[Experiment] = ()
     ) -> list[Difference]:
-        """Those that all of these experiments with one change show. Those ``beside`` them only add expected states."""
+        """Returns the differences common to all ``experiments``, which test the same change. The experiments
+        in ``beside`` only contribute expected states.
+        """
         found = [list(self._of(each, [*experiments, *beside])) for each in experiments]
         return [
             each for each in found[-1] if all(each.what in {one.what for one in other} for other in found)
@@ -86,8 +91,9 @@ class Oracles:
     def _compared(
         self, expected: Sequence[Run], reached: Run, noise: Collection[str]
     ) -> Iterator[Difference]:
-        """Kubernetes' own controllers keep old ReplicaSets, PVCs and the like on purpose. So only objects count that
-        the operator or the test has written. The status of a workload stands for its pods.
+        """Yields the state differences in objects that the operator or the test wrote. Other objects are
+        skipped because built-in controllers keep old ReplicaSets, PVCs and so on by design. Pods are covered
+        by their workload's status.
         """
         name = self._names.of
         own = {name(each.ref) for run in (*expected, reached) for each in run.writes if each.by != "cluster"}
@@ -96,10 +102,11 @@ class Oracles:
             objects = frozenset((name(ref), encoded) for ref, encoded in run.objects if name(ref) in own)
             return replace(run, objects=objects, writes=(), is_complete=True)
 
-        # If even the expected pods do not start, a rollout stops halfway, whatever the operator does.
+        # If pods fail to start even in the expected runs, a rollout stalls regardless of what the operator
+        # does.
         is_stalled = any(map(_unready_pods, expected))
         for each in state_differences([*map(narrowed, expected)], narrowed(reached), self._masks):
-            # A condition stays once it has been set.
+            # An extra condition is expected, because conditions are not removed once set.
             is_history = _CONDITION.search(each.what) and each.detail.endswith(" instead of nothing")
             is_rollout = is_stalled and " differs in status." in each.what
             if not (is_history or is_rollout or each.what in noise):
@@ -120,7 +127,7 @@ def _unready_pods(run: Run) -> int:
 
 
 def _complaints(sample: Ref, run: Run) -> int:
-    """How often the sample's status and its warnings speak of a refusal."""
+    """Counts the rejection keywords in the sample's status and in its Warning events."""
     texts = [
         each.get("status") for each in _objects(run, sample.kind) if each["metadata"]["name"] == sample.name
     ]
@@ -135,7 +142,7 @@ def _complaints(sample: Ref, run: Run) -> int:
 
 
 def is_refused(experiment: Experiment) -> bool:
-    """Whether the server has refused the change, or the operator has told the user that it does not carry it out."""
+    """Returns whether the server rejected the change or the operator reported that it will not apply it."""
     if not experiment.is_accepted:
         return True
     before, after = experiment.changed.checkpoints[:2]
@@ -143,7 +150,9 @@ def is_refused(experiment: Experiment) -> bool:
 
 
 def is_taken_back(experiment: Experiment) -> bool:
-    """False if the server or the operator allows the change in only one direction, such as scaling up."""
+    """Returns whether the change was reverted. False if the server or the operator allows it in only one
+    direction, such as scaling up.
+    """
     sample, changed = experiment.sample, experiment.changed
     return experiment.is_taken_back and (
         is_refused(experiment) or _complaints(sample, changed) <= _complaints(sample, changed.checkpoints[1])
@@ -151,7 +160,9 @@ def is_taken_back(experiment: Experiment) -> bool:
 
 
 def _is_bad(sample: Ref, changed: Run, fresh: Run) -> bool:
-    """Whether even a fresh object does not work. Then the changed one may well keep what it had."""
+    """Returns whether the changed spec fails even on a fresh object. In that case the operator may
+    legitimately keep the previous state.
+    """
 
     def has_children(run: Run) -> bool:
         owners = (owner for each in _objects(run) for owner in each["metadata"].get("ownerReferences", ()))

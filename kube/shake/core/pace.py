@@ -1,4 +1,6 @@
-"""Measures how long an operator pauses, and estimates how long the cluster's own timers may still run."""
+"""Measures an operator's startup delay and polling period, and estimates how long the cluster's own timers
+may still run.
+"""
 
 from collections.abc import Iterable, Sequence
 from math import isclose
@@ -9,9 +11,11 @@ import msgspec
 from kube.shake.core.records import Pace, Ref, Run
 
 _UNDECLARED: Final = 30.0
-"""The seconds allowed for delays that an object does not declare: a simulated container's, a probe's period, a back-off."""
+"""Seconds allowed for delays that objects don't declare, such as simulated container delays, probe periods
+and back-offs.
+"""
 _SHORT: Final = 60.0
-"""Longer declared delays are not waited for."""
+"""Declared delays longer than this many seconds are not waited for."""
 
 
 def learned_pace(runs: Sequence[Run]) -> Pace:
@@ -22,48 +26,56 @@ def learned_pace(runs: Sequence[Run]) -> Pace:
 
 
 def is_slower(pace: Pace, other: Pace, margin: float) -> bool:
-    """Whether the period is longer than measurements vary. Every run sees the pauses that are shorter than ``margin``."""
+    """Returns whether ``pace`` has a longer period than ``other``, beyond measurement noise. Pauses shorter
+    than ``margin`` are observed by every run.
+    """
     return pace.period > 1.5 * other.period + margin
 
 
 def without_hasty(runs: Sequence[Run], margin: float) -> list[Run]:
-    """Of runs that began without a known pace, those that have waited long enough. The others may have missed some of the
-    operator's work, which would then be learned as something that varies. The slowest one always stays, to pass its pace on.
+    """Filters runs that started without a known pace, keeping those that waited long enough. A run that
+    finished too early may have missed some of the operator's work, which would then be mistaken for normal
+    variation. The slowest run is always kept so that its pace is used later.
     """
     pace = learned_pace(runs)
-    if pace.start > margin:  # their tests began before the operator did, unlike those of the trials
+    if pace.start > margin:  # these runs started the test before the operator was active, unlike the trials
         return [max(runs, key=lambda run: (run.pace.period, run.pace.start))]
     return [run for run in runs if not is_slower(pace, run.pace, margin)]
 
 
 class PaceMeter:
-    """Measures how long the operator stays idle before it sends a request without any change having triggered it.
+    """Measures how long the operator stays idle before sending a request that no change has triggered.
 
-    ``known`` is what earlier runs have measured, or None in the first run.
+    ``known`` is the pace measured in earlier runs, or None in the first run.
 
-    A pause is a period if work follows it, or if it recurs. The back-off of an operator whose database never responds is
-    neither, and would grow for as long as it is waited for. A pause that began with a change by others is only the rest of a
-    timer, so it may equal an earlier one by chance, and does not count as recurring.
+    A pause counts as a polling period if the operator does work after it, or if it recurs. This excludes the
+    back-off of an operator whose database never responds, which would keep growing for as long as the run
+    waits. A pause that starts with another client's write covers only the remainder of a timer, so it may
+    match an earlier pause by coincidence and does not count as recurring.
     """
 
     def __init__(self, quiet: float, known: Pace | None) -> None:
         self.pace = Pace()
         self.elapsed = 0.0
-        """The seconds since the operator's start in which no program was busy."""
+        """Seconds since the operator started, excluding time in which a process was busy."""
         self.pauses: list[float] = []
         self._whole_pauses: list[float] = []
         self._is_whole = True
         self._last_pause = 0.0
-        """The pause before the operator's present activity, or 0 if a change by others may have caused that."""
+        """The length of the pause before the operator's current activity, or 0 if another client's write may
+        have triggered that activity.
+        """
         self._quiet = quiet
         self._known = known
         self._active_at = 0.0
         self._idle_ticks = 0.0
-        """The nominal time of the idle ticks since then. A stall of this process is one long tick, and no pause."""
+        """The nominal duration of the idle ticks since the last activity. A stall of this process is one long
+        tick, so it is not mistaken for a pause.
+        """
         self._has_called = self._has_begun = False
 
     def tick(self, nominal: float, actual: float) -> None:
-        """Call it for each tick in which no program was busy."""
+        """Advances the idle clock. Call this for each tick in which no process was busy."""
         self._idle_ticks += nominal
         self.elapsed += actual
 
@@ -80,7 +92,8 @@ class PaceMeter:
 
     def record_request(self) -> None:
         if self._idle_ticks >= self._quiet / 2:
-            # Later runs wait for the known start before the test begins. A pause that ends after that is no part of it.
+            # Later runs wait for the known startup delay before starting the test, so a pause that ends after
+            # that is not part of startup.
             may_be_start = self._known is None or self.elapsed <= self._known.start + self._quiet
             if not self._has_called or (may_be_start and not self._has_begun):
                 self.pace = Pace(start=self.elapsed, period=self.pace.period)
@@ -94,7 +107,8 @@ class PaceMeter:
         self._active_at, self._idle_ticks = self.elapsed, 0.0
 
     def _record_whole_pause(self, pause: float) -> None:
-        # One round may have a second pause, such as a connection's timeout.
+        # Compare with the last two pauses, because one polling cycle may contain a second pause, such as a
+        # connection timeout.
         for earlier in self._whole_pauses[-2:]:
             if isclose(pause, earlier, rel_tol=0.2):
                 self._add_period(max(pause, earlier))
@@ -102,9 +116,10 @@ class PaceMeter:
 
 
 def timer_seconds(objects: Iterable[tuple[Ref, bytes]]) -> float:
-    """How long the cluster may still change these objects by itself, or 0.
+    """Returns the seconds for which the cluster's own timers may still change these objects, or 0.
 
-    The cluster's heap of timers can't tell, because heartbeats, probes and periodic syncs are always pending.
+    The cluster's timer heap can't be used for this, because heartbeats, probes and periodic syncs are always
+    pending.
     """
     delays = (
         _DELAYS[ref.kind](obj.get("metadata", {}), obj.get("spec", {}), obj.get("status", {}))
@@ -133,7 +148,7 @@ def _delay_of_pod(metadata: Json, spec: Json, status: Json) -> float | None:
         "ContainerCreating",
         "PodInitializing",
     }:
-        return None  # a pod that fails again and again would never settle
+        return None  # don't wait for a crash-looping pod, which would never settle
     if "Ready" in _conditions(status):
         return None if spec.get("restartPolicy", "Always") == "Always" else 0.0
     containers = (*spec.get("initContainers", ()), *spec.get("containers", ()))
@@ -160,4 +175,6 @@ _DELAYS: Final = {
     "Job": _delay_of_job,
     **dict.fromkeys(("ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet"), _delay_of_workload),
 }
-"""The declared delay of an object that waits for a timer, or None."""
+"""Maps each kind to a function that returns an object's declared delay, or None if the object is not waiting
+for a timer.
+"""

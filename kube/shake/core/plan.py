@@ -1,4 +1,4 @@
-"""Chooses the faults that are worth a trial, and their order."""
+"""Selects the faults to try and orders them by priority."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -46,14 +46,14 @@ _STORIES: Final[dict[Action, str]] = {
 
 
 class Fault(Struct, frozen=True):
-    """``target`` is a kind for ``hold``, a read (see ``Names.read``) for ``READ_ACTIONS``, a permission for ``rbac``,
-    a ``Change`` for ``change``, and otherwise a point (see ``Points``).
+    """A fault to inject. ``target`` is a kind for ``hold``, a read (see ``Names.read``) for ``READ_ACTIONS``,
+    a permission for ``rbac``, a ``Change`` for ``change``, and otherwise an injection point (see ``Points``).
     """
 
     action: Action
     target: str
     is_brief: bool = False
-    """For ``hide``: the test has turned out to fail unless the operator sees the state."""
+    """For ``hide``: conceal the state only briefly, because the test fails if the operator never sees it."""
 
     def __str__(self) -> str:
         return f"{self.action}:{self.target}"
@@ -66,7 +66,7 @@ class Fault(Struct, frozen=True):
 
     @property
     def absence(self) -> str:
-        """Why the fault has not happened in a run that has ended well."""
+        """The explanation to report if a run succeeded without triggering this fault."""
         if self.action == "hold":
             return "no event came for the watch"
         if self.action == "stale":
@@ -76,25 +76,27 @@ class Fault(Struct, frozen=True):
 
 class Plan(Struct, frozen=True):
     faults: tuple[Fault, ...]
-    """The most promising come first."""
+    """Sorted so that the faults most likely to expose a bug come first."""
     left_out: dict[str, int]
-    """The number of trials by the reason why they can't matter."""
+    """Maps each reason for skipping trials to the number of trials skipped."""
 
 
 def plan(runs: Sequence[Run], names: Names, masks: Masks) -> Plan:
-    """The faults at the writes that all of these runs have."""
+    """Plans faults at the requests that occur in all of the given runs."""
     candidates = [list(_candidates(run, names, masks)) for run in runs]
     ranks = [{fault: rank for fault, rank in each if isinstance(rank, int)} for each in candidates]
     faults = [fault for fault in ranks[0] if all(fault in each for each in ranks)]
     left_out = Counter(reason for _, reason in candidates[0] if isinstance(reason, str))
     left_out["at requests that only some runs have"] = len(ranks[0]) - len(faults)
-    # Among equals, a write that has not been disturbed yet comes before the repetition of one.
+    # Within a rank, the first occurrence of a write comes before its repetitions.
     faults.sort(key=lambda fault: (ranks[0][fault], int(fault.target.partition("#")[2] or 1)))
     return Plan(tuple(faults), dict(+left_out))
 
 
 def lifetime(runs: Sequence[Run], names: Names, point: str) -> float:
-    """The most seconds for which the state after this write lasts, until the test or the cluster writes the object again."""
+    """Returns the longest time, in seconds, between this write and the next write to the same object by the
+    test or the cluster.
+    """
     longest = 0.0
     for run in runs:
         points, begun = Points(names), None
@@ -109,28 +111,32 @@ def lifetime(runs: Sequence[Run], names: Names, point: str) -> float:
 
 
 def check_action(pattern: str) -> None:
-    """Raises ValueError if no kind of fault fits this name or pattern of trials."""
+    """Raises ValueError if the trial name or pattern matches no fault type."""
     action, actions = pattern.partition(":")[0], get_args(Action)
     if not any(fnmatchcase(each, action) for each in actions):
         raise ValueError(f"there is no fault {action!r}: {hint(action, actions, 'faults')}")
 
 
 def select(whole: Plan, only: Sequence[str], shard: tuple[int, int]) -> Plan:
-    """``shard`` is a number from 1 and the count of shards. Raises ValueError if a pattern matches no trial."""
+    """Filters the plan by the ``only`` patterns and by ``shard``, a (1-based index, shard count) pair. Raises
+    ValueError if a pattern matches no trial.
+    """
     patterns = [each if ":" in each else f"{each}:*" for each in only]
     names = [str(fault) for fault in whole.faults]
     for pattern in patterns:
         if not any(fnmatchcase(name, pattern) for name in names):
             raise ValueError(f"no trial matches {pattern!r}: {hint(pattern, names, 'trials')}")
     matching = [each for each in whole.faults if any(fnmatchcase(str(each), one) for one in patterns or "*")]
-    # The name decides, not the position, because each shard learns its own plan, which may be in another order.
+    # Shard by name rather than position, because each shard builds its own plan and the order may differ.
     own = [each for each in matching if crc32(str(each).encode()) % shard[1] == shard[0] - 1]
     counts = {"by --only": len(names) - len(matching), "for other shards": len(matching) - len(own)}
     return Plan(tuple(own), dict(Counter(whole.left_out) + Counter(counts)))
 
 
 def _candidates(run: Run, names: Names, masks: Masks) -> Iterator[tuple[Fault, int | str]]:
-    """Each fault with its rank, where 0 is the most promising, or with the reason to leave it out."""
+    """Yields each possible fault with either its rank (0 is the highest priority) or the reason to skip
+    it.
+    """
     for kind in sorted(run.watches):
         is_changed = any(write.changed and write.ref.kind == kind for write in run.writes)
         yield Fault("hold", kind), 1 if is_changed else "at watches that get no events"
@@ -159,8 +165,9 @@ def _candidates(run: Run, names: Names, masks: Masks) -> Iterator[tuple[Fault, i
 
 
 def _at_reads(run: Run, names: Names) -> Iterator[tuple[Fault, int]]:
-    """Taking an error for "not found" does harm if there is something to find, so those reads come first. They fail again
-    after each step of the test, because other code reads the same object for an update or a deletion.
+    """Returns the read faults with their ranks. Reads that find an object rank higher, because mistaking an
+    error for "not found" is harmful there. Such reads are failed again after each test step, because
+    different operator code reads the object for an update or a deletion.
     """
     ranks: dict[str, int] = {}
     for read in sorted(run.reads, key=lambda each: not each.has_found):
@@ -185,19 +192,22 @@ def _at_own_write(
     previous = next((each.by for each in reversed(before) if each.by != "cluster"), None)
     following = next((each.by for each in after if each.by != "cluster"), None)
     ranks = {
-        "kill": 0 if following == "operator" else 1,  # its work is half done
+        "kill": 0 if following == "operator" else 1,  # the operator is in the middle of a sequence of writes
         "lose-answer": 0 if write.ref.is_generated else 2 if write.created or write.is_deletion else 3,
     }
     for action in _actions_at(write):
         yield Fault(action, point), ranks.get(action, 3)
-    # An old state does harm if it makes the operator delete or create, or if it asks for what the test has taken back since.
+    # Stale data is harmful if it makes the operator create or delete objects, or if it has a spec that the
+    # test has since changed.
     if write.is_deletion or write.created or previous == "test":
         rank = 0 if write.is_deletion else 2
         yield Fault("stale", point), rank if run.accepts_stale_lists else NO_OLD_STATES
 
 
 def _rank_of_hiding(write: Write, after: Sequence[Write]) -> int | str:
-    """A state can be missed only if it ends without the operator's help."""
+    """Returns the rank of a ``hide`` fault at this write, or the reason to skip it. The operator can only
+    miss a state that ends without its involvement.
+    """
     ends = [at for at, each in enumerate(after) if each.ref == write.ref and each.by != "operator"]
     if not ends and not write.is_deletion:
         return "at states that last"

@@ -1,4 +1,4 @@
-"""What is recorded of one run of the test."""
+"""The data recorded during one run of the test."""
 
 from typing import Literal
 
@@ -8,7 +8,9 @@ Writer = Literal["operator", "test", "cluster"]
 
 
 class Ref(Struct, frozen=True, order=True):
-    """Names an object. In a name that was generated, ``*`` stands for the random part, so several objects can share a Ref."""
+    """An object reference. In a generated name, ``*`` replaces the random part, so several objects can share
+    a Ref.
+    """
 
     kind: str
     namespace: str
@@ -28,16 +30,18 @@ class Write(Struct, frozen=True, kw_only=True):
     ref: Ref
     subresource: str = ""
     status: int = 200
-    """0 if the writer got no answer."""
+    """The HTTP status code, or 0 if the client received no response."""
     created: bool = False
     is_orphan: bool = False
-    """Whether it has created an object whose owners had been deleted, so that the garbage collector removes it again."""
+    """Whether the write created an object whose owners were already deleted, so that the garbage collector
+    will delete it.
+    """
     changed: bool = True
-    """False too if it has changed only what is masked."""
+    """Whether the write changed the object. Changes to masked fields don't count."""
     fields: tuple[str, ...] = ()
-    """The fields of an existing object that it has changed."""
+    """The fields that the write changed in an existing object."""
     is_conditional: bool = False
-    """Whether it names the resourceVersion that it replaces. Only such a write can get a conflict."""
+    """Whether the write specifies a resourceVersion. Only such writes can conflict."""
 
     @property
     def is_ok(self) -> bool:
@@ -49,54 +53,60 @@ class Write(Struct, frozen=True, kw_only=True):
 
 
 class Read(Struct, frozen=True):
-    """A get or a list of the operator. The Ref of a list has no name."""
+    """A get or list request by the operator. For a list, ``ref`` has an empty name."""
 
     verb: str
     ref: Ref
     has_found: bool
     step: int = 0
-    """The number of the test's writes that have changed something before it."""
+    """The number of writes by the test that changed an object before this read."""
 
 
 class Pace(Struct, frozen=True, kw_only=True):
-    """The seconds for which an operator is silent although it has work to do."""
+    """How long an operator stays idle although it has work to do, in seconds."""
 
     start: float = 0.0
-    """From its start until it begins to work."""
+    """The delay between the operator's start and its first work."""
     period: float = 0.0
-    """The longest pause after that, such as its polling period."""
+    """The longest pause after startup, such as the operator's polling period."""
 
 
 class Run(Struct, frozen=True, kw_only=True):
     writes: tuple[Write, ...] = ()
-    """In the order of their answers. Those of the cluster's components are here only if they have changed something."""
+    """The writes in response order. Writes by cluster components are included only if they changed an
+    object.
+    """
     times: tuple[float, ...] = ()
-    """The time of each write, without the time in which a program was busy."""
+    """The time of each write, excluding time in which a process was busy."""
     reads: tuple[Read, ...] = ()
-    """Each one once, in the order in which they first came."""
+    """The operator's distinct reads, in order of first occurrence."""
     pace: Pace = Pace()
     objects: frozenset[tuple[Ref, bytes]] = frozenset()
-    """The state at the end, as JSON."""
+    """The final cluster state, with each object as JSON."""
     checkpoints: tuple["Run", ...] = ()
-    """The run until each time that the test began to delete. Otherwise a test that cleans up would remove the evidence."""
+    """Snapshots of the run, taken each time the test starts deleting. Without them, a test's cleanup would
+    remove the evidence.
+    """
     is_complete: bool = True
-    """False if it ended before the test did: with a failure, or with differences at the next checkpoint."""
+    """False if the run stopped before the test finished, because of a failure or of differences at a
+    checkpoint.
+    """
     suffixes: frozenset[str] = frozenset()
     """The random parts of the names that the server has generated."""
     secrets: frozenset[str] = frozenset()
-    """The values of all Secrets that have existed, which no report may show."""
+    """The values of all Secrets seen during the run, which must be redacted from reports."""
     first_watches: frozenset[str] = frozenset()
     """The kinds that the operator watched when the test began."""
     watches: frozenset[str] = frozenset()
-    """All kinds that it has watched."""
+    """All kinds that the operator watched during the run."""
     refusals: frozenset[str] = frozenset()
-    """The operator's requests that RBAC has refused, as in ``create deployments.apps in default``."""
+    """The operator's requests that RBAC denied, such as ``create deployments.apps in default``."""
     accepts_stale_lists: bool = False
-    """Whether it has listed with ``resourceVersion=0``."""
+    """Whether the operator sent a list request with ``resourceVersion=0``."""
     fault_at: int | None = None
-    """The number of writes before the fault was injected. It stays None in a run that injected no fault."""
+    """The number of writes before the fault was injected, or None if no fault was injected."""
     failure: str = ""
-    """Why the run did not come to a settled end with a passed test, as in ``the test fails``."""
+    """Why the run failed, such as ``the test fails``. Empty if the test passed and the cluster settled."""
     failure_detail: str = ""
     log: str = ""
-    """The end of the operator's output."""
+    """The tail of the operator's output."""

@@ -1,4 +1,4 @@
-"""The result of all trials, and its text."""
+"""The results of all trials and their text report."""
 
 import re
 from collections.abc import Iterable, Sequence
@@ -20,7 +20,7 @@ Verdict = Literal["clean", "finding", "not confirmed", "not reached", "not run"]
 
 
 class Outcome(Struct, frozen=True):
-    """How a planned trial has ended. ``reason`` is empty only if it is clean."""
+    """The verdict of one planned trial. ``reason`` is empty only if the verdict is "clean"."""
 
     trial: str
     verdict: Verdict
@@ -32,8 +32,9 @@ class Outcome(Struct, frozen=True):
 
 
 class Finding(Struct, kw_only=True, rename="camel"):
-    """A fault that has led to the same differences twice. ``writes`` are those around it, and ``log`` is the end of the
-    operator's output. ``also`` names the other trials with these differences, and ``is_known`` says that ``--known`` accepts it.
+    """A fault that caused the same differences twice. ``writes`` lists the writes around the fault, and
+    ``log`` is the tail of the operator's output. ``also`` names other trials with the same differences.
+    ``is_known`` is true if the ``--known`` file accepts the finding.
     """
 
     trial: str
@@ -52,8 +53,10 @@ class Finding(Struct, kw_only=True, rename="camel"):
 
 
 class ShakeResult(Struct, kw_only=True, rename="camel"):
-    """``trials`` of the ``planned`` ones have run, and ``outcomes`` has the verdict of each planned one. In ``not_reached``
-    the fault did not happen, and in ``not_repeated`` a difference did not show again, or showed without a fault too.
+    """The result of ``kube shake``. ``planned`` and ``trials`` count the trials planned and run, and
+    ``outcomes`` holds each planned trial's verdict. ``not_reached`` lists trials whose fault was never
+    triggered. ``not_repeated`` lists trials whose difference did not reproduce or also appeared without a
+    fault.
     """
 
     findings: list[Finding] = field(default_factory=list)
@@ -77,21 +80,23 @@ def add_outcome(result: ShakeResult, outcome: Outcome) -> None:
 
 
 def exit_status(result: ShakeResult) -> int:
-    """1 for a new finding, and otherwise 3 if a trial has run without deciding anything."""
+    """Returns 1 if there is a new finding, 3 if a trial was inconclusive, and 0 otherwise."""
     if not all(each.is_known for each in result.findings):
         return 1
     return 3 if result.not_reached or result.not_repeated else 0
 
 
 def writes_around(run: Run) -> list[str]:
-    """The writes of the operator and the test next to the fault, with a line for the fault itself."""
+    """Formats the operator's and the test's writes just before and after the fault, with a marker line for
+    the fault.
+    """
 
     def lines(writes: Sequence[Write]) -> list[str]:
         shown = (each for each in writes if each.by != "cluster" and (each.changed or not each.is_ok))
-        # A retry that fails in the same way adds no line.
+        # Collapse retries that fail in the same way into one line.
         return [*{each if not each.changed else at: _line(each) for at, each in enumerate(shown)}.values()]
 
-    if run.fault_at is None:  # a trial that needs no fault
+    if run.fault_at is None:  # a trial without an injected fault
         return lines(run.writes)[-_BEFORE - _AFTER :]
     before, after = lines(run.writes[: run.fault_at]), lines(run.writes[run.fault_at :])
     return [*before[-_BEFORE:], "-- the fault --", *_first(after, _AFTER)]
@@ -109,12 +114,14 @@ def _first(lines: Sequence[str], count: int) -> list[str]:
 
 
 def without_stack_traces(log: str) -> str:
-    """Go prints them after the error, which the last lines of a log would then not show. The first frame stays."""
+    """Shortens Go stack traces to their first frame, so that they don't push the error message out of the
+    log's tail.
+    """
     return _GO_TRACE.sub(r"\1", log)
 
 
 def section(heading: str, lines: Iterable[str]) -> str:
-    """The heading with indented lines, or "" without lines."""
+    """Returns the heading followed by the indented lines, or "" if there are no lines."""
     body = "".join(f"\n    {line}" for line in lines)
     return f"\n  {heading}:{body}" if body else ""
 

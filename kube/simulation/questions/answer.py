@@ -1,4 +1,4 @@
-"""What the questions have in common. Pure."""
+"""Types shared by the ``kube simulate`` questions. Does no I/O."""
 
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -9,7 +9,9 @@ from kube.simulation.scenario.expectations import Outcome
 from kube.simulation.scenario.result import Result
 
 Run = Callable[[str, Mapping[str, Any]], Result]
-"""Runs a scenario with this name and these fields on the cluster. Without ``duration`` it ends with its steps."""
+"""Runs a scenario with the given name and fields on the cluster. If ``duration`` is omitted, the scenario
+ends after its last step.
+"""
 
 
 class Answer(Struct, frozen=True, kw_only=True):
@@ -19,4 +21,4 @@ class Answer(Struct, frozen=True, kw_only=True):
     rows: tuple[tuple[str, ...], ...] = ()
     reasons: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
-    """What the model leaves out."""
+    """Notes on what the simulation does not model."""

@@ -1,4 +1,4 @@
-"""What is the smallest number of nodes that holds all pods?"""
+"""Finds the smallest number of nodes that can run all pods."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -16,12 +16,12 @@ from kube.simulation.scenario.reporting.words import count, several
 
 _INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
 _TIMEOUT: Final = 300
-"""The seconds in which the pods of a node must have been replaced."""
+"""Timeout in seconds for replacing the pods of a drained node."""
 
 
 def fewest_nodes(nodes: Sequence[Node], pods: Sequence[Pod], run: Run) -> Answer:
-    """Each node is removed if the scheduler finds room for its pods. So the number is known to suffice, but another
-    packing may need fewer nodes.
+    """Greedily removes each node whose pods can be rescheduled. The resulting node count is sufficient, but a
+    different packing may need fewer nodes.
     """
     result = run("fewest-nodes", {"steps": [{"at": 0, "drain": "*", "each": "remove", "timeout": _TIMEOUT}]})
     whole, *turns = result.steps
@@ -64,9 +64,11 @@ def _kind(node: Node) -> str:
 
 
 def _lower_bound(nodes: Sequence[Node], pods: Sequence[Pod]) -> tuple[int, str]:
-    """How many of the largest nodes it takes to cover the requests for the scarcest resource, and its name.
+    """Returns a lower bound on the node count, and the resource that determines it. The bound is the number
+    of largest nodes needed to cover that resource's requests.
 
-    Pods that belong to their node, as those of DaemonSets do, reduce its room.
+    DaemonSet pods and mirror pods are subtracted from their node's allocatable resources instead of being
+    counted as requests.
     """
     rooms = {node.metadata.name: dict(amounts(node.status.allocatable)) for node in nodes}
     wanted: Amounts = {}

@@ -1,4 +1,4 @@
-"""How many more replicas of a workload fit, and what runs out first?"""
+"""Finds how many more replicas of a workload fit, and which resource runs out first."""
 
 from collections import defaultdict
 from collections.abc import Mapping
@@ -19,14 +19,16 @@ from kube.simulation.scenario.reporting.verdict import insufficient
 from kube.simulation.scenario.reporting.words import count, several
 
 _MOST: Final = 50_000
-"""The most replicas that are tried."""
+"""The maximum number of additional replicas to try."""
 _SECONDS: Final = 900
 _LIMITS: Final = ("Unschedulable", "FailedCreate")
-"""The reasons for which a pod is missing on the real cluster too."""
+"""Reasons for a missing pod that would also apply on the real cluster."""
 
 
 def headroom(origin: Origin, run: Run, name: str, scheduler: Mapping[str, Any]) -> Answer:
-    """``scheduler`` is the cluster's KubeSchedulerConfiguration, or empty. Raises LookupError for an unknown name."""
+    """``scheduler`` is the cluster's KubeSchedulerConfiguration, or empty. Raises LookupError if no workload
+    has this name.
+    """
     scalable = [obj for obj in origin.stored.values() if has_replicas(obj) and hasattr(obj.spec, "replicas")]
     workload = find(name, scalable, builtin_table(), "scalable workload")
     name, before = reference(workload), workload.spec.replicas
@@ -64,7 +66,9 @@ def _exhausted(message: str) -> list[str]:
 
 
 def _upper_bound(origin: Origin, workload: Deployment) -> int:
-    """The replicas for which the nodes have resources left. The scheduler may have more objections."""
+    """Returns how many more replicas fit in the nodes' free resources. Other scheduling constraints may allow
+    fewer.
+    """
     used: dict[str, Amounts] = defaultdict(dict)
     for pod in origin.all(Pod):
         if not is_pod_terminal(pod):
@@ -85,7 +89,9 @@ def _upper_bound(origin: Origin, workload: Deployment) -> int:
 
 
 def _without_preemption(given: Mapping[str, Any]) -> dict[str, Any]:
-    """A replica that takes the place of another pod does not count as fitting."""
+    """Returns the scheduler configuration with preemption disabled, because a replica that displaces another
+    pod does not count as fitting.
+    """
     config = {
         "apiVersion": "kubescheduler.config.k8s.io/v1",
         "kind": "KubeSchedulerConfiguration",

@@ -1,4 +1,6 @@
-"""Dumps a running cluster with list requests only. It asks for no Secret and no ConfigMap: a copy has stand-ins."""
+"""Dumps a running cluster using only list requests. Secrets and ConfigMaps are never read; the simulated copy
+uses placeholders.
+"""
 
 from typing import Any, Final
 
@@ -17,7 +19,7 @@ _NECESSARY: Final = (
     "daemonsets",
     "poddisruptionbudgets",
 )
-"""Without any of these, an answer would be too optimistic or simply wrong."""
+"""Resources that must be listable. Without any one of them, the results would be too optimistic or wrong."""
 _OTHERS: Final = (
     *("namespaces", "replicationcontrollers", "controllerrevisions", "jobs", "cronjobs", "services"),
     *("horizontalpodautoscalers", "priorityclasses", "runtimeclasses", "resourcequotas", "limitranges"),
@@ -29,9 +31,10 @@ _PAGE: Final = 500
 
 
 async def dump(client: TypedClient) -> tuple[bytes, list[str]]:
-    """Returns a List in JSON, and the resources that the user may not list. Raises ApiError.
+    """Returns the cluster's objects as a JSON List, and the resources that the user is forbidden to list.
+    Raises ApiError.
 
-    Of the custom resources it has those that own other objects.
+    Custom resources are included only for kinds that own other objects.
     """
     objects: list[Any] = []
     denied: list[str] = []
@@ -44,7 +47,7 @@ async def dump(client: TypedClient) -> tuple[bytes, list[str]]:
                 isinstance(error, ForbiddenError) or is_not_found(error)
             ):
                 raise
-            if not is_not_found(error):  # an older cluster lacks some
+            if not is_not_found(error):  # older clusters don't serve some of these resources
                 denied.append(resource.group_resource)
 
     for name in (*_NECESSARY, *_OTHERS):

@@ -1,4 +1,4 @@
-"""Does every workload survive the loss of each zone, and the drain of each node?"""
+"""Checks whether every workload survives the loss of each zone and the drain of each node."""
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
@@ -18,13 +18,15 @@ from kube.simulation.scenario.result import Result
 _BLOCKED: Final = "blocked drain of"
 _FAILURE_AT: Final = 30
 _RECOVERY: Final = 900
-"""Seconds to notice a lost node, for the default toleration of five minutes, and for replacements to start."""
+"""Seconds allowed for detecting a lost node, for the default five-minute toleration to expire, and for
+replacement pods to start.
+"""
 _EVICTION: Final = 10
-"""The node controller evicts the pods of one node in so many seconds (--node-eviction-rate)."""
+"""Seconds that the node controller takes per node when evicting pods (--node-eviction-rate)."""
 
 
 class _Effect(NamedTuple):
-    """What an event did to a workload."""
+    """The effect of a zone loss or node drain on one workload."""
 
     workload: str
     action: str
@@ -36,7 +38,7 @@ class _Effect(NamedTuple):
 
 
 def survival(nodes: Sequence[Node], pods: Sequence[Pod], run: Run, needed: Ready) -> Answer:
-    """A workload survives if it has the ``needed`` replicas ready all the time."""
+    """A workload survives if it keeps at least the ``needed`` ready replicas at all times."""
     drains = run("drain-each-node", {"steps": [{"at": 0, "drain": "*", "each": "uncordon"}]})
     judged, unchecked = _judged(drains, pods, needed)
     zones = Counter(node.metadata.labels.get(ZONE_LABEL, "") for node in nodes)
@@ -78,7 +80,9 @@ def survival(nodes: Sequence[Node], pods: Sequence[Pod], run: Run, needed: Ready
 
 
 def _judged(result: Result, pods: Sequence[Pod], needed: Ready) -> tuple[set[str], list[str]]:
-    """The workloads that can be judged, and why others can't. DaemonSets share the fate of their nodes."""
+    """Returns the workloads that can be checked, and notes on why the rest can't. DaemonSets are skipped,
+    because their pods are tied to their nodes.
+    """
     operated = [reference(pod) for pod in pods if has_replicas(pod) and controller_of(pod.metadata)]
     workloads = [each for each in result.availability if each.kind != "DaemonSet" and each.desired]
     broken = [

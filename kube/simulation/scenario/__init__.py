@@ -1,5 +1,6 @@
-"""``kube simulate``: a cluster and its workloads from a scenario file, what happened to them, and a report.
+"""``kube simulate`` runs the cluster and workloads described in a scenario file, measures what happens, and
+writes a report.
 
-``inputs`` loads a scenario. ``run`` starts a cluster, lets ``player`` act on it, and gives its changes to ``measuring``.
-``reporting`` presents the ``result``.
+``inputs`` loads a scenario. ``run`` starts a cluster, lets ``player`` drive it, and feeds its changes to
+``measuring``. ``reporting`` formats the ``result``.
 """

@@ -1,4 +1,4 @@
-"""Judges a result by the scenario's expectations. Pure."""
+"""Checks a result against the scenario's expectations. Does no I/O."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, Literal
@@ -20,7 +20,9 @@ def overall(outcomes: Iterable[Outcome]) -> Outcome:
 
 
 def checks(expectations: Sequence[Expectation], names: Sequence[str], result: Result) -> Iterator[Check]:
-    """``names`` has the workload of each expectation, as the result calls it."""
+    """Yields the checks for each expectation. ``names`` gives each expectation's workload under the name used
+    in the result.
+    """
     for expectation, name in zip(expectations, names, strict=True):
         concerned = [
             each
@@ -63,7 +65,8 @@ def _of_replicas(expectation: Expectation, concerned: Sequence[Availability]) ->
     if (downtime := expectation.max_downtime) is not None:
         yield check(
             f"maxDowntime {span(downtime)}",
-            # A replacement can be ready at once here, but not on a real cluster.
+            # Dropping to zero ready replicas counts as downtime even if a replacement is ready instantly,
+            # which can't happen on a real cluster.
             lambda each: (
                 each.downtime <= downtime and (downtime > 0 or each.lowest > 0) and not _is_down(each)
             ),

@@ -1,4 +1,6 @@
-"""How a scenario names objects: ``deployment/web``, or with a namespace ``shop/deployment/web``. Pure."""
+"""Object references in scenarios: ``deployment/web``, or ``shop/deployment/web`` with a namespace. Does no
+I/O.
+"""
 
 from collections.abc import Iterable, Sequence
 from difflib import get_close_matches
@@ -14,17 +16,18 @@ def reference(obj: Any) -> str:
 
 
 def reference_of(namespace: str, kind: str, name: str) -> str:
-    """The namespace ``default`` is left out."""
+    """Returns ``namespace/kind/name``, omitting the ``default`` namespace."""
     return ("" if namespace in ("", "default") else f"{namespace}/") + f"{kind.lower()}/{name}"
 
 
 def find(
     text: str, objects: Iterable[Any], table: ResourceTable, what: str, others: Iterable[str] = ()
 ) -> Any:
-    """The object that a text names. The kind can be any of kubectl's names for it, and the namespace may be missing
-    if that is not ambiguous.
+    """Returns the object that the reference ``text`` names. The kind may be any alias that kubectl accepts,
+    and the namespace may be omitted if that is unambiguous.
 
-    Raises LookupError, which calls the objects ``what``, and suggests the nearest of their names and of ``others``.
+    Raises LookupError if there is no unique match. The message describes the objects as ``what`` and suggests
+    the closest name among them and ``others``.
     """
     known = {reference(obj): obj for obj in objects}
     parts = text.split("/")
@@ -42,7 +45,9 @@ def find(
 
 
 def nearest(text: str, names: Sequence[str]) -> str:
-    """A hint for a name that is not among these. Only as many of their last parts are compared as the text has."""
+    """Returns a "did you mean" hint for an unknown name. Compares only as many trailing path segments as
+    ``text`` has.
+    """
     tails = {"/".join(name.split("/")[-1 - text.count("/") :]): name for name in reversed(names)}
     if near := get_close_matches(text, tails, 1):
         return f"did you mean {tails[near[0]]}?"

@@ -1,4 +1,6 @@
-"""Watches a running cluster for the measurements of a scenario, and asks ``kube why`` about each gap."""
+"""Watches a running cluster to feed a scenario's measurements, and diagnoses each availability gap with
+``kube why``.
+"""
 
 import asyncio
 from collections.abc import Callable
@@ -20,14 +22,14 @@ from kube.why.answer import why
 from kube.why.workloads import workload
 
 _EXAMINED: Final = 3
-"""The most pods of a workload that are examined at once, each in another state."""
+"""The maximum number of a workload's pods to diagnose at a time, one per distinct pod state."""
 
 
 class Observer:
     def __init__(
         self, cluster: Cluster, measured: Measurements, now: Callable[[], float], tasks: TaskOwner
     ) -> None:
-        """``now`` returns the seconds since the beginning of the scenario."""
+        """``now`` returns the seconds since the start of the scenario."""
         self._cluster = cluster
         self._measured = measured
         self._now = now
@@ -35,7 +37,9 @@ class Observer:
         self._has_gaps = asyncio.Event()
 
     async def start(self, on_node: Callable[[float, Node | None, Node | None], None]) -> Lister[Pod]:
-        """Returns the pods, once everything that exists has been measured. Owners come before their dependents."""
+        """Starts the informers, owners before dependents. Returns the pod lister once all existing objects
+        have been processed.
+        """
         measured = self._measured
         measured.collector.has_begun = False
         await self._follow(Node, measured.node, on_node)
@@ -71,7 +75,7 @@ class Observer:
         return informer.lister
 
     async def _explain_gaps(self) -> None:
-        """Most gaps are over before they would be examined."""
+        """Diagnoses open gaps after a short delay, because most gaps close on their own within that time."""
         unexplained = self._measured.tracker.unexplained
         while True:
             await self._has_gaps.wait()
@@ -85,16 +89,17 @@ class Observer:
                 self._has_gaps.set()
 
     async def explain(self, replicas: Replicas) -> None:
-        """Add the present causes to the workload's gap, if it has one."""
+        """Adds the current causes to the workload's open gap, if any."""
         gap, client, now = replicas.gap, self._cluster.reader, self._cluster.system.clock.now()
         if gap is None:
             return
         staying = [pod for pod in replicas.unready.values() if pod.metadata.deletion_timestamp is None]
         is_incomplete = replicas.ready + len(staying) < replicas.desired
-        # A StatefulSet creates no replacement while the old pod is still there.
+        # Include terminating pods, because a StatefulSet does not create a replacement until the old pod is
+        # deleted.
         pods = list(replicas.unready.values()) if replicas.kind != "Deployment" and is_incomplete else staying
         for pod in list({(stage(pod), obstacle(pod)): pod for pod in pods}.values())[:_EXAMINED]:
-            with suppress(ApiError):  # it has just been deleted
+            with suppress(ApiError):  # the pod has just been deleted
                 name = f"pod/{pod.metadata.name}"
                 answer = await why(client, name, namespace=replicas.namespace, now=now, decide=False)
                 gap.explain(answer.pod.findings if answer.pod else ())

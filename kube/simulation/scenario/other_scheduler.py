@@ -1,4 +1,4 @@
-"""Waits for a scheduler in another process."""
+"""Waits for an external scheduler process to become active."""
 
 from typing import Final
 
@@ -11,7 +11,7 @@ _NAMESPACE: Final = "kube-system"
 
 
 async def until_scheduling(cluster: Cluster) -> None:
-    """Return when a pod has got a node, from whichever scheduler."""
+    """Creates a probe pod and returns once any scheduler has bound it."""
     spec = PodSpec(
         containers=(Container(name="pause", image="pause"),), tolerations=(Toleration(operator="Exists"),)
     )

@@ -1,4 +1,6 @@
-"""Acts out a scenario on a running cluster: creates and deletes objects, takes the steps, and lets nodes fail."""
+"""Plays a scenario on a running cluster: creates and deletes objects, executes the steps, and injects node
+failures.
+"""
 
 import asyncio
 from collections.abc import Callable, Iterator
@@ -36,7 +38,9 @@ _INVALID: Final = (400, 422)
 
 
 class _Failures(NodeFailures):
-    """Reports a loss of power at once, as the users of the node's pods notice it."""
+    """Injects node failures and reports a power loss immediately, because clients of the node's pods would
+    notice it immediately.
+    """
 
     def __init__(self, cluster: Cluster, report: Callable[[str, Finding | None], None]) -> None:
         super().__init__(cluster.system, cluster.nodes)
@@ -54,7 +58,7 @@ class _Failures(NodeFailures):
 
 
 class Player:
-    """``now`` returns the seconds since the beginning of the scenario."""
+    """``now`` returns the seconds since the start of the scenario."""
 
     def __init__(
         self,
@@ -76,12 +80,14 @@ class Player:
         self._begun: float | None = None
 
     async def prepare(self) -> None:
-        """Create what the workloads need, and let the API server check them. Raises ConfigFileError."""
+        """Creates the PriorityClasses and CRDs that the workloads need, and validates the other objects with
+        dry runs. Raises ConfigFileError.
+        """
         loaded, client = self._loaded, self._cluster.client
         tasks = [task for each in loaded.tasks.values() for task in each]
         for priority in sorted({task.priority for task in tasks if task.priority is not None}):
             metadata = ObjectMeta(name=priority_class(priority))
-            with suppress(AlreadyExistsError):  # in the origin
+            with suppress(AlreadyExistsError):  # it may already exist in the cluster dump
                 await self._client.create(PriorityClass(metadata=metadata, value=priority))
         workloads = list(enumerate(loaded.scenario.workloads))
         for index, workload in workloads:
@@ -92,7 +98,7 @@ class Player:
             for obj in filterfalse(_is_crd, loaded.objects[workload.name]):
                 with self._blaming(("workloads", index, "manifest"), workload.manifest):
                     await client.create(obj, dry_run=True)
-        # What changes an object that the scenario creates later can't be checked yet.
+        # Skip steps that modify an object the scenario creates later, since they can't be validated yet.
         known = {reference(obj) for objects in loaded.objects.values() for obj in objects}
         for index, pairs in sorted(
             loaded.applied.items(), key=lambda item: loaded.scenario.steps[item[0]].at
@@ -105,10 +111,12 @@ class Player:
 
     @contextmanager
     def _blaming(self, place: config_files.Path, manifest: object) -> Iterator[None]:
-        """An invalid object is a mistake of the scenario. Other errors may concern objects that are created before it."""
+        """Converts validation errors to ConfigFileError. Other API errors are ignored, because they may be
+        due to objects that don't exist yet.
+        """
         try:
             yield
-        except LookupError as error:  # its CRD is not established, or comes with a later step
+        except LookupError as error:  # the object's CRD is not established, or a later step applies it
             raise self._loaded.mistake(place, str(error)) from None
         except ApiError as error:
             if error.code in _INVALID:
@@ -120,7 +128,7 @@ class Player:
                 raise self._loaded.mistake((*place, *inner), error.message) from None
 
     def start(self, steps: Steps) -> None:
-        """The time of the scenario begins now."""
+        """Starts the scenario clock, the workloads, the failures and the steps."""
         scenario = self._loaded.scenario
         self._begun = asyncio.get_running_loop().time()
         for workload in scenario.workloads:
@@ -133,7 +141,9 @@ class Player:
             self._cluster.node_parts(node_config(0)).declared.of = self._usage
 
     def node(self, now: float, old: Node | None, new: Node | None) -> None:
-        """A failure at a fixed time also hits the nodes that the autoscaler adds before it is over."""
+        """Applies the remaining failures to a node that the autoscaler has added, including failures already
+        in progress.
+        """
         if old is None and new is not None and self._begun is not None:
             node = self._cluster.nodes.get(new.metadata.name)
             plans = [later for each in self._loaded.scenario.failures if (later := _remaining(each, now))]
@@ -150,7 +160,9 @@ class Player:
         }
 
     async def _take(self, steps: Steps) -> None:
-        """Steps with the same time are taken in their order, but none waits for a drain."""
+        """Executes the steps in time order, with ties in file order. Drains run in the background and don't
+        delay later steps.
+        """
         for index, step in sorted(enumerate(self._loaded.scenario.steps), key=lambda item: item[1].at):
             await self._until(step.at)
             if step.action == "drain":
@@ -159,7 +171,7 @@ class Player:
                 await steps.run(index, step)
 
     async def aclose(self) -> None:
-        """End everything. Raises the first error of the player itself."""
+        """Stops all tasks and node failures. Raises the first error from the player's own tasks."""
         await self._failures.aclose()
         await self._tasks.aclose()
         if self._tasks.failure is not None:
@@ -212,12 +224,12 @@ class Player:
 
 
 def _is_crd(obj: Any) -> bool:
-    """CRDs are created once, before the scenario begins, so that every workload can use them."""
+    """CRDs are created once, before the scenario starts, so that every workload can use them."""
     return isinstance(obj, CustomResourceDefinition)
 
 
 def _remaining(plan: NodeFailure, now: float) -> NodeFailure | None:
-    """The failure with times that count from now; None if it is over."""
+    """Returns the failure with its times made relative to ``now``, or None if it has already finished."""
     if plan.every is not None or not isinstance(plan.at, float):
         return plan
     if plan.at >= now:

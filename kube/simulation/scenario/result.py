@@ -1,4 +1,4 @@
-"""The outcome of a run, as plain data: for the summary, the report and programs. Pure."""
+"""The outcome of a run as plain data, for the summary, the HTML report and JSON output. Does no I/O."""
 
 import re
 from collections import Counter, defaultdict
@@ -24,19 +24,19 @@ from kube.simulation.scenario.measuring.measurements import Measurements
 from kube.simulation.scenario.measuring.periods import Level, Spread, begun
 
 MAX_ROWS: Final = 90
-"""With more nodes than this, neighbours share a row."""
+"""If there are more nodes than this, adjacent nodes share a row in the heat map."""
 WINDOW: Final = 4
-"""The number of periods before and after one whose pods count for its waiting time."""
+"""The radius, in periods, of the sliding window used for scheduling wait times."""
 OTHER: Final = "(other)"
-"""Stands for the pods that belong to no workload of the scenario."""
+"""The workload name used for pods that belong to no scenario workload."""
 
 
 class _Data(Struct, frozen=True, kw_only=True, rename="camel"):
-    """JSON with Kubernetes' spelling of names."""
+    """Base class for results, which are encoded as JSON with camelCase field names."""
 
 
 class Waits(_Data, frozen=True, kw_only=True):
-    """How many seconds pods waited for a node. Those that still wait count with their wait until now."""
+    """Scheduling wait times in seconds. Pods that are still pending contribute their wait so far."""
 
     median: float
     p95: float
@@ -55,41 +55,43 @@ class WorkloadResult(_Data, frozen=True, kw_only=True):
     name: str
     created: int
     waiting: int
-    """Pods that have no node in the end."""
+    """The number of pods still unscheduled at the end of the run."""
     succeeded: int
     failed: int
     restarts: int
     disruptions: Mapping[str, int]
-    """Pods that had to leave their node, by the reason in their condition DisruptionTarget."""
+    """Counts of disrupted pods, keyed by the reason in their DisruptionTarget condition."""
     waits: Waits
     reason: str
-    """Why most of the waiting pods wait, in the scheduler's words."""
+    """The scheduler's most common message for the unscheduled pods."""
     refused: int
-    """Objects that the API server did not accept."""
+    """The number of objects that the API server rejected."""
     refusal: str
     stuck: int = 0
-    """Pods on a node in which a container does not start in the end."""
+    """The number of scheduled pods with a container that still can't start at the end of the run."""
     obstacle: str = ""
-    """Why most of them don't, in the kubelet's words."""
+    """The kubelet's most common message for the ``stuck`` pods."""
     unready: int = 0
-    """Pods that were not ready for a second or longer, while they ran or while their node was not ready."""
+    """The number of pods that were unready for at least a second, either while running or while their node
+    was not ready.
+    """
     unready_seconds: float = 0.0
-    """The sum of these times over all pods."""
+    """The total unready time of all pods."""
     longest_unready: float = 0.0
     still_unready: int = 0
-    """Pods that are not ready in the end."""
+    """The number of pods still unready at the end of the run."""
 
 
 class NodeRow(_Data, frozen=True, kw_only=True):
-    """One node, or several neighbours."""
+    """A heat map row, for one node or a group of adjacent nodes."""
 
     names: tuple[str, ...]
     zone: str
     fullness: tuple[float, ...]
-    """For each period, the share of the node's scarcest resource that its pods request."""
+    """For each period, the requested fraction of the node's scarcest resource."""
     readiness: tuple[float, ...]
     presence: tuple[float, ...] = ()
-    """The share of the nodes that exist."""
+    """For each period, the fraction of the row's nodes that exist."""
 
 
 class Outage(_Data, frozen=True, kw_only=True):
@@ -99,21 +101,21 @@ class Outage(_Data, frozen=True, kw_only=True):
 
 
 class Cause(_Data, frozen=True):
-    """A finding of ``kube why``."""
+    """A cause of an availability gap, as reported by ``kube why``."""
 
     reason: str
     text: str
 
 
 class Gap(_Data, frozen=True, kw_only=True):
-    """A time with fewer ready replicas than desired."""
+    """An interval during which a workload has fewer ready replicas than desired."""
 
     begin: float
     end: float | None
-    """None if it lasts until the end."""
+    """None if the gap was still open when the run ended."""
     ready: int
     desired: int
-    """Both when their ratio was lowest."""
+    """``ready`` and ``desired`` are the counts at the moment when their ratio was lowest."""
     downtime: float
     causes: tuple[Cause, ...]
 
@@ -123,31 +125,33 @@ class Gap(_Data, frozen=True, kw_only=True):
 
 
 class Availability(_Data, frozen=True, kw_only=True):
-    """The replicas of a Deployment, StatefulSet, DaemonSet or the like. New ones that start without trouble are no gap."""
+    """The availability of a Deployment, StatefulSet, DaemonSet or similar workload. New replicas that start
+    normally don't count as a gap.
+    """
 
     name: str
-    """``deployment/web``, or with a namespace ``shop/deployment/web``."""
+    """A reference such as ``deployment/web``, or ``shop/deployment/web`` with a namespace."""
     workload: str
-    """The scenario's workload to which it belongs, if there is one."""
+    """The scenario workload that the object belongs to, or empty."""
     kind: str
     initial: int
-    """The replicas that were ready at the beginning, as those of a dump are."""
+    """The number of replicas that were ready at the start, for example from a cluster dump."""
     ready: int
     placed: int
-    """The replicas that have a node, ready or not."""
+    """The number of replicas bound to a node, whether ready or not."""
     desired: int
-    """These three in the end."""
+    """``ready``, ``placed`` and ``desired`` are the counts at the end of the run."""
     fewest: int
-    """The fewest ready replicas in any gap, and without a gap those in the end."""
+    """The minimum number of ready replicas during any gap, or the final number if there was no gap."""
     lowest: float
-    """The lowest share of the desired replicas that was ready."""
+    """The lowest ratio of ready to desired replicas."""
     downtime: float
-    """The seconds without any ready replica."""
+    """Total seconds with no ready replica."""
     recovery: float
-    """The seconds of the longest gap."""
+    """The duration of the longest gap, in seconds."""
     gap_count: int
     gaps: tuple[Gap, ...]
-    """The 20 worst, in the order of time."""
+    """The 20 worst gaps, in time order."""
     ready_over_time: tuple[float, ...]
     desired_over_time: tuple[float, ...]
 
@@ -185,20 +189,20 @@ class Availability(_Data, frozen=True, kw_only=True):
 
 
 def causes(gap: GapRecord) -> tuple[Cause, ...]:
-    """That replacements take time to start is only worth a mention if nothing else is known."""
+    """Returns the gap's causes. Normal pod startup is listed only if no other cause is known."""
     found = [Cause(reason, text if text.endswith(".") else f"{text}.") for reason, text in gap.causes.items()]
     usual = STARTING if gap.end is not None else {"MissingPods"}
     return tuple(each for each in found if each.reason not in usual) or tuple(found)
 
 
 class Impact(_Data, frozen=True, kw_only=True):
-    """What the drain of one node did to a workload."""
+    """The effect of draining one node on a workload."""
 
     name: str
     desired: int
     fewest: int
     recovered: bool
-    """Whether its replicas were ready again while the node was still cordoned."""
+    """Whether the workload's replicas became ready again while the node was still cordoned."""
     cause: str
 
 
@@ -208,12 +212,12 @@ class StepResult(_Data, frozen=True, kw_only=True):
     end: float | None = None
     completed: bool = False
     obstacle: str = ""
-    """What it last had to wait for, such as a PodDisruptionBudget, or why it failed."""
+    """What last blocked the step, such as a PodDisruptionBudget, or why the step failed."""
     blocker: str = ""
     """The workload whose pod could not be evicted."""
     node: str = ""
     impacts: tuple[Impact, ...] = ()
-    """Both for one node of a drain that takes one after the other."""
+    """``node`` and ``impacts`` are set only in the per-node entries of a node-by-node drain."""
 
 
 class Check(_Data, frozen=True, kw_only=True):
@@ -225,12 +229,12 @@ class Check(_Data, frozen=True, kw_only=True):
 
 
 class Result(_Data, frozen=True, kw_only=True):
-    """Lists have a value for each period of ``period`` seconds."""
+    """The result of a scenario run. Each time series has one value per period of ``period`` seconds."""
 
     name: str
     description: str
     scenario: str
-    """The text of the file."""
+    """The content of the scenario file."""
     seed: int
     version: str
     kubernetes_version: str
@@ -238,41 +242,43 @@ class Result(_Data, frozen=True, kw_only=True):
     clock: str
     """``virtual`` or ``real``."""
     duration: float
-    """The seconds that the scenario asks for."""
+    """The duration configured in the scenario, in seconds."""
     simulated: float
-    """Those that have passed. Fewer, if the run was interrupted."""
+    """The seconds actually simulated. This is less than ``duration`` if the run was interrupted."""
     period: float
     workloads: tuple[WorkloadResult, ...]
     waits: Waits
-    """Over all pods."""
+    """Scheduling wait times across all pods."""
     pods: Mapping[str, tuple[float, ...]]
-    """The number of pods by their stage."""
+    """The number of pods in each lifecycle stage over time."""
     wait: Mapping[str, tuple[float, ...]]
-    """By workload, how long 95% of the pods waited that were created in about a twentieth of the run, with the
-    period in its middle.
+    """Each workload's 95th percentile scheduling wait over time. Each value covers the pods created in a
+    window of about 5% of the run, centered on the period.
     """
     decisions: tuple[float, ...]
-    """Pods that got a node, per second."""
+    """Pods scheduled per second."""
     refusals: tuple[float, ...]
-    """Attempts that found no node, per second."""
+    """Failed scheduling attempts per second."""
     requested: Mapping[str, tuple[float, ...]]
-    """By resource, the share of what the ready nodes have."""
+    """For each resource, the requested fraction of the ready nodes' allocatable amount."""
     nodes: tuple[NodeRow, ...]
     outages: tuple[Outage, ...]
     availability: tuple[Availability, ...] = ()
     steps: tuple[StepResult, ...] = ()
     expectations: tuple[Check, ...] = ()
     warnings: tuple[str, ...] = ()
-    """The warning events about other objects, such as a Job that can't create its pods."""
+    """Warning Events about objects not covered by ``availability``, such as a Job that can't create its
+    pods.
+    """
     node_counts: Mapping[str, tuple[float, ...]] = {}
-    """By group."""
+    """The number of nodes in each node group over time."""
     node_hours: float = 0.0
     cost: float | None = None
     """None if no node has a price."""
     unpriced: int = 0
-    """The nodes that have no price, and so are not part of the cost."""
+    """The number of nodes without a price, which are excluded from ``cost``."""
     notes: tuple[str, ...] = ()
-    """What the model leaves out for this scenario."""
+    """Notes on what the simulation does not model for this scenario."""
 
 
 def conclude(
@@ -281,8 +287,8 @@ def conclude(
     pods: Iterable[Pod],
     **facts: Any,
 ) -> Result:
-    """``pods`` are those that exist now, and ``facts`` the fields of the result that are known without a measurement.
-    Nothing more can be measured afterwards.
+    """Finalizes the measurements and builds the result. ``pods`` are the pods that currently exist, and
+    ``facts`` are the result fields that are not measured. ``measured`` must not be updated afterwards.
     """
     collector, fleet = measured.collector, measured.fleet
     still: Counter[str] = Counter()
@@ -354,14 +360,16 @@ def conclude(
 
 
 def _place(resource: tuple[str, Level]) -> tuple[bool, str]:
-    """Extended resources come last, so that the others have the same colours in compared charts."""
+    """Sorts extended resources last, so that the standard resources get the same colors in compared
+    charts.
+    """
     name, _ = resource
     return "/" in name, name
 
 
 def _wait(waits: Mapping[int, Spread], periods: range) -> Iterator[float]:
-    """The waits of each period and its neighbours, because a single one may have only a few pods. Periods without any
-    have the value before them.
+    """Yields each period's 95th percentile wait over a sliding window, because a single period may have few
+    pods. An empty window repeats the previous value.
     """
     last = 0.0
     for period in periods:
@@ -404,7 +412,7 @@ _NUMBER: Final = re.compile(r"(\d+)")
 
 
 def _rows(nodes: Mapping[str, NodeRecord], now: float) -> tuple[NodeRow, ...]:
-    """The nodes by zone and name, as few rows as the report can show."""
+    """Sorts the nodes by zone and name, and groups them into as many rows as the report can show."""
 
     def place(name: str) -> tuple[str, list[str | int]]:
         parts = _NUMBER.split(name)

@@ -38,21 +38,21 @@ from kube.simulation.scenario.steps import Steps
 from kube.simulation.scenario.virtual_cluster import LEFT_OUT, VirtualCluster, machines
 
 EPOCH: Final = 1_767_225_600.0
-"""The wall clock's time at the beginning of a run on virtual time: 2026-01-01 00:00 UTC."""
+"""The wall-clock time at which a virtual-time run starts: 2026-01-01 00:00 UTC."""
 STEPS: Final = 1000
-"""How often a run reports its progress."""
+"""The number of progress reports per run."""
 _LOOK: Final = 30
-"""The seconds after which a run that ends with its steps looks at them again."""
+"""How often, in seconds, a run with ``ends_with_steps`` checks whether its steps have finished."""
 
 
 class Progress(Struct, frozen=True, kw_only=True):
-    """``now`` and ``end`` are seconds of the scenario."""
+    """A progress report. ``now`` and ``end`` are in seconds of scenario time."""
 
     now: float
     end: float
     pods: dict[Stage, int]
     nodes: int
-    """Those that are ready."""
+    """The number of ready nodes."""
 
 
 Report = Callable[[Progress], object]
@@ -66,10 +66,10 @@ def simulate(
     progress: Report | None = None,
     interruptible: bool = False,
 ) -> Result:
-    """Run a scenario file in virtual time, on a loop of its own. ``seed`` replaces that of the file.
+    """Runs a scenario file in virtual time on a new event loop. ``seed`` overrides the seed in the file.
 
-    ``interruptible``: Ctrl-C ends the run early instead of raising KeyboardInterrupt. In a program that has a running
-    loop, call this function in a thread. Raises ConfigFileError.
+    With ``interruptible``, Ctrl-C ends the run early instead of raising KeyboardInterrupt. If an event loop
+    is already running, call this function from another thread. Raises ConfigFileError.
     """
     require_sync("progress", progress)
     loaded = scenario if isinstance(scenario, LoadedScenario) else load(scenario)
@@ -83,12 +83,12 @@ def in_virtual_time(run: "ScenarioRun") -> Result:
 
 def _loop() -> VirtualTimeLoop:
     loop = VirtualTimeLoop()
-    loop.max_turns = 10**15  # a run is as long as its scenario
+    loop.max_turns = 10**15  # disable livelock detection; the scenario's duration bounds the run
     return loop
 
 
 class ScenarioRun:
-    """One run, in virtual time if the running loop has it, and otherwise in real time."""
+    """One run of a scenario. It uses virtual time on a VirtualTimeLoop, and real time on any other loop."""
 
     def __init__(
         self,
@@ -101,9 +101,10 @@ class ScenarioRun:
         log: PodLog | None = None,
         ends_with_steps: bool = False,
     ) -> None:
-        """``interruptible``: the end of the task by cancellation ends only the scenario. ``connect``: another process
-        schedules; this function is called with the cluster, and returns when that process has begun. ``log`` gets
-        a row for each pod. ``ends_with_steps``: the scenario's duration is only an upper limit.
+        """With ``interruptible``, cancelling the task ends the scenario early but still returns a result.
+        ``connect`` selects an external scheduler: it is called with the cluster and must return once that
+        scheduler is running. ``log`` receives a row for each pod. With ``ends_with_steps``, the run ends
+        after its last step and the duration is only an upper limit.
         """
         self.loaded = loaded
         self.seed = loaded.scenario.seed if seed is None else seed
@@ -120,7 +121,7 @@ class ScenarioRun:
 
     @property
     def now(self) -> float:
-        """The seconds since the beginning of the scenario, up to its end."""
+        """Seconds since the start of the scenario, capped at its duration."""
         passed = asyncio.get_running_loop().time() - self._begun
         return min(max(0.0, passed), float(self.loaded.scenario.duration))
 
@@ -129,7 +130,9 @@ class ScenarioRun:
         return (OTHER, None) if group is None else (group.name, group.price)
 
     async def main(self) -> Result:
-        """Raises ConfigFileError."""
+        """Runs the scenario and returns its result. Raises ConfigFileError if the scenario turns out to be
+        invalid.
+        """
         is_virtual = isinstance(asyncio.get_running_loop(), VirtualTimeLoop)
         if is_virtual:
             if self.loaded.has_extenders:
@@ -147,7 +150,7 @@ class ScenarioRun:
         loaded, scenario, origin = self.loaded, self.loaded.scenario, self.loaded.origin
         controllers, snapshot = ("*",), None
         if origin is not None:
-            # The machines are an argument of their own, so that they can skip heartbeats.
+            # Pass the nodes separately from the snapshot, so that they can be configured to skip heartbeats.
             snapshot = Snapshot(replace(origin.snapshot.contents, nodes=()))
             controllers = controllers if origin.is_dump else snapshot.settings.get("controllers", controllers)
         return (VirtualCluster if is_virtual else Cluster)(
@@ -210,7 +213,7 @@ class ScenarioRun:
         return replace(result, expectations=tuple(checks(scenario.expect, loaded.expected, result)))
 
     async def _wait(self, scenario: Scenario, steps: Steps) -> None:
-        """Until the end of the scenario."""
+        """Waits for the scenario to end, and reports progress meanwhile."""
         collector = self._measured.collector
         parts = ceil(scenario.duration / _LOOK) if self._ends_with_steps else STEPS
         for part in range(1, parts + 1):
@@ -239,7 +242,9 @@ _EFFECTS: Final[dict[FailureKind, str]] = {
 
 
 def _outages(scenario: Scenario, end: float) -> tuple[Outage, ...]:
-    """The failures that happen once and to all their nodes at the same time."""
+    """Returns the failures to mark in charts: those that happen once and hit all their nodes at the same
+    time.
+    """
     return tuple(
         [
             Outage(

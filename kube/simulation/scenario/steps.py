@@ -1,4 +1,4 @@
-"""Carries out the steps of a scenario as an administrator would, through the API."""
+"""Executes a scenario's steps through the API, as an administrator would."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
@@ -26,16 +26,18 @@ from kube.simulation.scenario.result import Impact, StepResult, causes
 
 FIELD_MANAGER: Final = "kube-simulate"
 _RETRY: Final = 5.0
-"""The seconds after which ``kubectl drain`` repeats an eviction that was refused."""
+"""Seconds between retries of a rejected eviction, as in ``kubectl drain``."""
 _POLL: Final = 1.0
 _TIMEOUT: Final = 600.0
-"""The default for each node of a drain that takes one node after the other."""
+"""The default per-node timeout of a node-by-node drain, in seconds."""
 _REPLACING: Final = ("Job", "ReplicaSet", "ReplicationController", "StatefulSet")
-"""The kinds that replace an evicted pod."""
+"""The controller kinds that replace an evicted pod."""
 
 
 class Steps:
-    """``results`` has an entry for each step that has begun, and for each node of a step with ``each``."""
+    """Executes steps. ``results`` has an entry for each started step, and one per node for steps that set
+    ``each``.
+    """
 
     def __init__(
         self,
@@ -58,7 +60,9 @@ class Steps:
         self._explain = explain
 
     async def run(self, index: int, step: Step) -> None:
-        """A step that the cluster refuses is not completed, and the scenario goes on."""
+        """Executes one step. If the cluster rejects it, the step is marked incomplete and the scenario
+        continues.
+        """
         entry = self._begin(step.what)
         try:
             completed = await self._act(index, step, entry)
@@ -105,8 +109,8 @@ class Steps:
         return True
 
     async def _remove(self, name: str) -> None:
-        """As when a cloud takes the machine away: its pods stay in the API until they are collected."""
-        with suppress(KeyError):  # it is off already
+        """Removes a node as a cloud provider would. Its pods remain in the API until PodGC deletes them."""
+        with suppress(KeyError):  # the node is already powered off
             await self._cluster.kill_node(name)
         with suppress(NotFoundError):
             await self._client.delete(Node, name)
@@ -114,14 +118,16 @@ class Steps:
     # Draining
 
     async def _cordon(self, name: str, *, unschedulable: bool = True) -> None:
-        with suppress(NotFoundError):  # the autoscaler has removed it
+        with suppress(NotFoundError):  # the autoscaler may have removed the node
             await self._client.patch(Node, name, {"spec": {"unschedulable": unschedulable}})
 
     async def _pods_on(self, node: str) -> Sequence[Pod]:
         return (await self._client.list(Pod, field_selector=f"spec.nodeName={node}")).items
 
     async def _drain(self, nodes: Sequence[str], entry: int, deadline: float) -> bool:
-        """As ``kubectl drain --force --ignore-daemonsets --delete-emptydir-data``. Returns whether the pods are gone."""
+        """Drains nodes like ``kubectl drain --force --ignore-daemonsets --delete-emptydir-data``. Returns
+        whether all pods were deleted before the deadline.
+        """
         for name in nodes:
             await self._cordon(name)
         staying = leaving = [pod for name in nodes for pod in await self._pods_on(name) if _is_drained(pod)]
@@ -143,7 +149,7 @@ class Steps:
         return found is not None and found.metadata.uid == pod.metadata.uid
 
     async def _evict(self, pod: Pod, entry: int) -> bool:
-        """Returns whether the pod is leaving."""
+        """Evicts the pod. Returns False if the eviction was rejected."""
         if not self._exists(pod):
             return True
         name, namespace = pod.metadata.name, pod.metadata.namespace
@@ -163,7 +169,9 @@ class Steps:
         return True
 
     async def _budgets(self, pod: Pod) -> str:
-        """The API server does not name them if there are several."""
+        """Returns a sentence naming the pod's PodDisruptionBudgets, because the API server's error omits them
+        if there are several.
+        """
         budgets = await self._client.list(PodDisruptionBudget, namespace=pod.metadata.namespace)
         labels = pod.metadata.labels
         names = [
@@ -171,10 +179,12 @@ class Steps:
         ]
         return f"Its budgets are {listed(names)}." if names else ""
 
-    # One node after the other
+    # Node-by-node drains
 
     async def _take_turns(self, nodes: Sequence[Node], step: Step) -> bool:
-        """Returns false if a node of an upgrade could not be drained. Nodes that can't be spared are no failure."""
+        """Drains the nodes one at a time. Returns False if a drain fails with ``each: uncordon``. With
+        ``each: remove``, a node that can't be removed is not a failure.
+        """
         removes, completed = step.each == "remove", True
         for node in sorted(nodes, key=self._worth) if removes else nodes:
             name = node.metadata.name
@@ -185,12 +195,12 @@ class Steps:
         return completed
 
     def _worth(self, node: Node) -> tuple[int, float]:
-        """Small nodes are removed first, and of equal ones the emptiest."""
+        """Sorts nodes so that the smallest is removed first, with ties broken by lowest utilization."""
         record = self._measured.collector.nodes[node.metadata.name]
         return record.allocatable.get("cpu", 0), record.fullness.value
 
-    async def _turn(self, node: Node, entry: int, timeout: float, *, removes: bool) -> bool:  # noqa: ASYNC109  # of the scenario
-        """Drain a node and wait for the replacements of its pods. Then it is removed, or takes pods again."""
+    async def _turn(self, node: Node, entry: int, timeout: float, *, removes: bool) -> bool:  # noqa: ASYNC109  # the timeout comes from the scenario
+        """Drains a node and waits for its pods to be replaced. Then removes or uncordons the node."""
         name, windows = node.metadata.name, self._measured.tracker.windows
         if removes and (bound := [reference(pod) for pod in await self._pods_on(name) if _is_bound(pod)]):
             self._update(entry, obstacle=f"No controller would replace {listed(bound)}")
@@ -204,7 +214,8 @@ class Steps:
         if removes and is_drained and is_recovered:
             await self._remove(name)
         else:
-            if removes and not is_recovered:  # which is also why a budget allows no further eviction
+            # Missing replicas also explain why a PodDisruptionBudget blocked further evictions.
+            if removes and not is_recovered:
                 short = (f"{each.name}: {each.cause}" for each in impacts if not each.recovered)
                 self._update(entry, obstacle=next(short, "Other nodes have no room for its pods"))
             await self._cordon(name, unschedulable=node.spec.unschedulable)
@@ -213,9 +224,9 @@ class Steps:
         return is_drained and (is_recovered or not removes)
 
     async def _recover(self, losses: Losses, waiting: int, deadline: float) -> bool:
-        """Wait until the lost replicas are ready again, and no more pods wait for a node than before."""
+        """Waits until the lost replicas are ready again and no more pods are pending than before."""
         while True:
-            # A pod without a controller does not come back, however long one waits.
+            # Don't wait for pods without a controller, because they are never recreated.
             is_short = any(not _is_back(each, losses) for each in losses if each.kind != "Pod")
             if not is_short and len(self._measured.collector.waiting) <= waiting:
                 return all(_is_back(each, losses) for each in losses)
@@ -245,7 +256,9 @@ def _is_drained(pod: Pod) -> bool:
 
 
 def _is_bound(pod: Pod) -> bool:
-    """Whether the pod would be missed if its node were removed. Static pods of a control plane are."""
+    """Returns whether the pod would be lost for good if its node were removed. This includes static control
+    plane pods.
+    """
     owner = controller_of(pod.metadata)
     if is_mirror_pod(pod):
         return pod.metadata.labels.get("tier") == "control-plane"

@@ -1,4 +1,4 @@
-"""The cluster of a run in virtual time. It leaves out work that nothing in the scenario can notice."""
+"""The cluster used for virtual-time runs. It skips work that nothing in the scenario can observe."""
 
 from collections.abc import Iterator
 from typing import Any, Final
@@ -22,19 +22,19 @@ _WORKLOAD_GROUPS: Final = frozenset(
         *("resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io"),
     )
 )
-"""API groups whose objects can't read or refuse a heartbeat, as an admission policy could."""
+"""API groups whose objects can't observe or reject node heartbeats, unlike admission policies."""
 
 _FOREVER: Final = 10**9
 
 LEFT_OUT: Final = ("-endpoint", "-endpointslice", "-endpointslicemirroring")
-"""Nothing connects to the Services. Each pod that starts or ends would have their controllers go through all pods of its
-Service.
+"""Controllers disabled in virtual time. Nothing connects to Services, and these controllers would scan all of
+a Service's pods whenever one starts or stops.
 """
 
 
 class VirtualCluster(Cluster):
-    """It stores only the Events that explain a gap: warnings, except for the scheduler's, which pods repeat in a
-    condition. The watches of its components don't time out, so they need no bookmarks.
+    """A cluster that stores only warning Events, which help explain gaps. The scheduler's Events are dropped
+    too, because pod conditions repeat them. Component watches never time out, so they need no bookmarks.
     """
 
     def component_transport(self, component: str, user: UserInfo) -> Transport:
@@ -42,7 +42,9 @@ class VirtualCluster(Cluster):
 
 
 class _Quiet:
-    """Implements ``kube.client.interface.Transport`` over another one."""
+    """A ``kube.client.interface.Transport`` wrapper that drops unneeded Events and disables watch
+    timeouts.
+    """
 
     def __init__(self, inner: Transport, component: str) -> None:
         self._inner = inner
@@ -65,9 +67,11 @@ class _Quiet:
 
 
 def machines(loaded: LoadedScenario) -> Iterator[KubeletConfig]:
-    """The nodes of the scenario. Those that never fail skip heartbeats, unless an object may notice that.
+    """Yields the scenario's kubelet configurations. Nodes that never fail skip heartbeats, unless some object
+    could observe that.
 
-    The objects of the origin have let the heartbeats of its own cluster pass.
+    Objects from a cluster dump are not checked, because they already allowed heartbeats in the original
+    cluster.
     """
     is_observed = any(map(_may_notice_heartbeats, loaded.created()))
     for node in loaded.machines():

@@ -1,4 +1,4 @@
-"""The multi-version key space as a pure state machine: revisions, key index, history, watches, compaction.
+"""The multi-version keyspace as a pure state machine: revisions, key index, history, watches and compaction.
 
-This package knows nothing of Raft, tasks or the expiry of leases.
+This package is independent of Raft, asyncio tasks and lease expiry.
 """

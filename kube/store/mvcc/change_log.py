@@ -1,4 +1,6 @@
-"""The changes of a key space in order. Snapshots share the older parts, so that taking one copies little."""
+"""An ordered log of keyspace changes. Snapshots share its older segments, so taking a snapshot copies little
+data.
+"""
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
@@ -8,7 +10,7 @@ from operator import attrgetter
 from kube.store.kv import KeyValue
 
 _BLOCK = 1024
-"""The number of changes that are read from a part at a time."""
+"""The number of changes read from a segment at a time."""
 
 _mod_revision: Callable[[KeyValue], int] = attrgetter("mod_revision")
 
@@ -18,7 +20,7 @@ def _last_revision(part: Sequence[KeyValue]) -> int:
 
 
 class Segments(Collection[KeyValue]):
-    """An immutable collection in several parts."""
+    """An immutable collection that is stored as several segments."""
 
     def __init__(self, parts: Iterable[tuple[KeyValue, ...]]) -> None:
         self._parts = tuple(parts)
@@ -37,18 +39,20 @@ class Segments(Collection[KeyValue]):
             return NotImplemented
         return len(self) == len(other) and all(map(KeyValue.__eq__, self, other))
 
-    __hash__ = None  # type: ignore[assignment]  # as a list: equal to sequences of other types
+    __hash__ = None  # type: ignore[assignment]  # unhashable, since it compares equal to lists
 
 
 class ChangeLog:
-    """Positions count all changes that were ever made, so that ``drop_before`` doesn't shift them."""
+    """An append-only log of changes. Positions are counted from the first change ever made, so
+    ``drop_before`` doesn't shift them.
+    """
 
     def __init__(self, changes: Iterable[KeyValue] = ()) -> None:
         self.tail: list[KeyValue] = list(changes)
         """The newest changes. Writers append to this list, which is never replaced."""
         self._parts: list[tuple[KeyValue, ...]] = []
         self._offsets: list[int] = []
-        """The position of each part's first change."""
+        """The position of the first change in each segment."""
         self._tail_offset = 0
 
     def __len__(self) -> int:
@@ -63,14 +67,14 @@ class ChangeLog:
         return self._tail_offset + len(self.tail)
 
     def position(self, revision: int) -> int:
-        """The position of the first change of ``revision`` or later."""
+        """Returns the position of the first change at or after ``revision``."""
         which = bisect_left(self._parts, revision, key=_last_revision)
         if which < len(self._parts):
             return self._offsets[which] + bisect_left(self._parts[which], revision, key=_mod_revision)
         return self._tail_offset + bisect_left(self.tail, revision, key=_mod_revision)
 
     def between(self, first: int, last: int) -> Iterator[KeyValue]:
-        """The changes in the positions [first, last), which must not be dropped while they are read."""
+        """Yields the changes at positions [first, last). They must not be dropped during the iteration."""
         while first < last:
             if first >= self._tail_offset:
                 part: Sequence[KeyValue] = self.tail
@@ -96,7 +100,7 @@ class ChangeLog:
             self._tail_offset = position
 
     def freeze(self) -> Segments:
-        """All current changes, in a sequence that later changes don't affect."""
+        """Returns an immutable view of all current changes."""
         if self.tail:
             self._parts.append(tuple(self.tail))
             self._offsets.append(self._tail_offset)

@@ -1,8 +1,8 @@
-"""Old values of a large key space, compressed in memory.
+"""In-memory compression of old values in a large keyspace.
 
-Values of one kind differ little: a pod of 5 KB takes 220 bytes if another pod of its template is the
-dictionary. Compressing it takes about 20 microseconds, and reading it again (``KeyValue.value``) about three.
-Disks, backups and other processes get the plain values.
+Values of the same kind are very similar: a 5 KB pod compresses to 220 bytes if the dictionary is another pod
+from the same template. Compression takes about 20 microseconds and decompression (``KeyValue.value``) about
+three. Disks, backups and other processes always get uncompressed values.
 """
 
 import zlib
@@ -15,20 +15,22 @@ from kube.base.cache import LruCache
 from kube.store.kv import KeyValue
 
 _LEAST: Final = 200
-"""Smaller values are not worth the work."""
+"""Values smaller than this many bytes are not worth compressing."""
 _FORMAT: Final = -zlib.MAX_WBITS
 _DICTIONARY_BYTES: Final = 32_000
-"""Deflate refers back to at most this much."""
+"""Approximately the size of Deflate's window; a larger dictionary would not be used."""
 _LEARN_EVERY: Final = 256
-"""A new dictionary, which stays in memory as long as a value needs it, is made for at least this many values."""
+"""The minimum number of values compressed with one dictionary. Each dictionary stays in memory for as long as
+a value uses it.
+"""
 _MAX_KINDS: Final = 200
 _SIZE_BYTES: Final = 4
 
 
 class Compressed(Struct, frozen=True, gc=False, eq=False):
-    """A compressed value. It has the length and the hash of the value itself, and is equal to it.
+    """A compressed value. Its length, hash and equality are those of the uncompressed value.
 
-    ``data`` starts with the length.
+    ``data`` starts with the uncompressed length.
     """
 
     data: bytes
@@ -48,9 +50,9 @@ class Compressed(Struct, frozen=True, gc=False, eq=False):
 
 
 class _Kind:
-    """The keys that start alike, with a dictionary of their values.
+    """Compresses the values under one key prefix with a shared dictionary.
 
-    A value that the dictionary does not suit is added to the next one, in the place of the oldest.
+    A value that compresses poorly is appended to the next dictionary, displacing the oldest content.
     """
 
     def __init__(self, value: bytes) -> None:
@@ -63,7 +65,7 @@ class _Kind:
         self._compressed = 0
 
     def compress(self, value: bytes) -> Compressed | None:
-        """Returns None if the value can't be made much smaller."""
+        """Returns None if compression would not at least halve the value's size."""
         deflate = self._deflate.copy()
         data = b"".join((len(value).to_bytes(_SIZE_BYTES), deflate.compress(value), deflate.flush()))
         self._compressed += 1
@@ -74,17 +76,19 @@ class _Kind:
 
 
 class Compressor:
-    """Compresses the values of one key space."""
+    """Compresses the values of one keyspace."""
 
     def __init__(self) -> None:
         self._kinds: LruCache[bytes, _Kind] = LruCache(_MAX_KINDS)
 
     def compress(self, kv: KeyValue) -> bool:
-        """Compress the value in its place, for all that share ``kv``. Returns whether that was tried."""
+        """Compresses the value in place, for everyone who shares ``kv``. Returns whether compression was
+        attempted.
+        """
         value = kv.content
         if type(value) is not bytes or len(value) < _LEAST:
             return False
-        name = b"/".join(kv.key.split(b"/", 3)[:3])  # /registry/pods
+        name = b"/".join(kv.key.split(b"/", 3)[:3])  # such as /registry/pods
         kind = self._kinds.get(name)
         if kind is None:
             kind = self._kinds[name] = _Kind(value)

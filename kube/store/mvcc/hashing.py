@@ -1,8 +1,8 @@
-"""The hash of a key space at a revision, with which replicas compare their data (etcd's HashKV).
+"""Hashes a keyspace at a revision, so that replicas can compare their data (etcd's HashKV).
 
-It is computed from the stored versions when it is needed. A hash that writes kept up to date would not notice
-memory that changes by itself. It is a sum over all versions, so that it depends neither on the order of dicts
-nor on earlier pruning and restores.
+The hash is computed on demand from the stored versions, because a hash maintained on each write would not
+detect memory corruption. It is a sum over all versions, so it does not depend on dict order or on earlier
+pruning and restores.
 """
 
 from struct import Struct
@@ -14,30 +14,33 @@ from kube.store.kv import KeyValue
 from kube.store.mvcc.kvstore import KVStore
 
 STEP = 1 << 20
-"""The work of one step, which blocks the event loop for about two milliseconds at most."""
+"""The work budget of one step, chosen to block the event loop for at most about two milliseconds."""
 _VERSION_WORK = 1024
-"""The work for a version in addition to the bytes of its value."""
+"""The fixed work charged per version, in addition to the size of its value."""
 _MASK = (1 << 64) - 1
 
 _header = Struct("<qqqqQ").pack
 
 
 def _hash(kv: KeyValue) -> int:
-    """A hash of 64 bits. In a sum of plain CRCs, versions that are swapped or changed alike could cancel."""
+    """Returns a 64-bit hash of one version. The CRC is mixed nonlinearly, because in a sum of plain CRCs,
+    swapped or similarly changed versions could cancel out.
+    """
     head = crc32(_header(kv.create_revision, kv.mod_revision, kv.version, kv.lease, len(kv.key)))
     body = crc32(kv.value, crc32(kv.key, head))
     return (body + 0x9E3779B9) * (body ^ 0x85EBCA6B)
 
 
 class KeySpaceHash:
-    """The hash of all versions that can be read from the compacted revision to ``revision``, with the
-    tombstones between the two revisions.
+    """Incrementally hashes all versions readable between the compact revision and ``revision``, including the
+    tombstones in that range.
 
-    Call ``step`` until it returns the result. Writes may happen in between. A compaction restarts the work.
+    Call ``step`` until it returns the result. Writes may happen between steps. A compaction restarts the
+    computation.
     """
 
     def __init__(self, kv: KVStore, revision: int = 0) -> None:
-        """``revision`` 0 is the current one. Raises CompactedError, FutureRevisionError."""
+        """A ``revision`` of 0 means the current revision. Raises CompactedError or FutureRevisionError."""
         self._kv = kv
         self.revision = revision if revision > 0 else kv.revision
         self._begin()
@@ -51,17 +54,17 @@ class KeySpaceHash:
         self._compact_revision = kv.compact_revision
         self._sum = 0
         self._keys: list[bytes] = []
-        """The keys whose value at the compacted revision still has to be added."""
+        """The keys whose value at the compact revision has not been hashed yet."""
         self._changes = 0
-        """The number of changes after the compacted revision that have been added."""
+        """The number of changes after the compact revision that have been hashed."""
         if kv.compact_revision > 0:
             self._keys.extend(kv.live)
             self._keys.extend(kv.dead)
 
     def step(self, work: int = STEP) -> HashKV | None:
-        """Continue with the hash. Returns None while more is left to do.
+        """Hashes the next batch. Returns the result when finished, otherwise None.
 
-        ``work`` counts the bytes of values, and a constant for each version. Raises CompactedError if
+        ``work`` is a budget in value bytes, plus a fixed cost per version. Raises CompactedError if
         ``revision`` has been compacted in the meantime.
         """
         if self._kv.compact_revision != self._compact_revision:
@@ -73,7 +76,7 @@ class KeySpaceHash:
         return HashKV((total ^ total >> 32) & 0xFFFFFFFF, self.revision, self._compact_revision)
 
     def _add_bases(self, work: int) -> int:
-        """Returns the rest of ``work``."""
+        """Hashes the values at the compact revision. Returns the unused ``work`` budget."""
         kv, keys, floor = self._kv, self._keys, self._compact_revision
         live, total = kv.live, self._sum
         while keys and work > 0:
@@ -89,7 +92,7 @@ class KeySpaceHash:
         return work
 
     def _add_changes(self, work: int) -> bool:
-        """Whether all changes have been added."""
+        """Hashes the changes after the compact revision. Returns whether all of them are done."""
         changes, total = self._kv.changes, self._sum
         first = changes.position(self._compact_revision + 1) + self._changes
         end = changes.position(self.revision + 1)
@@ -106,7 +109,7 @@ class KeySpaceHash:
 
 
 def hash_kv(kv: KVStore, revision: int = 0) -> HashKV:
-    """The complete hash, in a single call. Raises CompactedError, FutureRevisionError."""
+    """Computes the whole hash in one call. Raises CompactedError or FutureRevisionError."""
     making = KeySpaceHash(kv, revision)
     while (made := making.step()) is None:
         pass

@@ -1,7 +1,7 @@
-"""A key index that is only sorted when keys are listed.
+"""A key index that is sorted lazily, on range queries.
 
-Writers report which keys were added or removed, and the next range query sorts them in. A member that gets no
-range queries never sorts, and a query without new keys costs two binary searches and its own length.
+Writers report added and removed keys, and the next range query merges them in. A member that serves no range
+queries never sorts. If no keys have changed, a query costs two binary searches plus the size of its result.
 """
 
 from bisect import bisect_left, insort
@@ -11,24 +11,26 @@ from itertools import chain
 from kube.store.kv import ALL_KEYS_END
 
 _CHUNK = 512
-"""The number of keys in a chunk after a rebuild. A chunk is split when it has twice as many."""
+"""The number of keys per chunk after a rebuild. A chunk is split when it exceeds twice this size."""
 
 
 class KeyIndex:
-    """The sorted keys of ``present``. The owner of ``present`` reports its changes with ``touch``."""
+    """A sorted index of the keys in ``present``. The caller must report added and removed keys with
+    ``touch``.
+    """
 
     def __init__(self, present: Mapping[bytes, object]) -> None:
         self._present = present
         self._chunks: list[list[bytes]] = []
         self._firsts: list[bytes] = []
-        """For each chunk, a lower bound of its keys that is above all keys of the chunk before it."""
+        """For each chunk, a lower bound on its keys that is greater than every key in the previous chunk."""
         self._dirty: dict[bytes, None] = {}
         self.stale = bool(present)
-        """Whether the next query has to sort everything again. Until then, ``touch`` does nothing."""
+        """Whether the next query must rebuild the whole index. While this is true, ``touch`` does nothing."""
         self._size = 0
 
     def touch(self, key: bytes) -> None:
-        """Report that ``key`` was added to ``present`` or removed from it."""
+        """Records that ``key`` was added to or removed from ``present``."""
         if self.stale:
             return
         dirty = self._dirty
@@ -38,7 +40,7 @@ class KeyIndex:
             dirty.clear()
 
     def between(self, key: bytes, range_end: bytes) -> list[bytes]:
-        """The sorted keys in [key, range_end). ``range_end`` must not be empty."""
+        """Returns the sorted keys in [key, range_end). ``range_end`` must not be empty."""
         first, last = self._span(key, range_end)
         if first == last:
             return []
@@ -52,7 +54,7 @@ class KeyIndex:
         return keys
 
     def first_between(self, key: bytes, range_end: bytes, limit: int) -> list[bytes]:
-        """The first ``limit`` keys of ``between``, without reading the others."""
+        """Returns the first ``limit`` keys in [key, range_end), without reading the rest."""
         (chunk, at), last = self._span(key, range_end)
         keys: list[bytes] = []
         while len(keys) < limit and (chunk, at) < last:
@@ -77,7 +79,7 @@ class KeyIndex:
         return first, max(first, last)
 
     def _locate(self, key: bytes) -> tuple[int, int]:
-        """The position of the first key that is not below ``key``."""
+        """Returns the (chunk, offset) position of the first key that is greater than or equal to ``key``."""
         chunk = self._chunk_of(key)
         if not self._chunks:
             return (0, 0)
@@ -107,7 +109,9 @@ class KeyIndex:
         self._size = len(self._present)
 
     def _rebuild_all(self) -> None:
-        """Sort the existing order, which the sort detects as a single run, together with the new keys."""
+        """Rebuilds all chunks. The existing keys are already in order, so the sort treats them as a single
+        run.
+        """
         present = self._present
         if self.stale:
             keys = list(present)

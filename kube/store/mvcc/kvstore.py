@@ -1,8 +1,8 @@
-"""The key space of one replica: the current and the earlier versions of every key, and their revisions.
+"""The keyspace of one replica: the current and earlier versions of every key, with their revisions.
 
-It behaves like etcd's mvcc: a revision for each write transaction, versions that start at 1 again when a key
-is created again, tombstones, and reads at every revision that is not compacted. No code here waits or reads a
-clock.
+It behaves like etcd's mvcc package: each write transaction gets a revision, a key's version restarts at 1
+when it is recreated, deletions leave tombstones, and any uncompacted revision can be read. This module never
+blocks or reads a clock.
 """
 
 from bisect import bisect_left, bisect_right
@@ -20,22 +20,24 @@ from kube.store.mvcc.compression import Compressor
 from kube.store.mvcc.key_index import KeyIndex
 
 NEVER_COMPACTED = -1
-"""The compacted revision of a new store, as in etcd: revision 0 can be compacted once."""
+"""The compact revision of a new store. As in etcd, it is -1 so that revision 0 can be compacted once."""
 _PORTION = 64
-"""The number of keys that pruning looks at in one step."""
+"""The number of keys that pruning examines in one step."""
 _KEYS_OF_A_CHANGE = 4
-"""Looking at this many keys takes about as long as pruning one change."""
+"""Cost ratio: scanning this many keys takes about as long as pruning one change."""
 _CHANGES_OF_A_KEY = 16
-"""Pruning a key takes as long as looking at so many changes."""
+"""Cost ratio: scanning this many changes takes about as long as pruning one key."""
 _FEW = 8
-"""More older versions of a key are a list, because each addition to a tuple copies it."""
+"""A key's older versions are stored in a tuple up to this count, and then in a list, because appending to a
+tuple copies it.
+"""
 _CHANGES_OF_A_COMPRESSION = 12
-"""Pruning this many changes takes about as long as compressing one value."""
+"""Cost ratio: pruning this many changes takes about as long as compressing one value."""
 COMPRESSED_FROM = 64 << 20
-"""The size in use from which on the values that are older than the history are compressed."""
+"""Once the live data reaches this size, values written before the compact revision are compressed."""
 
-# The measured bytes of memory in addition to keys and values: for a version with its revision, for its place
-# among the changes, for a key with older versions, and for a tombstone's place in ``dead``.
+# Measured memory overhead in bytes, excluding keys and values: per version, per change log slot, per key with
+# older versions, and per tombstone in ``dead``.
 _VERSION_BYTES = 96
 _PLACE_BYTES = 8
 _OLDER_BYTES = 160
@@ -45,14 +47,14 @@ _key: Callable[[KeyValue], bytes] = attrgetter("key")
 _mod_revision: Callable[[KeyValue], int] = attrgetter("mod_revision")
 
 Change = tuple[KeyValue, KeyValue | None]
-"""The new version of a key (a tombstone has version 0), and the version before it."""
+"""A key's new version (a tombstone has version 0) and its previous version."""
 
 
 T = TypeVar("T")
 
 
 def finished(steps: Generator[None, None, T]) -> T:
-    """Run all steps and return their result."""
+    """Runs a generator to completion and returns its return value."""
     while True:
         try:
             next(steps)
@@ -62,18 +64,18 @@ def finished(steps: Generator[None, None, T]) -> T:
 
 
 def portions(items: Iterable[T], size: int) -> Iterator[list[T]]:
-    """Split an iterable into lists. It must not change in the meantime."""
+    """Yields lists of up to ``size`` items. The iterable must not be modified during the iteration."""
     rest = iter(items)
     while portion := list(islice(rest, size)):
         yield portion
 
 
 class KVSnapshot(msgspec.Struct, frozen=True):
-    """A key space as of ``revision``. It shares its parts with the store that it was taken from.
+    """A keyspace as of ``revision``. It shares its data with the store that it was taken from.
 
-    ``changes`` contains every change from ``base_revision`` on, in order, and ``bases`` the versions that
-    were current at ``base_revision`` but written before it. Both together give the current content.
-    ``base_revision`` is the compacted revision, or an earlier one while pruning is not finished.
+    ``changes`` holds every change from ``base_revision`` on, in order. ``bases`` holds the versions that were
+    written before ``base_revision`` and still current at it. Together they yield the current content.
+    ``base_revision`` is the compact revision, or an earlier revision while pruning is in progress.
     """
 
     revision: int
@@ -84,9 +86,9 @@ class KVSnapshot(msgspec.Struct, frozen=True):
 
 
 class KVStore:
-    """``revision`` starts at 1, as in etcd.
+    """A multi-version keyspace. ``revision`` starts at 1, as in etcd.
 
-    A transaction increments it before its first write, and all its writes belong to the new revision.
+    A transaction increments ``revision`` before its first write, and all of its writes get that revision.
     """
 
     def __init__(self) -> None:
@@ -95,15 +97,19 @@ class KVStore:
         self.live: dict[bytes, KeyValue] = {}
         """The current version of each key that exists."""
         self.dead: dict[bytes, KeyValue] = {}
-        """The tombstone of each key that does not exist now but did after the compacted revision."""
+        """The tombstone of each key that was deleted after the compact revision and has not been
+        recreated.
+        """
         self.older: dict[bytes, Sequence[KeyValue]] = {}
-        """The versions and tombstones before those in ``live`` and ``dead``, in ascending order; see ``_retire``."""
+        """Each key's superseded versions and tombstones, oldest first; see ``_retire``."""
         self.changes = ChangeLog()
         """All changes from the base revision on, in order."""
         self.base_revision = NEVER_COMPACTED
-        """The compacted revision up to which pruning is complete."""
+        """The compact revision up to which pruning is complete."""
         self.bases: Sequence[KeyValue] = ()
-        """The versions that were current at the base revision but written before it. Never modified."""
+        """The versions that were written before the base revision and still current at it. The sequence is
+        never mutated.
+        """
         self.journal: list[Change] | None = None
         """The changes that watches have not seen yet, or None while there are no watches."""
         self.size = 0
@@ -111,9 +117,10 @@ class KVStore:
         self.size_in_use = 0
         """The size in bytes of the existing keys and their current values."""
         self.twins: Mapping[bytes, KeyValue] | None = None
-        """The current versions of another replica in this process, which usually makes each write first. Equal
-        versions are shared with it, which saves 88 bytes for each key and replica: two thirds of a further replica in
-        ``kube bench store/memory``."""
+        """The live versions of another replica in this process, which usually applies each write first. Equal
+        versions are shared with that replica. This saves 88 bytes per key and replica, or two thirds of an
+        extra replica's memory in ``kube bench store/memory``.
+        """
         self._index = KeyIndex(self.live)
         self._dead_index = KeyIndex(self.dead)
         self._compressor = Compressor()
@@ -121,7 +128,9 @@ class KVStore:
         self._to_prune = 0
 
     def history_bytes(self, replicas: int = 1) -> int:
-        """The memory for the history in ``replicas`` of one process, which share keys, values and versions."""
+        """Estimates the memory that the history uses for ``replicas`` in-process replicas, which share keys,
+        values and versions.
+        """
         changes = len(self.changes)
         own = _PLACE_BYTES * changes + _OLDER_BYTES * len(self.older) + _DEAD_BYTES * len(self.dead)
         return self.size - self.size_in_use + _VERSION_BYTES * changes + replicas * own
@@ -157,9 +166,10 @@ class KVStore:
         return prev
 
     def _retire(self, kv: KeyValue) -> None:
-        """Add the last current version of a key to its older ones.
+        """Appends a superseded version to its key's older versions.
 
-        A few versions are a tuple, which the garbage collector need not look at, as most keys have only a few.
+        Short histories, the common case, are stored as tuples, which the garbage collector does not need to
+        track.
         """
         older = self.older.get(kv.key)
         if older is None:
@@ -170,7 +180,7 @@ class KVStore:
             self.older[kv.key] = (*older, kv) if len(older) < _FEW else [*older, kv]
 
     def _bury(self, key: bytes) -> None:
-        """Move the tombstone of a key that is created again to its older versions."""
+        """Moves the tombstone of a recreated key to the key's older versions."""
         self._retire(self.dead.pop(key))
         self._dead_index.touch(key)
 
@@ -194,7 +204,9 @@ class KVStore:
     # ---- reads
 
     def check_revision(self, revision: int) -> None:
-        """Raises CompactedError or FutureRevisionError for an unreadable revision. 0 is the current one."""
+        """Raises CompactedError or FutureRevisionError if the revision can't be read. 0 means the current
+        revision.
+        """
         if revision > self.revision:
             raise FutureRevisionError(revision, self.revision)
         if 0 < revision < self.compact_revision:
@@ -208,7 +220,9 @@ class KVStore:
         return self._index.count_between(key, range_end)
 
     def _count_at(self, key: bytes, range_end: bytes, revision: int) -> int:
-        """Start from the current count and undo the changes since, unless reading the range is less work."""
+        """Counts the keys at a past revision by undoing later changes from the current count, unless reading
+        the range is cheaper.
+        """
         changes = self.changes
         first = changes.position(revision + 1)
         count = self.count(key, range_end)
@@ -226,7 +240,9 @@ class KVStore:
         return self._index.between(key, range_end)
 
     def range(self, key: bytes, range_end: bytes, revision: int = 0, limit: int = 0) -> list[KeyValue]:
-        """The versions in the range at ``revision``, sorted by key. A ``limit`` of 0 returns all."""
+        """Returns the versions in the range at ``revision``, sorted by key. A ``limit`` of 0 means no
+        limit.
+        """
         if 0 < revision < self.revision:
             return self._range_at(key, range_end, revision, limit)
         if not range_end:
@@ -252,7 +268,9 @@ class KVStore:
         return found
 
     def _known_between(self, key: bytes, range_end: bytes, portion: int) -> Iterator[bytes]:
-        """The sorted keys in the range that exist now or did after the compacted revision."""
+        """Yields, in order, the keys in the range that exist now or were deleted after the compact
+        revision.
+        """
         while True:
             live = self._index.first_between(key, range_end, portion)
             gone = self._dead_index.first_between(key, range_end, portion)
@@ -264,7 +282,7 @@ class KVStore:
             if not full:
                 yield from merged
                 return
-            last = min(full)  # the other index may have more keys after this one
+            last = min(full)  # keys beyond this one may be missing from the truncated list
             yield from merged[: bisect_right(merged, last)]
             key = last + b"\0"
 
@@ -277,14 +295,16 @@ class KVStore:
         return kv if kv is not None and kv.version else None
 
     def changes_from(self, start_revision: int) -> Iterator[KeyValue]:
-        """Every change from ``start_revision`` on, in order. Raises CompactedError."""
+        """Returns every change from ``start_revision`` on, in order. Raises CompactedError."""
         if start_revision < self.compact_revision:
             raise CompactedError(start_revision, self.compact_revision)
         changes = self.changes
         return changes.between(changes.position(start_revision), changes.end)
 
     def get_before(self, change: KeyValue) -> KeyValue | None:
-        """The version before ``change``, or None if the key was absent or that version is compacted."""
+        """Returns the version before ``change``, or None if the key did not exist or that version is
+        compacted.
+        """
         return (
             None
             if change.mod_revision == self.compact_revision
@@ -292,7 +312,9 @@ class KVStore:
         )
 
     def _before(self, key: bytes, revision: int) -> KeyValue | None:
-        """The version before a change of ``revision``, whose transaction may have written the key twice."""
+        """Returns the key's last version before ``revision``. A transaction may write a key twice, so this is
+        not always the previous write.
+        """
         older = self.older.get(key)
         if older is None:
             return None
@@ -303,9 +325,10 @@ class KVStore:
     # ---- compaction
 
     def compact(self, revision: int) -> None:
-        """Refuse reads below ``revision`` from now on. ``prune`` frees the memory.
+        """Makes revisions before ``revision`` unreadable. The memory is freed later by ``prune``.
 
-        Raises CompactedError if that revision is already compacted, and FutureRevisionError.
+        Raises CompactedError if the revision is already compacted, or FutureRevisionError if it does not
+        exist yet.
         """
         if revision <= self.compact_revision:
             raise CompactedError(revision, self.compact_revision)
@@ -315,7 +338,7 @@ class KVStore:
 
     @property
     def unpruned(self) -> int:
-        """The number of changes that ``prune`` still has to look at. Four keys count as one change."""
+        """The remaining work for ``prune``, measured in changes. Four keys count as one change."""
         if self._pruning is not None:
             return self._to_prune
         if self.base_revision == self.compact_revision:
@@ -328,9 +351,9 @@ class KVStore:
         return passed + (len(self.live) + len(self.dead)) // _KEYS_OF_A_CHANGE
 
     def prune(self, limit: int) -> bool:
-        """Free the versions that compaction made unreachable. Returns whether more is left to do.
+        """Frees versions that compaction made unreachable. Returns whether more work remains.
 
-        One call looks at about ``limit`` changes, or four times as many keys.
+        One call examines about ``limit`` changes, or four times as many keys.
         """
         if self._pruning is None:
             if self.base_revision == self.compact_revision:
@@ -347,11 +370,13 @@ class KVStore:
         return self.base_revision != self.compact_revision
 
     def _prune_to(self, floor: int) -> Iterator[int]:
-        """Remove unreadable versions, collect the bases for new snapshots, and drop the old changes.
+        """Removes unreadable versions, collects the base versions for new snapshots, and drops the old
+        changes.
 
-        The bases of a large key space are compressed. They may not be written or read again for a long time.
+        In a large keyspace, the base versions are compressed, since they may not be read or written again for
+        a long time.
 
-        If the store is compacted again in the meantime, that revision is pruned afterwards.
+        If the store is compacted again meanwhile, the newer revision is pruned in a later pass.
         """
         changes = self.changes
         passed = changes.between(changes.position(self.base_revision + 1), changes.position(floor + 1))
@@ -383,7 +408,7 @@ class KVStore:
         changes.drop_before(changes.position(floor))
 
     def _prune_key(self, key: bytes, floor: int) -> None:
-        """Keep the newest version that is not above ``floor`` and all that are above it."""
+        """Drops the key's versions that are older than its newest version at or below ``floor``."""
         older = self.older.get(key)
         current = self.live.get(key)
         if current is None:
@@ -399,7 +424,7 @@ class KVStore:
         else:
             passed = bisect_right(older, floor, key=_mod_revision) - 1
             if passed >= 0 and older[passed].version == 0:
-                passed += 1  # without a version before it, a tombstone is not needed
+                passed += 1  # a tombstone with no earlier version can be dropped too
         if passed <= 0:
             return
         self.size -= sum([len(kv.key) + len(kv.content) for kv in older[:passed]])
@@ -411,7 +436,7 @@ class KVStore:
     # ---- snapshots
 
     def snapshot(self) -> KVSnapshot:
-        """All data that can be read, shared instead of copied."""
+        """Returns a snapshot of all readable data. The data is shared, not copied."""
         return KVSnapshot(
             self.revision, self.compact_revision, self.base_revision, self.bases, self.changes.freeze()
         )
@@ -422,7 +447,9 @@ class KVStore:
 
     @classmethod
     def restoring(cls, snapshot: KVSnapshot, portion: int) -> Generator[None, None, "KVStore"]:
-        """``restore`` in steps of ``portion`` key values. The generator returns the store."""
+        """An incremental version of ``restore`` that yields after every ``portion`` key-value pairs and
+        returns the store.
+        """
         store = cls()
         store.revision = snapshot.revision
         store.compact_revision = snapshot.compact_revision
@@ -448,7 +475,7 @@ class KVStore:
         return store
 
     def _replay(self, changes: Iterable[KeyValue]) -> None:
-        """Apply the changes to the current content."""
+        """Applies the changes to the current content."""
         live, dead, retire = self.live, self.dead, self._retire
         for change in changes:
             key = change.key

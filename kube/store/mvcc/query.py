@@ -1,4 +1,4 @@
-"""Answers Range requests from a key space: filters, order, limit and count work as in etcd."""
+"""Executes Range requests on a keyspace. Filters, sorting, limit and count behave as in etcd."""
 
 from collections.abc import Callable
 from typing import Any
@@ -18,8 +18,8 @@ _SORT_KEYS: dict[SortTarget, Callable[[KeyValue], Any]] = {
 def execute_range(kv: KVStore, request: Range) -> RangeResult:
     """``count`` in the result is the number of keys in the range, before filters and limit.
 
-    With a sort order, the limit applies to the sorted keys. With only a sort target, the keys that the limit
-    leaves are sorted. etcd does the same. Raises CompactedError, FutureRevisionError.
+    As in etcd, the limit is applied after sorting if a sort order is given, and before sorting if only a sort
+    target is given. Raises CompactedError or FutureRevisionError.
     """
     kv.check_revision(request.revision)
     revision = request.revision

@@ -1,4 +1,6 @@
-"""Finds the watches for a key: by hash for single keys, and with one binary search for prefixes."""
+"""Finds the watches that match a key, using a hash lookup for single keys and a binary search for
+prefixes.
+"""
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Collection
@@ -10,7 +12,9 @@ T = TypeVar("T")
 
 
 class _Prefix(Generic[T]):
-    """``parent`` is the longest other prefix in the index with which this one starts."""
+    """A node in the prefix tree. ``parent`` is the longest other indexed prefix that this prefix starts
+    with.
+    """
 
     __slots__ = ("items", "parent", "prefix")
 
@@ -21,20 +25,22 @@ class _Prefix(Generic[T]):
 
 
 class WatchIndex(Generic[T]):
-    """Items filed under [key, range_end).
+    """An index of items by key range [key, range_end).
 
-    A lookup costs a hash and a binary search, however many keys and prefixes there are, and a comparison for
-    each range that is neither.
+    A lookup costs one hash lookup and one binary search, plus one comparison for each range that is neither a
+    single key nor a prefix.
     """
 
     def __init__(self) -> None:
         self._keys: dict[bytes, dict[T, None]] = {}
         self._prefixes: list[bytes] = []
-        """Sorted. The last one not above a key is a prefix of it, or a descendant of all its prefixes."""
+        """The sorted prefixes. The last entry at or before a key is either the key's longest indexed prefix
+        or a descendant of that prefix.
+        """
         self._nodes: list[_Prefix[T]] = []
         """The nodes in the order of ``_prefixes``."""
         self._ranges: dict[tuple[bytes, bytes], dict[T, None]] = {}
-        """All other ranges. Few watches use them, so a lookup compares the key with each."""
+        """Ranges that are neither single keys nor prefixes. They are rare, so lookups scan them linearly."""
 
     def __bool__(self) -> bool:
         return bool(self._keys or self._prefixes or self._ranges)
@@ -61,10 +67,12 @@ class WatchIndex(Generic[T]):
                 self._drop(node)
 
     def matching(self, key: bytes) -> Collection[T]:
-        """The items of the key itself, of its prefixes from the shortest on, and of other ranges."""
+        """Returns the items whose range contains the key: exact matches, then prefixes from shortest to
+        longest, then other ranges.
+        """
         node = self._longest(key)
         if key not in self._keys and not self._ranges and node is not None and node.parent is None:
-            return node.items  # as for most keys
+            return node.items  # fast path for the common case
         found = list(self._keys.get(key, ()))
         _extend(found, node)
         for (start, end), items in self._ranges.items():
@@ -97,7 +105,9 @@ class WatchIndex(Generic[T]):
         self._adopt(at, node.prefix, node, node.parent)
 
     def _adopt(self, at: int, prefix: bytes, old: _Prefix[T] | None, new: _Prefix[T] | None) -> None:
-        """Replace the parent ``old`` by ``new`` in nodes that start with ``prefix``, from ``at`` on."""
+        """Changes the parent from ``old`` to ``new`` in the nodes under ``prefix``, starting at index
+        ``at``.
+        """
         while at < len(self._prefixes) and self._prefixes[at].startswith(prefix):
             if self._nodes[at].parent is old:
                 self._nodes[at].parent = new
@@ -124,7 +134,9 @@ def _discard(items: dict[K, dict[T, None]], key: K, item: T) -> None:
 
 
 def _as_prefix(key: bytes, range_end: bytes) -> bytes | None:
-    """The prefix that the range stands for, or None. The range of all keys has the empty prefix."""
+    """Returns the prefix that the range is equivalent to, or None. The range of all keys has the empty
+    prefix.
+    """
     if key == ALL_KEYS_END and range_end == ALL_KEYS_END:
         return b""
     if range_end and range_end != ALL_KEYS_END and prefix_end(key) == range_end:

@@ -1,8 +1,9 @@
-"""Watches on a key space: first history, then each new change, in batches (etcd's ``watchableStore``).
+"""Watches on a keyspace. A watch receives history first and then each new change, in batches (etcd's
+``watchableStore``).
 
-Watches of the same range share a group, so that each change is matched and turned into an event only once for
-all of them. A large group of patient watches (a crowd) is served in portions after the writers have their
-answers, so that it does not delay them.
+Watches on the same range share a group, so each change is matched and converted to an event only once. A
+large group of ``patient`` watches (called a crowd) is served in batches after the writers have received their
+responses, so that it does not delay them.
 """
 
 from bisect import bisect_left
@@ -18,18 +19,20 @@ from kube.store.mvcc.kvstore import KVStore
 from kube.store.mvcc.watch_index import WatchIndex
 
 CROWD = 64
-"""A group with at most this many patient watches is still served immediately."""
+"""A group of ``patient`` watches is served immediately if it has at most this many watches."""
 FEW = 64
-"""With at most this many changes, a watch looks through all of them, because an index costs more."""
+"""Up to this many changes, each watch scans all of them, which is cheaper than building an index."""
 
 _mod_revision: Callable[[KeyValue], int] = attrgetter("mod_revision")
 _PUT, _DELETE = EventType.PUT, EventType.DELETE
 
 
 class _Group(Struct, eq=False):
-    """Watches that want the same events from now on, or from the future revision ``floor`` on.
+    """A group of watches that receive the same events. A nonzero ``floor`` is the future revision at which
+    they start.
 
-    A crowd is being served ``batch``, which the ``unserved`` watches still lack. ``pending`` comes next.
+    During incremental delivery, ``batch`` is being sent and ``unserved`` lists the watches still waiting for
+    it. ``pending`` holds the events for the next batch.
     """
 
     key: bytes
@@ -51,7 +54,9 @@ _GroupName = tuple[bytes, bytes, tuple[EventType, ...], int, bool]
 
 
 class RangeWatcher(Struct, eq=False):
-    """Everything below ``next_revision`` was delivered. ``active`` is False after the watch has ended."""
+    """One watch. All events before ``next_revision`` have been delivered. ``active`` is False once the watch
+    is closed.
+    """
 
     key: bytes
     range_end: bytes
@@ -61,15 +66,15 @@ class RangeWatcher(Struct, eq=False):
     patient: bool
     active: bool = True
     group: _Group | None = None
-    """None while the watch still reads history."""
+    """None while the watch is still catching up on history."""
 
 
 _Lack = tuple[bytes, bytes, int]
-"""A key, a range end, and the first revision whose changes in that range are missing."""
+"""The history that a watch still needs, as (key, range end, first missing revision)."""
 
 
 class WatchableStore:
-    """The watches of one replica. ``failures`` collects the exceptions of sinks, for the shell to log."""
+    """The watches of one replica. ``failures`` collects exceptions from sinks for the caller to log."""
 
     def __init__(self, kv: KVStore) -> None:
         self.kv = kv
@@ -77,13 +82,13 @@ class WatchableStore:
         self.touched: dict[_Group, None] = {}
         """The groups with new events since the last flush."""
         self.crowds: dict[_Group, None] = {}
-        """The groups that ``pump`` has to serve."""
+        """The large groups that are waiting to be served by ``pump``."""
         self._through = kv.revision
-        """The changes up to this revision have been collected, as far as there were watches for them."""
+        """The revision up to which changes have been collected for the existing watches."""
         self._groups: dict[_GroupName, _Group] = {}
         self._index: WatchIndex[_Group] = WatchIndex()
 
-    # ---- starting and ending watches
+    # ---- starting and stopping watches
 
     def watch(
         self,
@@ -95,9 +100,9 @@ class WatchableStore:
         *,
         patient: bool = False,
     ) -> RangeWatcher:
-        """The watch delivers nothing until ``catch_up`` is called, repeatedly until that returns False.
+        """Creates a watch. To start delivery, call ``catch_up`` repeatedly until it returns False.
 
-        If many watches want a change, a ``patient`` one may receive it a little later.
+        A ``patient`` watch may receive a change slightly later if many watches share its range.
         """
         unwanted = tuple(each.unwanted for each in sorted(set(filters)))
         return RangeWatcher(
@@ -105,9 +110,10 @@ class WatchableStore:
         )
 
     def catch_up(self, watch: RangeWatcher, limit: int) -> bool:
-        """Deliver up to ``limit`` changes of history, more only to complete a revision. True if more is left.
+        """Delivers up to ``limit`` historical changes, exceeding the limit only to complete a revision.
+        Returns whether more history remains.
 
-        If the start revision is compacted, the watch ends with CompactedError.
+        If the start revision is compacted, the watch fails with CompactedError.
         """
         if not self._is_behind(watch):
             return False
@@ -115,7 +121,7 @@ class WatchableStore:
         return self._give_history(watch, tuple(events), through)
 
     def catch_up_all(self, watches: Iterable[RangeWatcher]) -> None:
-        """Do all of ``catch_up`` for each watch, but read the history only once."""
+        """Fully catches up all of the watches, reading the history only once."""
         lacking: dict[_Lack, list[RangeWatcher]] = {}
         for watch in watches:
             if self._is_behind(watch):
@@ -126,7 +132,9 @@ class WatchableStore:
                 self._give_all(alike, changes[lack])
 
     def _changes_of(self, lacking: Iterable[_Lack]) -> dict[_Lack, list[KeyValue]]:
-        """The changes that each one needs. When there are few in total, some don't concern it."""
+        """Returns the changes for each missing range. If there are few changes in total, they are not
+        filtered by key.
+        """
         every = list(self.kv.changes_from(min(first for _, _, first in lacking)))
         if len(every) <= FEW:
             return {lack: every[bisect_left(every, lack[2], key=_mod_revision) :] for lack in lacking}
@@ -146,14 +154,16 @@ class WatchableStore:
             if watch.unwanted not in known:
                 events, _ = self._read_history(watch, changes, len(changes))
                 known[watch.unwanted] = tuple(events)
-            if watch.active:  # the sink of another watch may have cancelled it
+            if watch.active:  # another watch's sink may have cancelled this watch
                 self._give_history(watch, known[watch.unwanted], self.kv.revision)
 
     def _is_behind(self, watch: RangeWatcher) -> bool:
-        """Whether the watch needs history. A watch that needs none joins its group, unless it has ended."""
+        """Returns whether the watch needs history. An active watch that is up to date joins its group
+        instead.
+        """
         if not watch.active or watch.group is not None:
             return False
-        self.flush()  # for this watch, the pending events of its group are history
+        self.flush()  # flush first, because this watch will read the pending events from history
         kv = self.kv
         if watch.next_revision < kv.compact_revision:
             error = CompactedError(watch.next_revision, kv.compact_revision)
@@ -166,7 +176,7 @@ class WatchableStore:
         return True
 
     def _give_history(self, watch: RangeWatcher, events: tuple[Event, ...], through: int) -> bool:
-        """Whether more history is left."""
+        """Delivers historical events to the watch. Returns whether more history remains."""
         watch.next_revision = through + 1
         if events:
             self._deliver(watch, WatchBatch(events, through))
@@ -180,7 +190,7 @@ class WatchableStore:
     def _read_history(
         self, watch: RangeWatcher, changes: Iterable[KeyValue], limit: int
     ) -> tuple[list[Event], int]:
-        """The events for the watch among ``changes``, and the revision up to which they are complete."""
+        """Returns the watch's events among ``changes``, and the revision up to which they are complete."""
         kv = self.kv
         key, end, unwanted = watch.key, watch.range_end, watch.unwanted
         events: list[Event] = []
@@ -202,7 +212,7 @@ class WatchableStore:
         return events, kv.revision
 
     def cancel(self, watch: RangeWatcher) -> None:
-        """End the watch without notice to its sink, which is not called again."""
+        """Closes the watch. Its sink is not notified and is never called again."""
         watch.active = False
         group, watch.group = watch.group, None
         if group is None:
@@ -217,9 +227,10 @@ class WatchableStore:
                 self.kv.journal = None
 
     def progress(self, watch: RangeWatcher) -> None:
-        """Deliver all pending events, and then the revision up to which the watch is complete.
+        """Delivers all pending events, followed by a progress notification.
 
-        As in etcd, a watch from a future revision gets nothing: the store has not reached what it would report.
+        As in etcd, a watch that starts at a future revision gets no notification, because the store has not
+        reached that revision.
         """
         if not watch.active or watch.next_revision > self.kv.revision + 1:
             return
@@ -249,9 +260,9 @@ class WatchableStore:
             self._through = kv.revision
 
     def resume_revision(self, watch: RangeWatcher) -> int:
-        """The revision from which the watch would have to resume.
+        """Returns the revision from which the watch would have to resume.
 
-        It advances with the store even if nothing changes in the watch's range.
+        The result advances with the store's revision even if nothing changes in the watch's range.
         """
         group, first = watch.group, watch.next_revision
         if group is None:
@@ -264,9 +275,9 @@ class WatchableStore:
     # ---- dispatch
 
     def collect(self, notes: Mapping[bytes, object] | None = None) -> None:
-        """Turn the changes of an applied request into events for the groups that want them.
+        """Converts the changes of an applied request into pending events for the matching groups.
 
-        ``notes`` contains objects by key that the writer passes to watches in this process.
+        ``notes`` maps keys to the objects that the writer passes to in-process watches.
         """
         journal = self.kv.journal
         if not journal:
@@ -285,9 +296,9 @@ class WatchableStore:
         self._through = self.kv.revision
 
     def flush(self) -> None:
-        """Deliver the collected events, one batch per watch, after several requests have been applied.
+        """Delivers the collected events as one batch per watch. Call this after applying a batch of requests.
 
-        Crowds are left to ``pump``.
+        Large groups of ``patient`` watches are deferred to ``pump``.
         """
         while self.touched:
             touched, self.touched = self.touched, {}
@@ -305,7 +316,7 @@ class WatchableStore:
                     self._serve_round(group, len(group.unserved))
 
     def pump(self, limit: int) -> bool:
-        """Serve at most ``limit`` watches in crowds. True if more are waiting."""
+        """Serves up to ``limit`` watches from the deferred large groups. Returns whether more are waiting."""
         while self.crowds and limit > 0:
             group = next(iter(self.crowds))
             if group.batch is None:
@@ -339,7 +350,9 @@ class WatchableStore:
         return served
 
     def _serve(self, watch: RangeWatcher, batch: WatchBatch) -> None:
-        """Deliver the events that the watch lacks. It may have joined late, or asked for progress."""
+        """Delivers the batch's events that the watch has not seen. It may have seen some already if it joined
+        late or requested progress.
+        """
         first = watch.next_revision
         if batch.events[0].kv.mod_revision < first:
             events = tuple(event for event in batch.events if event.kv.mod_revision >= first)
@@ -352,6 +365,6 @@ class WatchableStore:
     def _deliver(self, watch: RangeWatcher, batch: WatchBatch) -> None:
         try:
             watch.sink(batch)
-        except Exception as error:  # noqa: BLE001  # one watch's fault ends that watch, not the store's work
+        except Exception as error:  # noqa: BLE001  # a failing sink must close only its own watch
             self.failures.append((watch, error))
             self.cancel(watch)

@@ -1,7 +1,8 @@
-"""The effect of a change on a configuration (Raft dissertation §4.1; etcd-io/raft's ``confchange``).
+"""Applies a membership change to a Raft configuration (Raft dissertation §4.1; etcd-io/raft's
+``confchange``).
 
-A change adds or removes at most one voter, so that every majority before it overlaps with every majority
-after it. This store never has to change more at a time, so it needs no joint configurations.
+A change adds or removes at most one voter, so every old majority overlaps every new majority. This store
+never changes more than one voter at a time, so it needs no joint consensus.
 """
 
 from kube.store.raft.messages import NO_NODE, ConfChange, ConfChangeType, ConfState
@@ -12,7 +13,7 @@ class ConfChangeError(Exception):
 
 
 def changed(conf: ConfState, change: ConfChange) -> ConfState:
-    """The configuration after ``change``. Raises ConfChangeError."""
+    """Returns the configuration with ``change`` applied. Raises ConfChangeError."""
     voters, learners = set(conf.voters), set(conf.learners)
     for each in change.changes:
         if each.node == NO_NODE or each.type is ConfChangeType.UPDATE_NODE:

@@ -6,16 +6,16 @@ from msgspec import Struct
 class Config(Struct, frozen=True, kw_only=True):
     """All times are in ticks.
 
-    - ``election_ticks``: a follower without a leader starts an election after this time to twice as long.
-    - ``eager_commit``: send a new commit index to the followers immediately instead of with the next append
-      or heartbeat. This costs a round of messages per commit and only helps reads and watches at followers.
-    - ``thrifty``: send new entries only to as many followers as a majority needs, and let the others fall
-      behind by up to this many entries. They get them as one batch when they are further behind, when a
-      follower doesn't answer, or with the next tick. Followers also learn of commits in steps of this many
-      entries, or with a heartbeat, and so apply entries in batches. 0 sends everything immediately.
-    - ``max_inflight``, ``max_inflight_bytes``: the limits of the appends that a follower has not
-      acknowledged. One append may exceed the limit in bytes.
-    - ``max_uncommitted_size``: a leader refuses a proposal that would bring its uncommitted entries above
+    - ``election_ticks``: a follower without a leader starts an election after one to two times this timeout.
+    - ``eager_commit``: send a new commit index to followers immediately instead of with the next append or
+      heartbeat. This costs a round of messages per commit and only helps reads and watches on followers.
+    - ``thrifty``: send new entries only to as many followers as a quorum needs, and let the rest lag by up to
+      this many entries. Lagging followers get the entries in one batch when they fall further behind, when a
+      follower doesn't respond, or on the next tick. Followers also learn of commits in steps of this many
+      entries or with a heartbeat, so they apply entries in batches. 0 sends everything immediately.
+    - ``max_inflight``, ``max_inflight_bytes``: limits on a follower's unacknowledged appends. A single append
+      may exceed the byte limit.
+    - ``max_uncommitted_size``: a leader rejects a proposal that would raise its uncommitted entries above
       this many bytes, unless nothing else is uncommitted.
     """
 

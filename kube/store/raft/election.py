@@ -7,10 +7,10 @@ from kube.store.raft.state import RaftState, Role
 
 
 def campaign(raft: RaftState, *, transfer: bool = False) -> None:
-    """Start an election.
+    """Starts an election.
 
-    A leader and a member without a vote ignore the call. So does a member whose state machine waits for a
-    snapshot, or one with a committed configuration change still to apply: it doesn't know the voters yet.
+    Does nothing on a leader or a non-voter. Also does nothing while a snapshot or a committed configuration
+    change is unapplied, because the member does not know the current voters yet.
     """
     if raft.role is Role.LEADER or raft.id not in raft.voters.voters:
         return
@@ -38,11 +38,11 @@ def become_leader(raft: RaftState) -> None:
     raft.become(Role.LEADER, raft.term, raft.id)
     last = raft.log.last_index
     # The unapplied entries may contain a configuration change. Instead of searching them, the leader proposes
-    # no other change until all of them are applied.
+    # no new change until all of them are applied.
     raft.pending_conf_index = last
     raft.track(last + 1)
     raft.progress[raft.id].recent_active = True
-    # The leader counts its own copy of the log in persisted(), after the shell has written this entry.
+    # The leader's own log counts toward the quorum only in persisted(), once this entry has been written.
     append_own(raft, None)
 
 
@@ -73,7 +73,9 @@ def _count_vote(raft: RaftState, voter: int, *, granted: bool) -> None:
 
 
 def on_request_vote(raft: RaftState, message: RequestVote) -> None:
-    """Learners vote, too: a learner may have become a voter without knowing it yet."""
+    """Handles a vote request. Learners vote too, because a learner may have been promoted without knowing it
+    yet.
+    """
     can_vote = (
         raft.vote == message.from_
         or (raft.vote == NO_NODE and raft.leader == NO_NODE)
@@ -105,10 +107,10 @@ def refuse_vote(raft: RaftState, message: RequestVote) -> None:
 
 
 def _learn_commit(raft: RaftState, message: RequestVote | VoteResponse) -> None:
-    """Advance the commit index to the last entry that a peer knows to be committed, if this log has it, too.
+    """Advances the commit index to the peer's commit index, if this log contains that entry.
 
-    A candidate gives up if a configuration change is among the newly committed entries, because it may have
-    asked the wrong voters. It can campaign again once the change is applied.
+    A candidate steps down if the newly committed entries include a configuration change, because it may have
+    requested votes from the wrong voters. It can campaign again once the change is applied.
     """
     log = raft.log
     if raft.role is Role.LEADER or not log.match_term(message.commit, message.commit_term):
@@ -121,7 +123,7 @@ def on_vote_response(raft: RaftState, message: VoteResponse) -> None:
     if message.pre is not (raft.role is Role.PRE_CANDIDATE):
         return
     if message.pre and not message.rejected and message.term != raft.term + 1:
-        return  # granted to an earlier pre-campaign
+        return  # this vote belongs to an earlier pre-vote round
     if message.rejected:
         role = raft.role
         _learn_commit(raft, message)
@@ -130,16 +132,18 @@ def on_vote_response(raft: RaftState, message: VoteResponse) -> None:
     _count_vote(raft, message.from_, granted=not message.rejected)
 
 
-def on_timeout_now(raft: RaftState, message: TimeoutNow) -> None:  # noqa: ARG001  # the signature of a handler
-    """Campaign without a pre-vote, because the leader itself asked for the election. A member that can't
-    campaign yet tries again with the next tick.
+def on_timeout_now(raft: RaftState, message: TimeoutNow) -> None:  # noqa: ARG001  # required by the handler signature
+    """Campaigns without a pre-vote, because the leader requested the election. A member that can't campaign
+    yet retries on the next tick.
     """
     campaign(raft, transfer=True)
     raft.urged = raft.role is Role.FOLLOWER
 
 
 def quorum_active(raft: RaftState) -> bool:
-    """Whether a quorum has been in contact with the leader since the last call (dissertation §6.2)."""
+    """Returns whether a quorum has been in contact with the leader since the last call (dissertation
+    §6.2).
+    """
     active = {voter: raft.progress[voter].recent_active for voter in raft.voters.voters}
     for member, progress in raft.progress.items():
         progress.recent_active = member == raft.id

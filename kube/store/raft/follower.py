@@ -1,4 +1,4 @@
-"""How a member handles the messages of its leader (Raft §5.3, §7)."""
+"""Handles the messages that a follower receives from its leader (Raft §5.3, §7)."""
 
 from kube.store.raft.messages import (
     AppendEntries,
@@ -15,7 +15,9 @@ _FOLLOWER = Role.FOLLOWER
 
 
 def _follow(raft: RaftState, leader: int) -> None:
-    """Handle contact with this term's leader: candidates give up, and the election timer restarts."""
+    """Records contact with the current term's leader: a candidate steps down, and the election timer is
+    reset.
+    """
     if raft.role is not _FOLLOWER:
         raft.become_follower(raft.term, leader)
     raft.election_elapsed = 0
@@ -35,15 +37,15 @@ def on_append(raft: RaftState, message: AppendEntries) -> None:
         return
     entries = message.entries
     if not prev and not raft.conf.voters:
-        # No log entry names the initial members. With the log alone, this member would end up with a
-        # different configuration than the others, so it needs a snapshot first.
+        # The initial members are not recorded in the log. Replaying only the log would give this member the
+        # wrong configuration, so it needs a snapshot first.
         raft.messages.append(
             AppendResponse(message.from_, raft.id, raft.term, prev, rejected=True, unconfigured=True)
         )
         return
     if log.maybe_append(prev, message.prev_term, entries):
         last = prev + len(entries)
-        commit = message.commit if message.commit < last else last  # noqa: FURB136  # min costs a call on the hot path
+        commit = message.commit if message.commit < last else last  # noqa: FURB136  # avoids a call to min() on the hot path
         if commit > log.committed:
             log.commit_to(commit)
         raft.messages.append(AppendResponse(message.from_, raft.id, raft.term, last))
@@ -59,10 +61,11 @@ def on_heartbeat(raft: RaftState, message: Heartbeat) -> None:
 
 
 def on_snapshot(raft: RaftState, message: InstallSnapshot) -> None:
-    """A new member may receive a snapshot from before it was added; the log after it contains the addition.
+    """Handles a snapshot. A new member may receive a snapshot that predates its addition; the addition then
+    follows in the log.
 
-    The snapshot's configuration takes effect when the snapshot is applied, because the shell may still be
-    applying entries that it received earlier.
+    The snapshot's configuration takes effect only when the snapshot is applied, because the caller may still
+    be applying earlier entries.
     """
     _follow(raft, message.from_)
     snapshot = message.snapshot

@@ -1,4 +1,6 @@
-"""One member's log: the entries in stable storage, followed by those that the next Ready has to persist."""
+"""One member's Raft log: the entries in stable storage, followed by the entries that have not been persisted
+yet.
+"""
 
 from collections.abc import Sequence
 
@@ -7,7 +9,7 @@ from kube.store.raft.storage import LogCompactedError, Storage
 
 
 class RaftLog:
-    """Invariant: ``applied <= committed <= last_index``, and the first two never decrease.
+    """Invariant: ``applied <= committed <= last_index``. ``applied`` and ``committed`` never decrease.
 
     Entries from ``unstable_start`` on are unstable: they exist only in memory. If there is an
     ``unstable_snapshot``, it precedes them all.
@@ -40,7 +42,9 @@ class RaftLog:
         return self.storage.first_index()
 
     def term(self, index: int) -> int:
-        """The term of an entry, or 0 above the last index. Raises LogCompactedError below the snapshot."""
+        """Returns the term of an entry, or 0 beyond the last index. Raises LogCompactedError if the entry is
+        compacted.
+        """
         if index == self.last_index:
             return self.last_term
         if index > self.last_index:
@@ -61,11 +65,13 @@ class RaftLog:
             return False
 
     def is_up_to_date(self, index: int, term: int) -> bool:
-        """Whether a log that ends with this entry is at least as up to date as this log (Raft §5.4.1)."""
+        """Returns whether a log that ends with this entry is at least as up to date as this log (Raft
+        §5.4.1).
+        """
         return term > self.last_term or (term == self.last_term and index >= self.last_index)
 
     def entries(self, low: int, high: int) -> list[Entry]:
-        """The entries in [low, high). Raises LogCompactedError."""
+        """Returns the entries in [low, high). Raises LogCompactedError."""
         if high <= low:
             return []
         start = self.unstable_start
@@ -78,7 +84,9 @@ class RaftLog:
         return self.storage.entries(low, start) + self.unstable[: high - start]
 
     def entries_from(self, low: int, max_entries: int, max_size: int) -> tuple[Entry, ...]:
-        """The entries from ``low`` on, up to both limits, but at least one if there is one."""
+        """Returns the entries from ``low`` on, within both limits. The first entry is included even if it
+        exceeds ``max_size``.
+        """
         entries = self.entries(low, min(low + max_entries, self.last_index + 1))
         if len(entries) <= 1:
             return tuple(entries)
@@ -90,10 +98,11 @@ class RaftLog:
         return tuple(entries)
 
     def find_conflict_by_term(self, index: int, term: int) -> tuple[int, int]:
-        """The highest index up to ``index`` whose term is at most ``term``, and the term at that index.
+        """Returns the highest index up to ``index`` whose term is at most ``term``, and the term at that
+        index.
 
-        When an append at ``index`` was rejected, no entry after the returned index can match, so the leader
-        need not probe there. The term is 0 where the log is compacted.
+        After an append at ``index`` is rejected, no entry beyond the returned index can match, so the leader
+        can skip probing those entries. The returned term is 0 if the index is compacted.
         """
         index = min(index, self.last_index)
         while index > 0:
@@ -109,12 +118,16 @@ class RaftLog:
     # ---- write
 
     def extend(self, entries: Sequence[Entry], last: int, term: int) -> None:
-        """Append entries that directly follow the last one. The final entry is at ``last``, of ``term``."""
+        """Appends entries that directly follow the log's last entry. ``last`` and ``term`` are the index and
+        term of the final new entry.
+        """
         self.unstable.extend(entries)
         self.last_index, self.last_term = last, term
 
     def append(self, entries: Sequence[Entry]) -> None:
-        """Append entries after the last one or in place of the log's tail, which must be uncommitted."""
+        """Appends entries, replacing any conflicting tail of the log. The replaced entries must be
+        uncommitted.
+        """
         if not entries:
             return
         first = entries[0].index
@@ -136,7 +149,9 @@ class RaftLog:
         self.last_index, self.last_term = last.index, last.term
 
     def maybe_append(self, prev_index: int, prev_term: int, entries: Sequence[Entry]) -> bool:
-        """Steps 2 to 4 of AppendEntries (Raft figure 2). False if the previous entry doesn't match."""
+        """Performs steps 2 to 4 of AppendEntries (Raft figure 2). Returns False if the previous entry doesn't
+        match.
+        """
         if prev_index == self.last_index and prev_term == self.last_term:
             if entries:
                 last = entries[-1]
@@ -151,7 +166,7 @@ class RaftLog:
         return True
 
     def commit_to(self, index: int) -> bool:
-        """Advance the commit index. False if it is already that high."""
+        """Advances the commit index. Returns False if it is already at or beyond ``index``."""
         if index <= self.committed:
             return False
         if index > self.last_index:
@@ -162,23 +177,27 @@ class RaftLog:
         return True
 
     def restore(self, snapshot: Snapshot) -> None:
-        """Replace the whole log by a snapshot."""
+        """Replaces the whole log with a snapshot."""
         self.unstable_snapshot = snapshot
         self.unstable = []
         self.unstable_start = self.ready_end = snapshot.index + 1
         self.last_index, self.last_term = snapshot.index, snapshot.term
         self.committed = snapshot.index
 
-    # ---- for a Ready
+    # ---- building a Ready
 
     def take_unstable(self) -> list[Entry]:
-        """The unstable entries that were in no Ready yet. Call ``stable_to`` once they are persisted."""
+        """Returns the unstable entries that no Ready has included yet. Call ``stable_to`` once they are
+        persisted.
+        """
         entries = self.unstable[self.ready_end - self.unstable_start :]
         self.ready_end = self.last_index + 1
         return entries
 
     def stable_to(self, index: int, term: int) -> None:
-        """Record that entries up to ``index`` are in storage. A tail replaced since then stays unstable."""
+        """Records that the entries up to ``index`` are persisted. Entries that were overwritten in the
+        meantime stay unstable.
+        """
         if index == self.last_index and term == self.last_term:
             self.unstable = []
         elif index >= self.unstable_start and self.match_term(index, term):
@@ -187,7 +206,7 @@ class RaftLog:
             return
         self.unstable_start = index + 1
         if self.ready_end <= index:
-            self.ready_end = index + 1  # replaced since, then overwritten by the original again
+            self.ready_end = index + 1  # the entries were overwritten and then restored to the persisted ones
 
     def stable_snapshot_to(self, index: int) -> None:
         if self.unstable_snapshot is not None and self.unstable_snapshot.index == index:
@@ -195,7 +214,7 @@ class RaftLog:
             self.applied = max(self.applied, index)
 
     def take_committed(self, max_entries: int) -> list[Entry]:
-        """The committed entries that were not handed out yet, in order."""
+        """Returns the next committed entries to apply, in order."""
         if self.unstable_snapshot is not None:
             return []
         low = self.applied + 1

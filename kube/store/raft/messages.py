@@ -1,7 +1,7 @@
 """Raft's messages and the records that members store, named after etcd-io/raft and the Raft paper.
 
-The ``data`` of an entry can be any immutable object; raft never looks into it. Members in one process share
-entries by reference. A transport between processes has to encode them.
+An entry's ``data`` can be any immutable object and is opaque to Raft. Members in one process share entries by
+reference; a transport between processes has to encode them.
 """
 
 from enum import Enum
@@ -10,15 +10,15 @@ from typing import TypeAlias
 import msgspec
 
 NO_NODE = 0
-"""No member has this id. It stands for "no leader" and "no vote"."""
+"""A reserved ID that means "no leader" or "no vote"."""
 
 
-# ---- stored -----------------------------------------------------------------------------------------------
+# ---- persistent state -------------------------------------------------------------------------------------
 
 
 class Entry(msgspec.Struct, frozen=True, array_like=True):
-    """``size`` is in bytes and serves flow control. ``data`` is None in the first entry of a leader's term,
-    and a ConfChange in an entry that changes the members.
+    """A Raft log entry. ``size`` is in bytes and is used for flow control. ``data`` is None in the first
+    entry of a leader's term, and a ConfChange in a membership change.
     """
 
     term: int
@@ -30,9 +30,9 @@ class Entry(msgspec.Struct, frozen=True, array_like=True):
 class HardState(msgspec.Struct, frozen=True):
     """The state that must be in stable storage before a message that depends on it is sent (Raft figure 2).
 
-    ``commit`` is a lower bound. It must still not be lost while the entries that it was stored with are kept:
-    a member that forgot the commit of a configuration change would campaign in the old configuration, whose
-    majorities may no longer overlap with those of the newest one.
+    ``commit`` is only a lower bound, but it must be as durable as the entries stored with it. A member that
+    forgot that a configuration change was committed would campaign in the old configuration, whose majorities
+    may not overlap with those of the newest configuration.
     """
 
     term: int = 0
@@ -41,7 +41,7 @@ class HardState(msgspec.Struct, frozen=True):
 
 
 class ConfState(msgspec.Struct, frozen=True):
-    """The members as of some index of the log, sorted. Learners receive the log but have no vote."""
+    """The sorted member IDs at some log index. Learners receive the log but don't vote."""
 
     voters: tuple[int, ...] = ()
     learners: tuple[int, ...] = ()
@@ -61,7 +61,9 @@ class ConfChangeType(Enum):
 
 
 class ConfChangeSingle(msgspec.Struct, frozen=True, array_like=True):
-    """A change to the member ``node``. A shell rejects a committed change by setting ``node`` to NO_NODE."""
+    """A change to the member ``node``. The application rejects a committed change by setting ``node`` to
+    NO_NODE.
+    """
 
     type: ConfChangeType
     node: int
@@ -69,18 +71,21 @@ class ConfChangeSingle(msgspec.Struct, frozen=True, array_like=True):
 
 class ConfChange(msgspec.Struct, frozen=True, tag=True, array_like=True):
     """The ``data`` of an entry that changes the configuration (etcd-io/raft's ``ConfChangeV2``). ``context``
-    belongs to the proposer and can be any immutable object.
+    is opaque to Raft and can be any immutable object.
     """
 
     changes: tuple[ConfChangeSingle, ...] = ()
     transition: str = "auto"
-    """Always "auto", because joint configurations were never proposed. The field keeps its place in the
-    encoded array, so that logs and peers of earlier versions stay readable."""
+    """Always "auto", because joint consensus is not used. The field keeps its position in the encoded array
+    for compatibility with the logs and peers of earlier versions.
+    """
     context: object | None = None
 
 
 class Snapshot(msgspec.Struct, frozen=True):
-    """The state machine after the entry at ``index`` of ``term``. ``data`` can be any immutable object."""
+    """The state machine's state after applying the entry with this ``index`` and ``term``. ``data`` can be
+    any immutable object.
+    """
 
     index: int = 0
     term: int = 0
@@ -100,8 +105,8 @@ class _Message(msgspec.Struct, frozen=True, tag=True):
 class RequestVote(_Message, frozen=True, tag=True):
     """A request for a vote (Raft §5.2).
 
-    - ``pre``: this is a pre-vote (dissertation §9.6), and ``term`` is that of the election that may follow.
-    - ``transfer``: the leader itself asked for this election (§3.10), so voters ignore its lease.
+    - ``pre``: this is a pre-vote (dissertation §9.6), and ``term`` is the term of the prospective election.
+    - ``transfer``: the leader requested this election (§3.10), so voters ignore its lease.
     - ``commit``, ``commit_term``: the index and term of the candidate's last committed entry.
     """
 
@@ -114,10 +119,10 @@ class RequestVote(_Message, frozen=True, tag=True):
 
 
 class VoteResponse(_Message, frozen=True, tag=True):
-    """A rejection carries the voter's last committed entry, as in raft-rs.
+    """The response to a RequestVote. As in raft-rs, a rejection includes the voter's last committed entry.
 
-    The candidate may have that entry without knowing that it is committed. If the entry is the change that
-    removed the voter from the configuration, the candidate no longer needs this vote.
+    The candidate may have that entry without knowing that it is committed. If the entry removed this voter
+    from the configuration, the candidate can win without this vote.
     """
 
     rejected: bool
@@ -136,14 +141,14 @@ class AppendEntries(_Message, frozen=True, tag=True):
 
 
 class AppendResponse(_Message, frozen=True, tag=True):
-    """The answer to an append.
+    """The response to an AppendEntries.
 
-    - ``index``: the follower's log matches the leader's up to here. If ``rejected``, this is the
+    - ``index``: the follower's log matches the leader's up to this index. If ``rejected`` is set, this is the
       ``prev_index`` of the rejected append.
     - ``hint_index``, ``hint_term``: after a rejection, the last entry at which the two logs may still match
-      (the optimisation at the end of Raft §5.3, as in etcd-io/raft).
-    - ``unconfigured``: the follower has no configuration and the log alone can't supply it, so it needs a
-      snapshot first, even one of an empty state machine.
+      (the optimization at the end of Raft §5.3, as in etcd-io/raft).
+    - ``unconfigured``: the follower has no configuration and can't get one from the log, so it needs a
+      snapshot first, even if the state machine is empty.
     """
 
     index: int
@@ -154,7 +159,7 @@ class AppendResponse(_Message, frozen=True, tag=True):
 
 
 class Heartbeat(_Message, frozen=True, tag=True):
-    """``context`` is the number of the ReadIndex round that an answer confirms, or 0."""
+    """``context`` is the ReadIndex round that the response will confirm, or 0."""
 
     commit: int
     context: int = 0
@@ -165,7 +170,7 @@ class HeartbeatResponse(_Message, frozen=True, tag=True):
 
 
 class InstallSnapshot(_Message, frozen=True, tag=True):
-    """A whole snapshot in one message (Raft §7). The answer is an AppendResponse."""
+    """Carries a whole snapshot in one message (Raft §7). The follower replies with an AppendResponse."""
 
     snapshot: Snapshot
 
@@ -175,7 +180,9 @@ class TimeoutNow(_Message, frozen=True, tag=True):
 
 
 class ReadIndexRequest(_Message, frozen=True, tag=True):
-    """A follower asks for a read index under a number of its choice, ``context`` (Raft dissertation §6.4)."""
+    """A follower's request for a read index (Raft dissertation §6.4). ``context`` is a request ID that the
+    follower chooses.
+    """
 
     context: int
 
@@ -200,7 +207,7 @@ Message: TypeAlias = (
 
 
 class ReadState(msgspec.Struct, frozen=True):
-    """The read requested under ``context`` is linearizable once the entry at ``index`` is applied."""
+    """The read identified by ``context`` is linearizable once the entry at ``index`` has been applied."""
 
     context: int
     index: int

@@ -42,12 +42,13 @@ class Progress:
         self.pending_snapshot = 0
         self.paused = False
         """Whether sending is suspended: in PROBE while an append is in flight, in REPLICATE while the window
-        is full, in SNAPSHOT always. In the first two states the answer to a heartbeat ends the pause."""
+        is full, and always in SNAPSHOT. In PROBE and REPLICATE, a heartbeat response resumes sending.
+        """
         self.recent_active = False
 
     def become_probe(self) -> None:
         if self.state is _SNAPSHOT:
-            # The snapshot may have arrived although its acknowledgement did not, so it is not sent again.
+            # Don't resend the snapshot, because it may have arrived even though its acknowledgement did not.
             self.next = max(self.match + 1, self.pending_snapshot + 1)
         else:
             self.next = self.match + 1
@@ -73,11 +74,11 @@ class Progress:
         self.inflight_bytes = 0
 
     def is_full(self) -> bool:
-        """Whether no more entries may be sent until an append in flight is acknowledged."""
+        """Returns whether the in-flight window is full."""
         return len(self.inflight) >= self.max_inflight or self.inflight_bytes >= self.max_inflight_bytes
 
     def sent(self, last_index: int, count: int, size: int, commit: int) -> None:
-        """Record an append of ``count`` entries and ``size`` bytes that carries the index ``commit``."""
+        """Records a sent append with ``count`` entries, ``size`` bytes and the commit index ``commit``."""
         self.sent_commit = commit
         if self.state is _REPLICATE:
             inflight = self.inflight
@@ -90,7 +91,9 @@ class Progress:
             self.paused = count > 0
 
     def acknowledged(self, index: int) -> bool:
-        """Record that the follower's log matches up to ``index``. False if that was known."""
+        """Records that the follower's log matches up to ``index``. Returns False if that was already
+        known.
+        """
         if index >= self.next:
             self.next = index + 1
         if index <= self.match:
@@ -107,8 +110,8 @@ class Progress:
         self.paused = self.state is _SNAPSHOT
 
     def rejected(self, index: int, hint: int) -> bool:
-        """Go back after the append that follows ``index`` was rejected. ``hint`` is the last index that may
-        match. False if the rejection is outdated.
+        """Lowers ``next`` after the follower rejected the append at ``index``. ``hint`` is the last index
+        that may match. Returns False if the rejection is stale.
         """
         if self.state is _REPLICATE:
             if index <= self.match:
@@ -122,5 +125,5 @@ class Progress:
         return True
 
     def lacks_commit(self, committed: int) -> bool:
-        """Whether an append, even an empty one, would let the follower commit entries that it has."""
+        """Returns whether sending an append, even an empty one, would advance the follower's commit index."""
         return committed > self.sent_commit and self.sent_commit < self.next - 1

@@ -1,4 +1,4 @@
-"""The decisions of a majority of the voters."""
+"""Majority quorum calculations for votes and commit indexes."""
 
 from collections.abc import Mapping
 from enum import Enum
@@ -18,15 +18,15 @@ class MajorityConfig:
         self.quorum = len(voters) // 2 + 1
 
     def committed_index(self, acked: Mapping[int, int]) -> int:
-        """The highest index that a majority has acknowledged. ``acked`` contains only voters; a missing one
-        has acknowledged nothing.
+        """Returns the highest index that a majority has acknowledged. ``acked`` must contain only voters; a
+        voter that is absent has acknowledged nothing.
         """
         if len(acked) < self.quorum:
             return 0
         return sorted(acked.values())[-self.quorum]
 
     def vote_result(self, votes: Mapping[int, bool]) -> VoteResult:
-        """LOST as soon as the missing votes can no longer produce a majority."""
+        """Tallies the votes. The result is LOST as soon as the outstanding votes can't produce a majority."""
         granted = missing = 0
         for voter in self.voters:
             vote = votes.get(voter)

@@ -1,9 +1,9 @@
 """The Raft state machine of one member: its inputs, and the table of message handlers for each role.
 
 The inputs are ``step`` (a message from a peer), ``tick``, ``propose``, ``read_index``, ``campaign`` and the
-shell's reports. The outputs collect in ``messages`` and ``read_states`` until a Ready takes them. The
-algorithm is that of the Raft paper (Ongaro and Ousterhout) with the dissertation's pre-vote, check-quorum,
-ReadIndex, membership changes and leadership transfer, structured like etcd-io/raft.
+``report_*`` methods. Outputs accumulate in ``messages`` and ``read_states`` until a Ready takes them. The
+algorithm follows the Raft paper (Ongaro and Ousterhout), with the dissertation's pre-vote, check-quorum,
+ReadIndex, membership changes and leadership transfer. The structure follows etcd-io/raft.
 """
 
 from collections.abc import Callable, Sequence
@@ -79,7 +79,8 @@ class Raft(RaftState):
                     self.become_follower(self.term, NO_NODE)
                     return
                 if self.transferee:
-                    # The target did not take over in time, so this member keeps leading (dissertation §3.10).
+                    # The target did not take over in time, so abort the leadership transfer (dissertation
+                    # §3.10).
                     self.transferee = NO_NODE
             if self.heartbeat_elapsed >= self.config.heartbeat_ticks:
                 self.heartbeat_elapsed = 0
@@ -88,15 +89,15 @@ class Raft(RaftState):
             self.urged = False
             election.campaign(self, transfer=True)
         elif self.election_elapsed >= self.election_timeout:
-            # If this member can't campaign, its timer stays expired, which leaves it free to vote.
+            # If this member can't campaign, its timer stays expired, which allows it to vote for others.
             election.campaign(self)
 
     def campaign(self) -> None:
-        """Start an election where that is possible (see ``election.campaign``)."""
+        """Starts an election if this member is eligible (see ``election.campaign``)."""
         election.campaign(self)
 
     def propose(self, items: Sequence[tuple[object, int]]) -> int:
-        """Append one entry for each (data, size in bytes) as a single batch. Returns the index of the first
+        """Appends one entry per (data, size in bytes) pair, as a single batch. Returns the index of the first
         entry, which is valid in the current term.
 
         Configuration changes go through ``RawNode.propose_conf_change`` instead. Raises ProposalDroppedError.
@@ -136,7 +137,7 @@ class Raft(RaftState):
                     continue
                 needed -= progress.match == prev and member in self.matched
             if whole and progress.next == first and not progress.paused:
-                # All followers that have everything before this batch share the same tuple of entries.
+                # All followers that are up to date share the same tuple of entries.
                 self.messages.append(
                     AppendEntries(member, self.id, term, prev, prev_term, entries, committed)
                 )
@@ -146,9 +147,10 @@ class Raft(RaftState):
         return first
 
     def read_index(self, context: int) -> bool:
-        """Request a read index. A ReadState with ``context`` follows, unless leadership is lost first.
+        """Requests a read index. A ReadState with ``context`` is produced later, unless leadership is lost
+        first.
 
-        False when no leader is known or too many reads are waiting.
+        Returns False if no leader is known or too many reads are pending.
         """
         if self.role is Role.LEADER:
             return reads.lead_read(self, self.id, context)
@@ -170,7 +172,7 @@ class Raft(RaftState):
             handler(self, message)
 
     def report_unreachable(self, peer: int) -> None:
-        """Record that the last message to ``peer`` was not delivered."""
+        """Records that the last message to ``peer`` was not delivered."""
         progress = self.progress.get(peer)
         if progress is not None and progress.state is ProgressState.REPLICATE:
             progress.become_probe()
@@ -184,27 +186,29 @@ class Raft(RaftState):
         if not delivered:
             progress.pending_snapshot = 0
         progress.become_probe()
-        progress.paused = True  # until the follower answers the snapshot or a heartbeat
+        progress.paused = True  # until the follower responds to the snapshot or to a heartbeat
 
     # ---- terms (Raft §5.1)
 
     def _step_newer_term(self, message: Message) -> bool:
-        """Whether the message still needs a handler after the change of term."""
+        """Handles a message with a newer term. Returns whether the message should still be passed to its
+        handler.
+        """
         if isinstance(message, RequestVote):
             if self.in_lease() and not message.transfer:
-                return False  # a member in contact with its leader does not help to depose it
+                return False  # ignore vote requests while in contact with the current leader
             if message.pre:
-                return True  # a pre-vote changes no term
+                return True  # a pre-vote request does not change the term
         elif isinstance(message, VoteResponse) and message.pre and not message.rejected:
-            return True  # its term is the one that the candidate would campaign in
+            return True  # a granted pre-vote carries the candidate's future term
         leads = isinstance(message, (AppendEntries, Heartbeat, InstallSnapshot))
         self.become_follower(message.term, message.from_ if leads else NO_NODE)
         return True
 
     def _step_older_term(self, message: Message) -> None:
         if isinstance(message, (AppendEntries, Heartbeat, InstallSnapshot)):
-            # Pre-vote or the lease may have kept the leader of an older term from learning the current one.
-            # This answer makes it step down.
+            # Pre-vote or the leader lease may have kept a stale leader from learning the current term. This
+            # response makes it step down.
             self.messages.append(AppendResponse(message.from_, self.id, self.term, 0))
         elif isinstance(message, RequestVote) and message.pre:
             election.refuse_vote(self, message)

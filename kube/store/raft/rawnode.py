@@ -1,4 +1,4 @@
-"""The shell's interface to raft: feed inputs, take a Ready, carry it out, call ``advance``."""
+"""The application's interface to Raft: feed inputs, take a Ready, process it, and call ``advance``."""
 
 import random
 from collections.abc import Sequence
@@ -16,20 +16,21 @@ _LEADER = Role.LEADER
 
 
 class Ready(msgspec.Struct, frozen=True):
-    """The work that the shell has to do next, in this order:
+    """The work that the application must do next, in this order:
 
     1. Write ``snapshot``, ``entries`` and ``hard_state`` to stable storage, with an fsync if ``must_sync``.
-       The hard state goes after the entries, because a crash that tears off the end of the file must not keep
-       a commit index without its entries.
-    2. Send ``messages``, and no earlier: persist before send. The exception is ``early``: these messages come
-       from a leader and promise nothing about this Ready, so they may be sent first, and the followers write
-       at the same time as the leader (dissertation §10.2.1).
-    3. Apply ``snapshot`` and ``committed`` to the state machine. When an entry's data is a ConfChange, call
-       ``RawNode.apply_conf_change`` at that point of the sequence.
+       Write the hard state after the entries, so that a crash that truncates the file can't leave a commit
+       index without its entries.
+    2. Only then send ``messages``. If ``early`` is set, the messages come from a leader and don't depend on
+       this Ready being persisted. They may then be sent first, so that followers write in parallel with the
+       leader (dissertation §10.2.1).
+    3. Apply ``snapshot`` and ``committed`` to the state machine. For an entry whose data is a ConfChange,
+       call
+       ``RawNode.apply_conf_change`` at that point in the sequence.
 
-    ``hard_state`` is None if the term and vote are unchanged and no entries came with a new commit index. A
-    new commit index alone is not worth a write, unless a ConfChange was applied with it: a member that forgot
-    the change would ask removed members for their votes. ``read_states`` are the answers to ``read_index``.
+    ``hard_state`` is None unless the term or vote changed, or new entries come with a new commit index. A new
+    commit index alone is persisted only after a ConfChange, because a member that forgot the change would
+    request votes from removed members. ``read_states`` holds the results of ``read_index``.
     """
 
     hard_state: HardState | None
@@ -43,20 +44,22 @@ class Ready(msgspec.Struct, frozen=True):
 
 
 class RawNode:
-    """At most one Ready is outstanding: ``advance`` must follow each ``ready`` before the next one. Inputs
-    that arrive in between show up in the next Ready.
+    """The Raft node that the application drives. Each ``ready`` must be followed by ``advance`` before the
+    next ``ready``. Inputs that arrive in between appear in the next Ready.
     """
 
     def __init__(self, config: Config, storage: Storage, rng: random.Random, applied: int = 0) -> None:
-        """``applied`` is the log index that the state machine has reached at the start. The storage's
-        ConfState must be the one at that index. A member that joins others starts with an empty ConfState and
-        learns the configuration from their leader.
+        """``applied`` is the index that the state machine has already applied, and the storage's ConfState
+        must correspond to it. A member that joins an existing cluster starts with an empty ConfState and
+        learns the configuration from the leader.
         """
         self.raft = Raft(config, storage, rng, applied)
         self._term, self._vote, self._commit = self.raft.term, self.raft.vote, self.raft.log.committed
         self._outstanding: Ready | None = None
         self.changed = False
-        """Whether a ConfChange was applied whose commit index was not in any Ready's ``hard_state`` yet."""
+        """Whether a ConfChange has been applied whose commit index has not yet been persisted through a
+        Ready.
+        """
 
     # ---- inputs
 
@@ -70,18 +73,18 @@ class RawNode:
         return self.raft.propose(items)
 
     def propose_conf_change(self, change: ConfChange, size: int = 0) -> int:
-        """Append an entry of ``size`` bytes that changes the members. Returns its index in this term.
+        """Appends a membership change entry of ``size`` bytes. Returns its index in the current term.
 
-        The change takes effect at each member when ``apply_conf_change`` is called there. Raises
-        ConfChangeError if the last change is not applied yet or this one does not fit the configuration;
-        etcd-io/raft appends an empty entry instead. Raises ProposalDroppedError as ``propose`` does.
+        The change takes effect on each member when that member calls ``apply_conf_change``. Raises
+        ConfChangeError if the previous change is not applied yet or this change is invalid (etcd-io/raft
+        appends an empty entry instead). Raises ProposalDroppedError in the same cases as ``propose``.
         """
         return reconfiguration.propose_conf_change(self.raft, change, size)
 
     def apply_conf_change(self, change: ConfChange) -> ConfState:
-        """Apply a committed change. Returns the new configuration, which later snapshots must carry.
+        """Applies a committed change. Returns the new configuration, which later snapshots must include.
 
-        To reject a committed change, the shell passes one whose nodes are NO_NODE. Raises ConfChangeError.
+        To reject a committed change, pass a change whose nodes are NO_NODE. Raises ConfChangeError.
         """
         self.changed = self._commit < self.raft.log.applied
         return reconfiguration.apply_conf_change(self.raft, change)
@@ -143,7 +146,7 @@ class RawNode:
             self._term, self._vote, self._commit = raft.term, raft.vote, committed
             self.changed = False
             hard_state = HardState(raft.term, raft.vote, committed)
-        # Raft and the Ready share no list, because inputs may arrive while the Ready is outstanding.
+        # Give the Ready its own lists, because inputs may arrive while it is outstanding.
         if messages:
             raft.messages = []
         else:
@@ -165,7 +168,9 @@ class RawNode:
         return ready
 
     def advance(self) -> bool:
-        """Confirm that the last Ready is carried out. False if no other follows without further input."""
+        """Acknowledges that the last Ready has been processed. Returns whether another Ready is already
+        available.
+        """
         ready = self._outstanding
         if ready is None:
             raise AssertionError("advance without a Ready")

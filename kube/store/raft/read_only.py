@@ -1,4 +1,4 @@
-"""Reads that wait for a majority to confirm the leader (Raft dissertation §6.4)."""
+"""Tracks reads that are waiting for a majority to confirm the leader (Raft dissertation §6.4)."""
 
 from collections import deque
 
@@ -8,9 +8,10 @@ from kube.store.raft.quorum import MajorityConfig, VoteResult
 
 
 class PendingRead(Struct):
-    """A read that ``asker`` requested as ``context`` when ``index`` was the commit index.
+    """A read requested by member ``asker`` with the ID ``context``. ``index`` is the commit index at the time
+    of the request.
 
-    ``acks`` contains the members that have confirmed the leader, and the leader itself.
+    ``acks`` holds the members that have confirmed the leader, including the leader itself.
     """
 
     asker: int
@@ -32,17 +33,17 @@ class ReadOnly:
 
     @property
     def last_round(self) -> int:
-        """The newest pending round, or 0. Regular heartbeats repeat it."""
+        """The newest pending round, or 0. Regular heartbeats carry this number too."""
         return self._pending[-1].round if self._pending else 0
 
     def add(self, asker: int, context: int, index: int, leader: int) -> int:
-        """Queue a read. Returns the number of the round that the followers have to confirm."""
+        """Queues a read. Returns the round number that the followers must confirm."""
         self._round += 1
         self._pending.append(PendingRead(asker, context, index, self._round, {leader: True}))
         return self._round
 
     def acknowledge(self, member: int, round_: int, voters: MajorityConfig) -> list[PendingRead]:
-        """Record that ``member`` confirmed ``round_``. Returns the reads that now have a quorum."""
+        """Records that ``member`` confirmed ``round_``. Returns the reads that now have a quorum."""
         confirmed = 0
         for position, read in enumerate(self._pending):
             if read.round > round_:

@@ -1,4 +1,4 @@
-"""The leader's heartbeats, and the reads that they confirm (Raft §8, dissertation §6.4)."""
+"""The leader's heartbeats and ReadIndex handling (Raft §8, dissertation §6.4)."""
 
 from kube.store.raft.messages import Heartbeat, ReadIndexRequest, ReadIndexResponse, ReadState
 from kube.store.raft.progress import Progress
@@ -12,7 +12,9 @@ def broadcast_heartbeat(raft: RaftState, round_: int) -> None:
 
 
 def heartbeat(raft: RaftState, to: int, progress: Progress, round_: int) -> Heartbeat:
-    """Never send a commit index above ``match``: the logs may still differ there (Raft §5.3)."""
+    """Builds a heartbeat. Its commit index is capped at ``match``, because the logs may differ beyond that
+    (Raft §5.3).
+    """
     commit = min(progress.match, raft.log.committed)
     progress.sent_commit = max(progress.sent_commit, commit)
     return Heartbeat(to, raft.id, raft.term, commit, round_)
@@ -23,12 +25,13 @@ def on_read_index_request(raft: RaftState, message: ReadIndexRequest) -> None:
 
 
 def lead_read(raft: RaftState, asker: int, context: int) -> bool:
-    """Start to serve a read at the leader. False when too many reads are waiting."""
+    """Starts a ReadIndex request on the leader. Returns False if too many reads are pending."""
     if len(raft.reads) + len(raft.early_reads) >= raft.config.max_pending_reads:
         return False
     index = raft.log.committed
     if raft.log.term(index) != raft.term:
-        # Only a commit in its own term shows a leader how far earlier terms have committed (Raft §8).
+        # A new leader does not know the true commit index until it commits an entry in its own term (Raft
+        # §8).
         raft.early_reads.append((asker, context))
     elif raft.voters.voters == (raft.id,):
         answer_read(raft, PendingRead(asker, context, index, 0))
@@ -38,20 +41,22 @@ def lead_read(raft: RaftState, asker: int, context: int) -> bool:
 
 
 def lead_early_reads(raft: RaftState) -> None:
-    """Serve the reads that waited for the first commit of this term."""
+    """Starts the reads that were waiting for the first commit of this term."""
     early, raft.early_reads = raft.early_reads, []
     for asker, context in early:
         lead_read(raft, asker, context)
 
 
 def recount_reads(raft: RaftState) -> None:
-    """Check the pending reads after a change of the voters: some confirmations may no longer be needed."""
+    """Rechecks the pending reads after the voters change, since they may now have a quorum."""
     if len(raft.reads):
         acknowledge_reads(raft, raft.id, raft.reads.last_round)
 
 
 def acknowledge_reads(raft: RaftState, member: int, round_: int) -> None:
-    """Record that ``member`` confirmed this leader in ``round_``, and answer the reads that are ready."""
+    """Records that ``member`` confirmed this leader in ``round_``, and responds to the reads that now have a
+    quorum.
+    """
     for read in raft.reads.acknowledge(member, round_, raft.voters):
         answer_read(raft, read)
 

@@ -1,8 +1,8 @@
 """Membership changes (Raft dissertation §4): the leader proposes them, and every member applies them.
 
-As in etcd-io/raft, a change takes effect when it is applied, not when it is appended. To keep that safe, the
-leader proposes no change before it has applied the last one, and a member with a committed but unapplied
-change does not campaign.
+As in etcd-io/raft, a change takes effect when it is applied, not when it is appended. For safety, the leader
+proposes a change only after applying the previous change, and a member with a committed but unapplied change
+does not campaign.
 """
 
 from kube.store.raft.confchange import ConfChangeError, changed
@@ -15,7 +15,7 @@ from kube.store.raft.transfer import hand_over
 
 def propose_conf_change(raft: RaftState, change: ConfChange, size: int) -> int:
     """Returns the index of the change's entry. Raises ProposalDroppedError, or ConfChangeError if the change
-    is impossible now or in general.
+    is invalid or another change is pending.
     """
     if raft.role is not Role.LEADER:
         raise ProposalDroppedError(raft.leader)
@@ -32,7 +32,9 @@ def propose_conf_change(raft: RaftState, change: ConfChange, size: int) -> int:
 
 
 def apply_conf_change(raft: RaftState, change: ConfChange) -> ConfState:
-    """Apply a committed change, in log order. Returns the new configuration. Raises ConfChangeError."""
+    """Applies a committed change and returns the new configuration. Changes must be applied in log order.
+    Raises ConfChangeError.
+    """
     raft.use_conf(changed(raft.conf, change))
     if raft.role is Role.LEADER:
         _lead_on(raft)
@@ -40,18 +42,19 @@ def apply_conf_change(raft: RaftState, change: ConfChange) -> ConfState:
 
 
 def _lead_on(raft: RaftState) -> None:
-    """Continue as leader of the new configuration: probe new members from the end of the log, and commit the
+    """Updates the leader for a new configuration: probes new members from the end of the log, and commits the
     entries that the new quorum already has.
     """
     known = raft.progress
     raft.track(max(raft.log.last_index, 1))
     for member, progress in known.items():
         if member not in raft.progress and member != raft.id:
-            # Tell the removed member that its removal is committed, so that it starts no elections.
+            # Notify the removed member that its removal is committed, so that it does not start elections.
             raft.messages.append(heartbeat(raft, member, progress, 0))
     for member, progress in raft.progress.items():
         if member not in known:
-            # The new member had no chance to answer yet and must not cost the leader its quorum.
+            # Count the new member as active, so that the leader doesn't lose quorum before the member can
+            # respond.
             progress.recent_active = True
     if raft.id not in raft.voters.voters:
         hand_over(raft)

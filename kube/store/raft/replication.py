@@ -1,4 +1,4 @@
-"""The leader's side of the log: sending entries to the others, and committing them (Raft §5.3, §5.4.2)."""
+"""Log replication on the leader: sending entries to followers and committing them (Raft §5.3, §5.4.2)."""
 
 from kube.store.raft.messages import (
     NO_NODE,
@@ -18,7 +18,7 @@ _PROBE, _REPLICATE = ProgressState.PROBE, ProgressState.REPLICATE
 
 
 def append_own(raft: RaftState, data: object | None, size: int = 0) -> int:
-    """Append one entry of the current term and send it to all members. Returns its index."""
+    """Appends one entry in the current term and sends it to all peers. Returns its index."""
     log = raft.log
     index = log.last_index + 1
     log.append([Entry(raft.term, index, data, size)])
@@ -32,9 +32,9 @@ def broadcast_append(raft: RaftState) -> None:
 
 
 def send_append(raft: RaftState, to: int, progress: Progress, *, if_empty: bool = True) -> bool:
-    """Send an append, or a snapshot if the log no longer has the next entries. False if nothing was sent.
+    """Sends an append, or a snapshot if the needed entries are compacted. Returns whether anything was sent.
 
-    Without ``if_empty``, an append is only sent if it contains entries.
+    If ``if_empty`` is false, an append without entries is not sent.
     """
     if progress.paused:
         return False
@@ -43,7 +43,8 @@ def send_append(raft: RaftState, to: int, progress: Progress, *, if_empty: bool 
     entries: tuple[Entry, ...] = ()
     try:
         prev_term = log.term(prev)
-        # If all appends of a full window were lost, the answer to an empty one gets replication going again.
+        # With a full window, send an empty append. Its response restarts replication if all in-flight appends
+        # were lost.
         if progress.state is not _REPLICATE or not progress.is_full():
             entries = log.entries_from(prev + 1, config.max_entries_per_message, config.max_size_per_message)
     except LogCompactedError:
@@ -58,14 +59,14 @@ def send_append(raft: RaftState, to: int, progress: Progress, *, if_empty: bool 
 
 
 def send_all(raft: RaftState, to: int, progress: Progress) -> None:
-    """Send as many appends as the window has room for."""
+    """Sends appends until the follower has all entries or its window is full."""
     log = raft.log
     while progress.next <= log.last_index and send_append(raft, to, progress, if_empty=False):
         pass
 
 
 def send_what_lacks(raft: RaftState, but: int = NO_NODE) -> None:
-    """Send the entries that a thrifty leader has held back to all members except ``but``."""
+    """Sends the entries held back in ``thrifty`` mode to all peers except ``but``."""
     last = raft.log.last_index
     for member, progress in raft.peers:
         if progress.next <= last and member != but:
@@ -98,7 +99,7 @@ def on_append_response(raft: RaftState, message: AppendResponse) -> None:
         return
     if member in matched:
         matched[member] = progress.match
-    if index > raft.acknowledged:  # noqa: PLR1730  # max costs a call on the hot path
+    if index > raft.acknowledged:  # noqa: PLR1730  # avoids a call to max() on the hot path
         raft.acknowledged = index
     if progress.state is not _REPLICATE:
         if progress.state is _PROBE:
@@ -122,7 +123,7 @@ def _on_append_rejected(raft: RaftState, message: AppendResponse, progress: Prog
         return
     hint = message.hint_index
     if message.hint_term > 0:
-        # Entries of this log whose term is above the follower's term at the hint can't match, so skip them.
+        # Skip the entries whose term is higher than the follower's term at the hint, since they can't match.
         hint, _ = raft.log.find_conflict_by_term(hint, message.hint_term)
     if progress.rejected(message.index, hint):
         if progress.state is _REPLICATE:
@@ -142,26 +143,30 @@ def on_heartbeat_response(raft: RaftState, message: HeartbeatResponse) -> None:
 
 
 def urge(raft: RaftState, to: int) -> None:
-    """Ask a voter that has the whole log to start an election now."""
+    """Tells a fully caught-up voter to start an election immediately."""
     raft.messages.append(TimeoutNow(to, raft.id, raft.term))
 
 
 def persisted(raft: RaftState, index: int, term: int) -> None:
-    """Count the leader's own copy: the shell has persisted the log up to ``index`` (dissertation §10.2.1)."""
+    """Counts the leader's own log toward the quorum, now that it is persisted up to ``index`` (dissertation
+    §10.2.1).
+    """
     matched, own = raft.matched, raft.id
     if term == raft.term and index > matched.get(own, index):
         matched[own] = index
-        # With several voters, a commit also needs a follower's copy, and usually none has answered yet.
+        # With several voters, a commit also needs a follower's acknowledgement, which usually has not arrived
+        # yet.
         committed = raft.log.committed
         if index > committed and (len(matched) == 1 or raft.acknowledged > committed):
             maybe_commit(raft)
 
 
 def maybe_commit(raft: RaftState) -> bool:
-    """Commit the entries that a majority stores, if the last one is of this term (Raft §5.3, §5.4.2).
+    """Commits the entries stored on a majority, provided the last of them is from the current term (Raft
+    §5.3, §5.4.2).
 
-    It is enough to call this when a voter acknowledges an index above the commit index, or when the voters
-    change. Nothing else can move the quorum.
+    This only needs to be called when a voter acknowledges an index above the commit index, or when the voters
+    change.
     """
     log = raft.log
     index = raft.voters.committed_index(raft.matched)
@@ -176,9 +181,9 @@ def maybe_commit(raft: RaftState) -> bool:
 
 
 def uncommitted_size(raft: RaftState) -> int:
-    """The size in bytes of this leader's uncommitted entries.
+    """Returns the size in bytes of the leader's uncommitted entries.
 
-    They are counted again only if something was committed since the last call, which keeps proposals cheap.
+    To keep proposals cheap, the size is recomputed only if the commit index has changed since the last call.
     """
     log = raft.log
     if raft.counted_commit != log.committed:

@@ -1,7 +1,8 @@
 """The state of one Raft member, and the transitions between its roles.
 
-The functions over this state are in ``election``, ``follower``, ``replication``, ``reads``,
-``reconfiguration`` and ``transfer``, and correspond to etcd-io/raft's step functions. ``raft`` combines them.
+The functions that operate on this state are in ``election``, ``follower``, ``replication``, ``reads``,
+``reconfiguration`` and ``transfer``. They correspond to etcd-io/raft's step functions, and the ``raft``
+module combines them.
 """
 
 import random
@@ -31,13 +32,14 @@ TRANSITIONS: dict[Role, tuple[Role, ...]] = {
     Role.CANDIDATE: (Role.FOLLOWER, Role.PRE_CANDIDATE, Role.CANDIDATE, Role.LEADER),
     Role.LEADER: (Role.FOLLOWER,),
 }
-"""Raft figure 4, with pre-vote between follower and candidate."""
+"""The allowed role transitions: Raft figure 4, plus a pre-candidate role between follower and candidate."""
 
 
 class ProposalDroppedError(Exception):
-    """The proposal was refused and nothing was appended. ``leader`` is the leader's id, or 0 if unknown.
+    """The proposal was rejected and nothing was appended. ``leader`` is the leader's ID, or 0 if it is
+    unknown.
 
-    If ``leader`` is the member itself, it takes no proposals for now, because it is transferring leadership
+    If ``leader`` is this member, it is temporarily rejecting proposals because it is transferring leadership
     or has too many uncommitted bytes.
     """
 
@@ -47,7 +49,9 @@ class ProposalDroppedError(Exception):
 
 
 class RaftState:
-    """``term``, ``vote`` and the log's commit index make up the HardState. A crash may lose the rest."""
+    """The state of a Raft member. ``term``, ``vote`` and the log's commit index form the HardState; all other
+    fields are volatile.
+    """
 
     __slots__ = (
         "acknowledged",
@@ -97,8 +101,9 @@ class RaftState:
         self.vote = hard_state.vote
         self.log = RaftLog(storage, hard_state.commit, applied)
         self.applied = self.log.applied
-        """The highest index that the shell has applied, configuration changes included. ``log.applied`` is
-        the highest index that was handed to the shell."""
+        """The highest index that the application has applied, including configuration changes.
+        ``log.applied`` is the highest index that has been handed to the application.
+        """
         self.role = Role.FOLLOWER
         self.handlers = self.HANDLERS[Role.FOLLOWER]
         self.leader = NO_NODE
@@ -112,36 +117,49 @@ class RaftState:
         self.heartbeat_elapsed = 0
         self.election_timeout = 0
         self.urged = False
-        """Whether the leader asked this member to campaign when it couldn't. The next tick tries again."""
+        """Whether a TimeoutNow arrived while this member could not campaign. The next tick retries the
+        campaign.
+        """
         self._reset_leadership()
         self._reset_election_timeout()
 
     def _reset_leadership(self) -> None:
-        """Reset the fields that only a leader uses."""
+        """Resets the fields that only a leader uses."""
         self.progress: dict[int, Progress] = {}
-        """The leader's view of every member, itself and the learners included. Empty in other roles."""
+        """The replication progress of every member, including the leader and learners. Empty unless this
+        member is the leader.
+        """
         self.peers: tuple[tuple[int, Progress], ...] = ()
-        """The items of ``progress`` without the leader's own: the members that it sends to."""
+        """The items of ``progress`` for all members except the leader."""
         self.matched: dict[int, int] = {}
-        """The ``match`` of each voter, in the form in which the quorum is computed. The leader's own value is
-        the last index that it has persisted."""
+        """Maps each voter to its ``match`` index, for computing the commit index. The leader's own value is
+        its last persisted index.
+        """
         self.needed = 0
         """The number of other members that must have an entry before it can be committed."""
         self.acknowledged = 0
-        """The highest index that any other member has acknowledged to this leader."""
+        """The highest index that any peer has acknowledged to this leader."""
         self.told_commit = 0
-        """The commit index in a thrifty leader's appends, at most ``config.thrifty`` behind the real one."""
+        """The commit index that the leader advertises in ``thrifty`` mode. It lags the real one by at most
+        ``config.thrifty``.
+        """
         self.reads = ReadOnly()
         self.early_reads: list[tuple[int, int]] = []
-        """The (asker, context) of each read that waits for the first commit of this leader's term."""
+        """The (requesting member, context) of each read that is waiting for the first commit of this leader's
+        term.
+        """
         self.transferee = NO_NODE
-        """The member that leadership is being transferred to. Until the transfer ends, the leader takes no
-        proposals (dissertation §3.10)."""
+        """The target of the ongoing leadership transfer. The leader rejects proposals until the transfer ends
+        (dissertation §3.10).
+        """
         self.pending_conf_index = 0
-        """No configuration change is proposed before this index is applied: only one at a time."""
+        """No configuration change may be proposed until this index is applied, so that only one is pending at
+        a time.
+        """
         self.uncommitted_size = 0
-        """The size in bytes of the entries that this leader proposed after ``counted_commit``. This is at
-        least the size of the uncommitted entries."""
+        """The size in bytes of the entries proposed after ``counted_commit``, which is an upper bound on the
+        size of the uncommitted entries.
+        """
         self.counted_commit = 0
 
     @property
@@ -149,7 +167,9 @@ class RaftState:
         return HardState(self.term, self.vote, self.log.committed)
 
     def in_lease(self) -> bool:
-        """Whether the leader was in contact too recently to elect another one (dissertation §4.2.3)."""
+        """Returns whether this member heard from the leader too recently to vote for another candidate
+        (dissertation §4.2.3).
+        """
         return (
             self.config.check_quorum
             and self.leader != NO_NODE
@@ -190,7 +210,9 @@ class RaftState:
         self.voters = MajorityConfig(conf.voters)
 
     def track(self, new_next: int) -> None:
-        """Keep a Progress for each member. New members are first sent the entry at ``new_next``."""
+        """Updates ``progress`` to match the current members. Replication to a new member starts at index
+        ``new_next``.
+        """
         config = self.config
         known, matched = self.progress, self.matched
         self.progress = progress = {

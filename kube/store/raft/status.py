@@ -1,4 +1,4 @@
-"""The status of a member, for the people who operate it (etcd-io/raft's ``Status``)."""
+"""A member's status, for operators (etcd-io/raft's ``Status``)."""
 
 import msgspec
 
@@ -32,8 +32,8 @@ class ProgressStatus(msgspec.Struct, frozen=True):
 class Status(msgspec.Struct, frozen=True):
     """A copy of the member's state.
 
-    ``progress`` is sorted by member id and only filled at the leader, whose own ``match`` is the last index
-    that it has persisted. ``transferee`` is the member that leadership is being transferred to, or 0.
+    ``progress`` is sorted by member ID and is filled only on the leader, whose own ``match`` is its last
+    persisted index. ``transferee`` is the target of an ongoing leadership transfer, or 0.
     """
 
     id: int

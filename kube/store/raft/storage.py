@@ -1,4 +1,4 @@
-"""The storage of a member's log and hard state: the protocol, and an implementation in memory."""
+"""The storage protocol for a member's log and hard state, and an in-memory implementation."""
 
 from typing import Protocol
 
@@ -6,43 +6,47 @@ from kube.store.raft.messages import ConfState, Entry, HardState, Snapshot
 
 
 class LogCompactedError(Exception):
-    """The requested entry is no longer in the log, only in the snapshot."""
+    """The requested entry has been compacted into the snapshot."""
 
 
 class SnapshotUnavailableError(Exception):
-    """There is no snapshot to send at the moment. Raft asks again later."""
+    """No snapshot is available to send right now. Raft retries later."""
 
 
 class Storage(Protocol):
-    """The methods with which raft reads from stable storage. Only the shell writes, and always before it
-    sends (persist before send).
+    """The read interface that Raft uses for stable storage. Only the application writes, and it always
+    persists before sending.
     """
 
     def initial_state(self) -> tuple[HardState, ConfState]: ...
 
     def first_index(self) -> int:
-        """The index of the oldest entry that is kept. Everything before it is in the snapshot."""
+        """Returns the index of the oldest entry in the log. All earlier entries are covered by the
+        snapshot.
+        """
         ...
 
     def last_index(self) -> int: ...
 
     def term(self, index: int) -> int:
-        """The term of an entry from first_index() - 1, which is the snapshot's, to last_index(). Raises
-        LogCompactedError below that.
+        """Returns the term of an entry between first_index() - 1 and last_index(). Raises LogCompactedError
+        for a lower index.
         """
         ...
 
     def entries(self, low: int, high: int) -> list[Entry]:
-        """The entries in [low, high). Raises LogCompactedError when ``low`` is below first_index()."""
+        """Returns the entries in [low, high). Raises LogCompactedError if ``low`` is below first_index()."""
         ...
 
     def snapshot(self) -> Snapshot:
-        """Raises SnapshotUnavailableError."""
+        """Returns the latest snapshot. Raises SnapshotUnavailableError if it is not ready."""
         ...
 
 
 class StableStorage(Storage, Protocol):
-    """The methods with which the shell writes. ``log_size`` is the total size of the entries in bytes."""
+    """The write interface that the application uses. ``log_size`` is the total size of the entries in
+    bytes.
+    """
 
     log_size: int
 
@@ -50,29 +54,32 @@ class StableStorage(Storage, Protocol):
     def hard_state(self) -> HardState: ...
 
     def save(self, hard_state: HardState | None, entries: list[Entry], *, must_sync: bool) -> None:
-        """Store both, and replace all entries from the index of the first one on. A hard state of None leaves
-        the stored one unchanged.
+        """Stores the hard state and the entries, replacing any existing entries from the first new index on.
+        If ``hard_state`` is None, the stored hard state is kept.
 
-        If ``must_sync`` is set, both must survive a crash before anything is sent. The hard state's commit
-        index may refer to the new entries, so a crash that loses some of them must lose the hard state, too.
+        If ``must_sync`` is set, both must be durable before any message is sent. The commit index may refer
+        to the new entries, so a crash that loses any of them must also lose the hard state.
         """
         ...
 
     def save_snapshot(self, snapshot: Snapshot) -> None:
-        """Store a snapshot of this member's own state machine. The log stays until ``compact`` is called."""
+        """Stores a snapshot of this member's own state machine. The log is kept until ``compact`` is
+        called.
+        """
         ...
 
     def apply_snapshot(self, snapshot: Snapshot) -> None:
-        """Store a snapshot from the leader, durably, and start an empty log after it."""
+        """Durably stores a snapshot from the leader, and starts an empty log after it."""
         ...
 
     def compact(self, index: int) -> None:
-        """Remove the entries up to and including ``index``, which the snapshot must already cover."""
+        """Removes the entries up to and including ``index``, which the snapshot must already cover."""
         ...
 
 
 class MemoryStorage:
-    """The stable storage of one member in memory. It outlives the member's actor, but not the process.
+    """In-memory stable storage for one member. It survives a restart of the member's actor, but not of the
+    process.
 
     ``log_size`` is the size in bytes of all entries in the log.
     """
@@ -121,7 +128,7 @@ class MemoryStorage:
     def set_hard_state(self, hard_state: HardState) -> None:
         self._hard_state = hard_state
 
-    def save(self, hard_state: HardState | None, entries: list[Entry], *, must_sync: bool) -> None:  # noqa: ARG002  # memory has nothing to sync
+    def save(self, hard_state: HardState | None, entries: list[Entry], *, must_sync: bool) -> None:  # noqa: ARG002  # nothing to sync in memory
         if hard_state is not None:
             self._hard_state = hard_state
         if not entries:
@@ -137,7 +144,7 @@ class MemoryStorage:
             self.log_size += sum([entry.size for entry in entries])
 
     def append(self, entries: list[Entry]) -> None:
-        """Append ``entries``, and replace what the log held from the index of the first one on."""
+        """Appends ``entries``, replacing any existing entries from the first new index on."""
         if not entries:
             return
         at = entries[0].index - self._start - 1

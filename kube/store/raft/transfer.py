@@ -1,4 +1,4 @@
-"""Leadership transfer (Raft dissertation §3.10): a voter with the whole log is asked to campaign."""
+"""Leadership transfer (Raft dissertation §3.10): the leader tells a fully caught-up voter to campaign."""
 
 from kube.store.raft.messages import NO_NODE
 from kube.store.raft.reads import broadcast_heartbeat
@@ -7,9 +7,10 @@ from kube.store.raft.state import RaftState, Role
 
 
 def transfer_leadership(raft: RaftState, target: int) -> bool:
-    """Transfer leadership to ``target`` within an election timeout. A newer transfer replaces this one.
+    """Starts transferring leadership to ``target``. The transfer is aborted after an election timeout or by a
+    newer transfer.
 
-    False if this member does not lead, or if ``target`` is this member or not a voter.
+    Returns False if this member is not the leader, or if ``target`` is this member or is not a voter.
     """
     if raft.role is not Role.LEADER or target == raft.id or target not in raft.conf.voters:
         return False
@@ -26,10 +27,10 @@ def transfer_leadership(raft: RaftState, target: int) -> bool:
 
 
 def hand_over(raft: RaftState) -> None:
-    """Step down as a leader that is no longer a voter.
+    """Steps down after the leader has been removed from the voters.
 
-    First send the commit index to all members: a member that did not know that the change is committed would
-    ask this one for its vote. If a voter has the whole log, ask it to start an election immediately.
+    The commit index is broadcast first, because a member that doesn't know the change is committed would
+    request this member's vote. If a voter is fully caught up, it is told to start an election immediately.
     """
     log = raft.log
     broadcast_heartbeat(raft, 0)

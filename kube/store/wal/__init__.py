@@ -1,4 +1,5 @@
-"""Durability: the write-ahead log, snapshots on disk, the directory that holds both, and disk access.
+"""Durability: the write-ahead log, on-disk snapshots, the data directory that holds both, and disk access.
 
-``kube.store.codec`` encodes the contents, and raft reads through the protocol in ``kube.store.raft.storage``.
+``kube.store.codec`` encodes the contents, and Raft reads them through the protocol in
+``kube.store.raft.storage``.
 """

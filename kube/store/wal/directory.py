@@ -1,8 +1,8 @@
-"""A data directory: the members of one process, each in its own subdirectory, and the store they belong to.
+"""The store's data directory, with one subdirectory for each member in this process.
 
 ``store.json`` identifies the store and lists its members, whose logs and snapshots are in ``member-1`` and so
-on. The file is written before the members are created and again when they are complete. If the creation is
-interrupted, the next start can therefore tell, and repeats it.
+on. The file is written before the members are created and again afterwards, so the next start can detect an
+interrupted creation and redo it.
 """
 
 import contextlib
@@ -32,12 +32,12 @@ _log = get_logger(__name__)
 class StoreFile(msgspec.Struct, frozen=True):
     """The contents of ``store.json``.
 
-    - ``members``: the sorted ids.
+    - ``members``: the sorted member IDs.
     - ``complete``: all members have been created.
-    - ``standalone``: this is one member of a store whose other members belong to other processes.
-    - ``restoring``: the store is being created from a backup and is unusable until it is complete.
-    - ``crc``: the CRC of the file with a ``crc`` of 0. Without it, damage could make a store look unfinished,
-      and an unfinished store is created again.
+    - ``standalone``: this directory holds one member of a store whose other members run in other processes.
+    - ``restoring``: the store is being restored from a backup and is unusable until it is complete.
+    - ``crc``: the CRC of the file, computed with ``crc`` set to 0. Without it, corruption could make a store
+      look incomplete, which would cause it to be recreated.
     """
 
     cluster_id: int
@@ -49,16 +49,16 @@ class StoreFile(msgspec.Struct, frozen=True):
     crc: int = 0
 
     def sealed(self) -> "StoreFile":
-        """A copy with the right CRC."""
+        """Returns a copy with the correct CRC."""
         bare = msgspec.structs.replace(self, crc=0)
         return msgspec.structs.replace(self, crc=zlib.crc32(msgspec.json.encode(bare)))
 
 
 class StoreDirectory:
-    """The storages of a store's members in this process, and the syncers for their blocking disk work.
+    """The storage of each member in this process, and the syncers that run their blocking disk I/O.
 
-    ``syncers`` has one for each member. ``snapshot_syncer`` does the slow work that no member waits for.
-    ``shared`` says that the members are on one file system, at ``path``.
+    ``syncers`` has one syncer per member. ``snapshot_syncer`` runs slow background work that no member waits
+    for. ``shared`` is true if several members share the file system at ``path``.
     """
 
     def __init__(
@@ -81,23 +81,23 @@ class StoreDirectory:
         self._on_close = on_close
 
     def starves_followers(self, pending: int) -> bool:
-        """Whether the leader might take the last space for ``pending`` bytes of writes, and leave none to the
-        other members. It could never commit these writes then, nor the deletions behind them.
+        """Returns whether writing ``pending`` bytes on the leader could use up the disk space that the
+        followers need. Neither those writes nor any later deletions could then be committed.
         """
         if not self._shared:
             return False
         if any(storage.full for storage in self.storages.values()):
             return True
         allocation = next(iter(self.storages.values())).options.wal.allocation
-        if pending < allocation // 4:  # each member has reserved more than that
+        if pending < allocation // 4:  # each member has already preallocated more than this
             return False
         try:
             return shutil.disk_usage(self.path).free < (pending + allocation) * len(self.storages)
-        except OSError:  # the members report a directory that is gone
+        except OSError:  # a missing directory is reported by the members themselves
             return False
 
     def close(self) -> None:
-        """Release the directory after pending writes. The members must have stopped."""
+        """Waits for pending writes and releases the directory. The members must already be stopped."""
         for syncer in (*self.syncers.values(), self.snapshot_syncer):
             if isinstance(syncer, ThreadSyncer):
                 syncer.close()
@@ -114,7 +114,7 @@ def member_path(path: Path, member: int) -> Path:
 def open_store(
     path: Path, replicas: int, rng: random.Random, options: StorageOptions | None = None
 ) -> StoreDirectory:
-    """Open the store in ``path``, or create one with ``replicas`` members. Blocks.
+    """Opens the store in ``path``, or creates one with ``replicas`` members. This call blocks.
 
     Raises DataDirectoryError, whose message explains the problem to the user.
     """
@@ -145,9 +145,10 @@ def open_member(
     rng: random.Random,
     options: StorageOptions | None = None,
 ) -> StoreDirectory:
-    """Open the member in ``path``, or create it from ``initial``, for a store of several processes. Blocks.
+    """Opens one member of a multi-process store in ``path``, or creates it from ``initial``. This call
+    blocks.
 
-    Raises DataDirectoryError.
+    Raises DataDirectoryError if the directory can't be used.
     """
 
     def members(disk: Disk, stored: StoreFile | None) -> tuple[dict[int, WalStorage], int]:
@@ -175,7 +176,9 @@ def open_member(
 
 
 def open_one(path: Path, member: int, rng: random.Random) -> StoreDirectory:
-    """Open a single member of any store, only to read its data. Blocks. Raises DataDirectoryError."""
+    """Opens a single member of any store in order to read its data. This call blocks. Raises
+    DataDirectoryError.
+    """
 
     def members(_: Disk, stored: StoreFile | None) -> tuple[dict[int, WalStorage], int]:
         if stored is None or not stored.complete:
@@ -192,10 +195,10 @@ def open_one(path: Path, member: int, rng: random.Random) -> StoreDirectory:
 def restore_store(
     path: Path, members: tuple[int, ...], snapshot: Snapshot, rng: random.Random, *, cluster_id: int = 0
 ) -> None:
-    """Create a store in ``path`` whose members all start with the ``snapshot`` of a backup. Blocks.
+    """Creates a store in ``path`` whose members all start from the backup ``snapshot``. This call blocks.
 
-    With a ``cluster_id`` it is one member of a store of several processes. An interrupted restore leaves no
-    usable store and can be repeated. Raises DataDirectoryError.
+    If ``cluster_id`` is given, the directory holds one member of a multi-process store. An interrupted
+    restore leaves no usable store and can be repeated. Raises DataDirectoryError.
     """
 
     def made(disk: Disk, _: StoreFile | None) -> tuple[dict[int, WalStorage], int]:
@@ -208,7 +211,7 @@ def restore_store(
 
 
 def _may_be_restored_to(path: Path) -> bool:
-    """Whether ``path`` is missing, is empty or only contains an interrupted restore."""
+    """Returns whether ``path`` is missing, is empty, or contains only an interrupted restore."""
     if not path.exists():
         return True
     there = {each.name for each in path.iterdir()} - {LOCK, UNFINISHED}
@@ -219,7 +222,9 @@ def _may_be_restored_to(path: Path) -> bool:
 
 
 def stored_at(path: Path) -> StoreFile | None:
-    """A description of the store in ``path``, or None if there is no store yet. Raises DataDirectoryError."""
+    """Returns the ``store.json`` of the store in ``path``, or None if there is no complete store. Raises
+    DataDirectoryError.
+    """
     with _told(path):
         if not path.is_dir():
             return None
@@ -264,7 +269,7 @@ def _opened(path: Path, members: _Members, *, restores: bool = False) -> StoreDi
 
 @contextlib.contextmanager
 def _told(path: Path) -> Iterator[None]:
-    """Turn the errors of reading and writing ``path`` into DataDirectoryError."""
+    """Converts errors from reading or writing ``path`` to DataDirectoryError."""
     try:
         yield
     except CorruptError as error:
@@ -306,9 +311,10 @@ def create_members(
     cluster_id: int = 0,
     restoring: bool = False,
 ) -> tuple[dict[int, WalStorage], int]:
-    """Create the members of a new store, which all start with ``snapshot``. Blocks.
+    """Creates the members of a new store, all starting from ``snapshot``. This call blocks.
 
-    Returns them and the store's id (random unless ``cluster_id`` is set). Raises DataDirectoryError, OSError.
+    Returns the members' storages and the cluster ID, which is random unless ``cluster_id`` is given. Raises
+    DataDirectoryError or OSError.
     """
     _clear_unfinished(disk, path)
     stored = StoreFile(
@@ -334,7 +340,9 @@ def create_members(
 
 
 def _clear_unfinished(disk: Disk, path: Path) -> None:
-    """Remove the files of an interrupted creation. Raises DataDirectoryError if the store file is missing."""
+    """Removes the files of an interrupted creation. Raises DataDirectoryError if members exist without a
+    store file.
+    """
     directories = sorted(path.glob("member-*"))
     if directories and read_store_file(disk) is None:
         raise DataDirectoryError(f"{path} contains members of a store, but its {STORE_FILE} is missing")
@@ -344,7 +352,9 @@ def _clear_unfinished(disk: Disk, path: Path) -> None:
 
 
 def read_store_file(disk: Disk) -> StoreFile | None:
-    """Raises DataDirectoryError."""
+    """Returns None if there is no store file. Raises DataDirectoryError if it is corrupt or has a newer
+    format.
+    """
     if STORE_FILE not in disk.list():
         return None
     file = disk.open(STORE_FILE)

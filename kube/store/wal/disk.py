@@ -1,7 +1,7 @@
-"""The disk of a member: the protocols that this package uses, and their implementation for real files.
+"""Disk access for a member: the protocols that this package uses, and their implementation on real files.
 
 Written data survives a crash only after ``sync``, and a created, renamed or removed file name only after
-``sync_dir``. Every call may raise OSError. After an error of ``sync``, the file's contents can't be trusted.
+``sync_dir``. Any call may raise OSError. After ``sync`` fails, the file's contents can't be trusted.
 """
 
 import contextlib
@@ -14,15 +14,15 @@ from typing import Any, Protocol
 from kube.base.errors import PicklableError
 
 LOCK = "LOCK"
-"""The file whose lock protects the directory."""
+"""The name of the directory's lock file."""
 
 
 class DataDirectoryError(PicklableError):
-    """The directory can't be used. The message tells the user why, and what to do."""
+    """The data directory can't be used. The message explains why and what to do about it."""
 
 
 class DirectoryLockedError(DataDirectoryError):
-    """Another process has the directory open. ``pid`` is its id, or 0 if unknown."""
+    """Another process has the directory open. ``pid`` is its process ID, or 0 if that is unknown."""
 
     def __init__(self, directory: str, pid: int) -> None:
         who = f"the process {pid}" if pid else "another process"
@@ -40,38 +40,39 @@ class File(Protocol):
         ...
 
     def append(self, data: bytes) -> None:
-        """Write all of ``data`` after the previous append."""
+        """Writes all of ``data`` after the previous append."""
         ...
 
     def write(self, offset: int, data: bytes) -> None:
-        """Write all of ``data`` at ``offset``. A gap before it is filled with zeros."""
+        """Writes all of ``data`` at ``offset``. Any gap before it is filled with zeros."""
         ...
 
     def read(self, offset: int, size: int) -> bytes:
-        """Return ``size`` bytes from ``offset`` on, or fewer at the end of the file."""
+        """Returns ``size`` bytes starting at ``offset``, or fewer at the end of the file."""
         ...
 
     def size(self) -> int: ...
 
     def allocate(self, size: int) -> None:
-        """Extend the file with zeros to ``size`` bytes, and reserve the disk space if the system can.
+        """Extends the file with zeros to ``size`` bytes, and reserves the disk space if the system supports
+        that.
 
-        Later writes to that part then need no more space. A file that is already as long does not change, and
-        neither does a file that ENOSPC keeps from growing.
+        Later writes to that range then need no additional space. The file is left unchanged if it is already
+        long enough or if the call fails with ENOSPC.
         """
         ...
 
     def truncate(self, size: int) -> None: ...
 
     def sync(self) -> None:
-        """fdatasync: when this returns, the written data and the file's length survive a crash."""
+        """Makes the written data and the file's length durable (fdatasync)."""
         ...
 
     def close(self) -> None: ...
 
 
 class Disk(Protocol):
-    """One flat directory. Names have no separators."""
+    """A flat directory of files. File names contain no path separators."""
 
     @property
     def path(self) -> str:
@@ -79,38 +80,38 @@ class Disk(Protocol):
         ...
 
     def list(self) -> tuple[str, ...]:
-        """The names of all files, sorted."""
+        """Returns the sorted names of all files."""
         ...
 
     def open(self, name: str) -> File:
-        """Open an existing file for reading and writing. Raises FileNotFoundError."""
+        """Opens an existing file for reading and writing. Raises FileNotFoundError."""
         ...
 
     def create(self, name: str) -> File:
-        """Create an empty file, in place of any file with that name."""
+        """Creates an empty file, replacing any file with that name."""
         ...
 
     def rename(self, old: str, new: str) -> None:
-        """Replace ``new`` atomically: readers find either the old file or the new one."""
+        """Renames ``old`` to ``new``, atomically replacing any existing file."""
         ...
 
     def remove(self, name: str) -> None: ...
 
     def sync_dir(self) -> None:
-        """When this returns, all changes of file names so far survive a crash."""
+        """Makes all earlier file creations, renames and removals durable."""
         ...
 
     def lock(self) -> None:
-        """Keep all other processes out until ``close``. Raises DirectoryLockedError."""
+        """Locks the directory against other processes until ``close``. Raises DirectoryLockedError."""
         ...
 
     def close(self) -> None:
-        """Release the lock."""
+        """Releases the lock."""
         ...
 
 
 class OsFile:
-    """A real file. Only ``append`` keeps a position."""
+    """A real file. Only ``append`` tracks a position; other methods take explicit offsets."""
 
     def __init__(self, name: str, descriptor: int) -> None:
         self.name = name
@@ -151,7 +152,7 @@ class OsFile:
                 os.posix_fallocate(self._descriptor, 0, size)
             except OSError as error:
                 if error.errno not in {errno.EINVAL, errno.EOPNOTSUPP, errno.ENOSYS}:
-                    os.ftruncate(self._descriptor, current)  # it may have grown before the error
+                    os.ftruncate(self._descriptor, current)  # undo any partial growth
                     raise
             else:
                 return
@@ -182,19 +183,20 @@ if sys.platform == "win32":
 
     _fdatasync = os.fsync
 
-    def _open_directory(path: Path) -> int:  # noqa: ARG001  # the signature of the other systems
-        """Windows can't open directories, and NTFS logs the changes of names itself."""
+    def _open_directory(path: Path) -> int:  # noqa: ARG001  # same signature as on other platforms
+        """Returns -1. Windows can't open directories, and NTFS journals name changes by itself."""
         return -1
 
     def _sync(directory: int) -> None:
-        """There is nothing to do, for the same reason."""
+        """Does nothing, because directories need no sync on Windows."""
 
     _READ_WRITE = os.O_RDWR | os.O_BINARY
 
     def _lock(descriptor: int) -> bool:
-        import msvcrt  # noqa: PLC0415  # Windows alone has it
+        import msvcrt  # noqa: PLC0415  # Windows only
 
-        os.lseek(descriptor, 1 << 20, os.SEEK_SET)  # after the holder's id, which other processes read
+        # Lock a byte beyond the PID, so that other processes can still read it.
+        os.lseek(descriptor, 1 << 20, os.SEEK_SET)
         try:
             msvcrt.locking(descriptor, msvcrt.LK_NBLCK, 1)
         except OSError:
@@ -241,7 +243,7 @@ def _sync_directory(path: Path) -> None:
 
 
 def _make_directory(directory: Path) -> None:
-    """Create a directory and its parents, so that they survive a crash."""
+    """Creates a directory and its parents durably."""
     if directory.is_dir():
         return
     _make_directory(directory.parent)
@@ -250,7 +252,7 @@ def _make_directory(directory: Path) -> None:
 
 
 class OsDisk:
-    """A real directory, created if it is missing and readable only by its owner. Raises OSError."""
+    """A real directory. It is created if missing, with access only for its owner. Raises OSError."""
 
     def __init__(self, directory: Path) -> None:
         _make_directory(directory)
@@ -294,7 +296,7 @@ class OsDisk:
             raise DirectoryLockedError(self.path, int(holder) if holder.isdigit() else 0)
         self._lock_descriptor = descriptor
         os.ftruncate(descriptor, 0)
-        with contextlib.suppress(OSError):  # on a full disk, the lock works without the holder's id
+        with contextlib.suppress(OSError):  # if the disk is full, the lock still works without the PID
             _pwrite(descriptor, b"%d\n" % os.getpid(), 0)
 
     def close(self) -> None:

@@ -1,8 +1,9 @@
-"""The write-ahead log: a sequence of segments, of which only the last one grows.
+"""The write-ahead log: a sequence of segment files, of which only the last is appended to.
 
-``flush`` writes and syncs all appended records together. It blocks and is meant for a thread. Each new
-segment is created under a temporary name, synced and renamed, so that after a crash it is either complete or
-missing. Space is allocated ahead of writing, so that a full disk is noticed in time for raft's own records.
+``flush`` writes and syncs all appended records together. It blocks, so it should run in a thread. A new
+segment is created under a temporary name, synced and renamed, so after a crash it is either complete or
+absent. Space is preallocated, so that a full disk is detected while there is still room for Raft's own
+records.
 """
 
 import contextlib
@@ -30,18 +31,18 @@ from kube.store.wal.segment import (
 )
 
 NO_SPACE = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
-"""The system's errors when a file can't grow."""
+"""The errno values that mean a file can't grow."""
 NO_DESCRIPTOR = (errno.EMFILE, errno.ENFILE)
-"""The errors when no file can be opened. The connections of clients may have used up the descriptors."""
+"""The errno values for running out of file descriptors, which client connections can cause."""
 PASSING = NO_SPACE + NO_DESCRIPTOR
-"""Errors that don't mean that the disk is broken. A later attempt may succeed."""
+"""Transient errno values. They don't indicate a broken disk, and a retry may succeed."""
 _log = get_logger(__name__)
 
 
 class WalOptions(Struct, frozen=True, kw_only=True):
-    """All sizes are in bytes. ``allocation`` is the amount by which a segment grows at a time; on a full disk
-    half of it is left for deletions. ``reserve`` is the space for raft's own records: even deletions are
-    refused when only that much is left.
+    """All sizes are in bytes. ``allocation`` is the preallocation step for a segment; when the disk is full,
+    half of it remains available for deletions. ``reserve`` is kept for Raft's own records, so even deletions
+    are rejected when only that much is left.
     """
 
     segment_bytes: int = 64 << 20
@@ -50,7 +51,7 @@ class WalOptions(Struct, frozen=True, kw_only=True):
 
 
 class Site(Struct, frozen=True):
-    """The place and the owner of a log. ``rng`` supplies the salt of each segment."""
+    """The disk, identity and options of a log. ``rng`` generates each segment's salt."""
 
     disk: Disk
     identity: Identity
@@ -68,7 +69,7 @@ class Segment(Struct):
 
 
 class LogFailedError(Exception):
-    """An earlier write or sync has failed. The log's files must be read again before they can be trusted."""
+    """An earlier write or sync failed. The log must be reread from disk before it can be used again."""
 
 
 class _NoSpaceError(Exception):
@@ -78,12 +79,14 @@ class _NoSpaceError(Exception):
 
 
 class Wal:
-    """``full`` means that the last attempt to allocate disk space failed."""
+    """The write-ahead log. ``full`` is true if the last attempt to allocate disk space failed."""
 
     def __init__(self, site: Site, segments: list[Segment], file: File, *, end: int, salt: int) -> None:
-        """Continue at the offset ``end`` of the last segment. Everything before it must be synced."""
+        """Opens the log for appending at offset ``end`` of the last segment. Everything before that must
+        already be synced.
+        """
         self.full = False
-        self._cramped = False  # the last new segment failed for lack of a descriptor
+        self._cramped = False  # whether the last segment rotation ran out of file descriptors
         self.failed: OSError | None = None
         self.segments = segments
         self._site = site
@@ -99,7 +102,7 @@ class Wal:
 
     @classmethod
     def create(cls, site: Site, segment: Segment, hard_state: HardState) -> "Wal":
-        """Create a log that starts with ``segment``. Blocks."""
+        """Creates a log that starts with ``segment``. This call blocks."""
         file, end, salt = _begin_segment(site, segment, hard_state)
         return cls(site, [segment], file, end=end, salt=salt)
 
@@ -118,7 +121,7 @@ class Wal:
     def append(
         self, hard_state: HardState, entries: Sequence[Entry], snapshot: Snapshot | None = None
     ) -> int:
-        """Add a record for ``flush`` to write. Returns its size in bytes. Raises LogFailedError."""
+        """Buffers a record for the next ``flush`` and returns its size in bytes. Raises LogFailedError."""
         if self.failed is not None:
             raise LogFailedError(str(self.failed))
         mark = None if snapshot is None else mark_of(snapshot)
@@ -129,12 +132,11 @@ class Wal:
         return len(framed)
 
     def has_room(self, size: int) -> bool:
-        """Whether ``size`` more bytes fit without touching the reserve.
+        """Returns whether ``size`` more bytes fit without using the reserve.
 
-        This allocates the space, and half an ``allocation`` more. If only that extra space is missing, the
-        log already counts as ``full``, although everything promised so far still fits. A caller that checks
-        ``full`` before it promises more is therefore warned in time. Raises LogFailedError, and OSError for
-        problems other than a lack of space.
+        Preallocates the space plus half an ``allocation`` of headroom. If only the headroom is unavailable,
+        the log is marked ``full`` although all accepted writes still fit, which gives callers early warning.
+        Raises LogFailedError, or OSError for errors other than lack of space.
         """
         options = self._site.options
         needed = self._end + size + FRAME_BYTES + options.reserve
@@ -150,7 +152,8 @@ class Wal:
                 self.full = False
                 _log.info("the disk has space again, and writes continue", directory=self._disk.path)
             return True
-        # A restart and a new segment give the allocated space back, so deletions may have to claim it again.
+        # Preallocated space is released on restart and on segment rotation, so deletions may need to allocate
+        # it again.
         return needed <= self._allocated or self._allocate(needed)
 
     def _allocate(self, size: int) -> bool:
@@ -175,12 +178,13 @@ class Wal:
             )
 
     def flush(self, hard_state: HardState, next_index: int) -> None:
-        """Write and sync the appended records, and start a new segment if this one is full. Blocks.
+        """Writes and syncs the buffered records, and starts a new segment if the current one is full. This
+        call blocks.
 
-        ``hard_state`` is the last one appended, and ``next_index`` the index of the next entry. Raises
-        OSError. If the disk was full, the call can be repeated. After any other error the log accepts no more
-        records, because the contents of the disk are unknown: a failed fsync may discard data, and the next
-        fsync succeeds all the same.
+        ``hard_state`` is the last appended hard state, and ``next_index`` is the index of the next entry.
+        Raises OSError. If the disk was full, the call can be retried. After any other error, the log accepts
+        no more records, because the disk contents are unknown: a failed fsync may discard data and the next
+        fsync may still succeed.
         """
         data = b"".join(self._buffer)
         try:
@@ -242,7 +246,9 @@ class Wal:
     # ---- releasing and closing
 
     def release(self, index: int) -> int:
-        """Remove the segments that have no entry after ``index``. Returns their number. Blocks."""
+        """Removes the segments that have no entry after ``index``, and returns how many were removed. This
+        call blocks.
+        """
         segments, count = self.segments, 0
         while len(segments) > 1 and segments[1].first_index <= index + 1:
             self._disk.remove(segments[0].name)
@@ -253,19 +259,21 @@ class Wal:
         return count
 
     def close(self) -> None:
-        """Close the files. Records that were not flushed are lost.
+        """Closes the files. Unflushed records are lost.
 
-        The mark is synced, so that recovery can recognise later damage to the log.
+        The sync mark file is synced first, so that recovery can detect later corruption of the log.
         """
         if self.failed is None:
-            with contextlib.suppress(OSError):  # the log is complete without the mark
+            with contextlib.suppress(OSError):  # the log is still complete without the sync mark
                 self._mark.sync()
         self._mark.close()
         self._file.close()
 
 
 def _mark_file(disk: Disk) -> File:
-    """The file has its final size from the start, so that writing to it never needs more space."""
+    """Opens the sync mark file. It is created at its final size, so that writing to it never needs more
+    space.
+    """
     if SYNCED in disk.list():
         return disk.open(SYNCED)
     file = disk.create(SYNCED)
@@ -274,7 +282,7 @@ def _mark_file(disk: Disk) -> File:
 
 
 def _begin_segment(site: Site, segment: Segment, hard_state: HardState) -> tuple[File, int, int]:
-    """Create a segment. Returns its file, the first record's offset, and the salt. Blocks."""
+    """Creates a segment. Returns its file, the offset of its first record, and its salt. This call blocks."""
     disk = site.disk
     salt = site.rng.getrandbits(32)
     header = encode_header(Header(site.identity, segment.sequence, segment.first_index, salt, hard_state))

@@ -1,12 +1,12 @@
-"""Records of the write-ahead log: their frame, and the check for how much of a segment is intact.
+"""The framing of write-ahead log records, and the check for how much of a segment is intact.
 
-A frame contains a magic number, the length of the payload, the number of the segment's bytes that were synced
-at the time, and a CRC-32. The CRC covers all of that, the payload, the record's offset and the segment's
-salt. Neither a client's value nor a record from another place can therefore pass for a record.
+A frame contains a magic number, the payload length, the number of the segment's bytes that were synced when
+it was written, and a CRC-32. The CRC covers these fields, the payload, the record's offset and the segment's
+salt. A client's value or a record from elsewhere therefore can't be mistaken for a valid record.
 
-The number of synced bytes distinguishes a torn tail from damage. After a power failure, data that was written
-since the last sync may be on disk in part or not at all. But when an intact record says that the bytes before
-some offset were synced, those bytes were intact once.
+The synced byte count distinguishes a torn tail from corruption. After a power failure, data written since the
+last sync may be partly or completely missing. But if an intact record says that the bytes before some offset
+were synced, any damage to those bytes is corruption.
 """
 
 import struct
@@ -23,11 +23,11 @@ _FRAME = struct.Struct("<4sIII")
 FRAME_BYTES = _FRAME.size
 _SEARCHED = 64
 _SPREAD = 0x9E3779B1
-"""Spreads neighbouring offsets over all bits of the CRC's seed."""
+"""A multiplier that spreads adjacent offsets over all bits of the CRC seed."""
 
 
 class DamagedError(CorruptError):
-    """Bytes that were safely on disk are damaged, at ``offset`` in ``file``."""
+    """Data that had been synced to disk is corrupt, at ``offset`` in ``file``."""
 
     def __init__(self, file: str, offset: int, what: str) -> None:
         super().__init__(f"{file} at offset {offset}: {what}")
@@ -44,19 +44,21 @@ class Record(Struct, frozen=True):
 
 
 def frame(payload: bytes, *, offset: int, synced: int, salt: int) -> bytes:
-    """The encoded record for the position ``offset`` in its segment."""
+    """Returns the framed record to be written at ``offset`` in its segment."""
     crc = zlib.crc32(payload, _head_crc(len(payload), synced, offset=offset, salt=salt))
     return b"".join((_FRAME.pack(MAGIC, len(payload), synced, crc), payload))
 
 
 def _head_crc(length: int, synced: int, *, offset: int, salt: int) -> int:
-    """The CRC of the frame, with which the CRC of the payload starts."""
+    """Returns the CRC of the frame header, which seeds the CRC of the payload."""
     seed = (salt + offset * _SPREAD) & 0xFFFFFFFF
     return zlib.crc32(_FRAME.pack(MAGIC, length, synced, 0), seed)
 
 
 def record_at(data: memoryview, offset: int, salt: int) -> tuple[Record, int] | None:
-    """The record at ``offset`` and the number of synced bytes in its frame, or None if it is not intact."""
+    """Returns the record at ``offset`` and the synced byte count from its frame, or None if the record is not
+    intact.
+    """
     start = offset + FRAME_BYTES
     head = data[offset:start]
     length = payload_length(head)
@@ -68,7 +70,9 @@ def record_at(data: memoryview, offset: int, salt: int) -> tuple[Record, int] | 
 
 
 def is_sound(head: bytes | memoryview, payload: bytes | memoryview, *, offset: int, salt: int) -> bool:
-    """Whether these are the frame (FRAME_BYTES long) and the payload that were written at ``offset``."""
+    """Returns whether the frame header (FRAME_BYTES long) and payload form a valid record written at
+    ``offset``.
+    """
     magic, length, synced, crc = _FRAME.unpack(head)
     if magic != MAGIC or len(payload) != length:
         return False
@@ -77,7 +81,7 @@ def is_sound(head: bytes | memoryview, payload: bytes | memoryview, *, offset: i
 
 
 def payload_length(head: bytes | memoryview) -> int:
-    """The length of the payload according to a record's frame, or -1 if ``head`` is not a frame."""
+    """Returns the payload length from a frame header, or -1 if ``head`` is not a frame header."""
     if len(head) < FRAME_BYTES or head[:4] != MAGIC:
         return -1
     length: int = _FRAME.unpack_from(head)[1]
@@ -85,17 +89,17 @@ def payload_length(head: bytes | memoryview) -> int:
 
 
 def records(data: memoryview, offset: int, salt: int) -> Iterator[Record]:
-    """The consecutive intact records from ``offset`` on."""
+    """Yields the consecutive intact records starting at ``offset``."""
     while (found := record_at(data, offset, salt)) is not None:
         yield found[0]
         offset = found[0].end
 
 
 def check_tail(file: str, data: memoryview, end: int, *, synced: int, salt: int, sealed: bool) -> int:
-    """The number of torn bytes to cut off after ``end``, where the intact records of a segment stop.
+    """Returns the number of torn bytes to truncate after ``end``, the end of the segment's intact records.
 
-    At least ``synced`` bytes of the segment are known to have been on disk, and all of them if it is
-    ``sealed``, which means that another segment follows. Raises DamagedError if any of those are not intact.
+    The first ``synced`` bytes are known to have reached the disk. If the segment is ``sealed`` (another
+    segment follows), all of its bytes have. Raises DamagedError if any of those bytes are corrupt.
     """
     if end < synced:
         raise DamagedError(
@@ -113,10 +117,10 @@ def check_tail(file: str, data: memoryview, end: int, *, synced: int, salt: int,
 
 
 def _sound_behind(data: memoryview, end: int, salt: int) -> int | None:
-    """The offset of an intact record that was written when more than ``end`` bytes were synced.
+    """Returns the offset of a later intact record that proves more than ``end`` bytes were synced, or None.
 
-    A client's value may contain any number of frames that each claim a long payload. So the search reads at
-    most ``_SEARCHED`` times the size of the segment and then takes the rest for torn.
+    A client's value may contain many fake frames that each claim a long payload. The search therefore reads
+    at most ``_SEARCHED`` times the segment size, and then treats the rest as torn.
     """
     whole = bytes(data)
     left = _SEARCHED * len(whole)

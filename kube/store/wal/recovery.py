@@ -1,7 +1,7 @@
-"""Reading a member's directory: the newest intact snapshot, and the log after it.
+"""Recovers a member from its directory, using the newest intact snapshot and the log after it.
 
-Recovery returns everything that was ever synced, and perhaps some data that was not. If that is impossible,
-it fails and names the damaged place.
+Recovery returns everything that was ever synced, and possibly some unsynced data. If it can't, it fails with
+the location of the corruption.
 """
 
 from collections.abc import Callable
@@ -30,11 +30,11 @@ from kube.store.wal.snapshots import Shared, load, size_on, snapshots_on
 _log = get_logger(__name__)
 
 Intern = Callable[[list[Entry]], list[Entry]]
-"""Replaces entries by equal ones that this process already has in memory."""
+"""Replaces entries with equal entries that are already in memory."""
 
 
 class Tail(Struct):
-    """The contents of the log after the snapshot at ``start``, collected record by record."""
+    """The log contents after the snapshot at index ``start``, accumulated during replay."""
 
     start: int
     hard_state: HardState
@@ -52,7 +52,7 @@ class Tail(Struct):
 
 
 class _Open(Struct, frozen=True):
-    """The last segment as it was found. Its intact bytes stop at ``end``."""
+    """The last segment as read from disk. Its intact bytes stop at ``end``."""
 
     header: Header
     data: memoryview
@@ -62,10 +62,10 @@ class _Open(Struct, frozen=True):
 def recover(
     site: Site, *, known: Shared | None = None, intern: Intern | None = None
 ) -> tuple[Snapshot, Tail, Wal]:
-    """Read the member's snapshot and the log after it, and open the log for writing. Blocks.
+    """Reads the member's snapshot and the log after it, and opens the log for writing. This call blocks.
 
-    The last segment is written again, because after a failed sync the system may show data that is not on
-    disk. Raises OSError, CorruptError (DamagedError if the place is known), and CodecError for a newer
+    The last segment is rewritten, because after a failed sync the page cache may hold data that is not on
+    disk. Raises OSError, CorruptError (DamagedError if the location is known), or CodecError for a newer
     format.
     """
     disk = site.disk
@@ -107,7 +107,7 @@ def _segments(disk: Disk) -> list[Segment]:
 
 
 def _snapshot(site: Site, segments: list[Segment], known: Shared | None) -> Snapshot:
-    """The newest intact snapshot that the log continues."""
+    """Returns the newest intact snapshot from which the log continues without a gap."""
     disk = site.disk
     failure: CorruptError | None = None
     for index, term in snapshots_on(disk):
@@ -128,7 +128,7 @@ def _snapshot(site: Site, segments: list[Segment], known: Shared | None) -> Snap
 
 
 def check_identity(path: str, wanted: Identity, found: Identity) -> None:
-    """Raises CorruptError."""
+    """Raises CorruptError if the files belong to another store or member, or have a newer format."""
     if found.format > wanted.format:
         raise CorruptError(
             f"{path} was written in format {found.format}, but this version reads only formats up to "
@@ -215,9 +215,11 @@ def _replay(name: str, offset: int, payload: memoryview, tail: Tail, intern: Int
 
 
 def _settle(snapshot: Snapshot, tail: Tail) -> None:
-    """Adapt the tail to a snapshot from the leader that reached the disk before a crash, but not the log."""
+    """Reconciles the log with a leader's snapshot that was written to disk, but not recorded in the log,
+    before a crash.
+    """
     if tail.start_term and tail.start_term != snapshot.term:
-        tail.entries = []  # they follow a different entry than the snapshot's
+        tail.entries = []  # these entries conflict with the snapshot
     state = tail.hard_state
     term = max(state.term, snapshot.term)
     vote = state.vote if term == state.term else NO_NODE
@@ -238,9 +240,9 @@ def _check(disk: Disk, snapshot: Snapshot, tail: Tail) -> None:
 
 
 def _write_anew(site: Site, segments: list[Segment], last: _Open) -> Wal:
-    """Write the last segment's intact bytes over themselves and sync them.
+    """Rewrites the last segment's intact bytes in place and syncs them.
 
-    A crash in the middle leaves the same bytes, and a full disk has room for them.
+    Writing in place is safe if it is interrupted by a crash, and needs no extra disk space.
     """
     file = site.disk.open(segments[-1].name)
     try:

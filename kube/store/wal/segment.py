@@ -14,7 +14,9 @@ _NAME = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.wal")
 
 
 class Identity(msgspec.Struct, frozen=True):
-    """The owner of a log. ``format`` is the version of all files in the directory."""
+    """Identifies the store and member that a log belongs to. ``format`` is the format version of all files in
+    the directory.
+    """
 
     cluster_id: int
     member_id: int
@@ -24,8 +26,8 @@ class Identity(msgspec.Struct, frozen=True):
 class Header(msgspec.Struct, frozen=True):
     """A segment's first record.
 
-    ``sequence`` is the segment's number. ``first_index`` is the index of the next entry and ``hard_state``
-    the state when the segment was created. ``salt`` goes into the CRC of every other record.
+    ``sequence`` is the segment's number. ``first_index`` and ``hard_state`` are the next entry index and the
+    hard state at the time the segment was created. ``salt`` is mixed into the CRC of all later records.
     """
 
     identity: Identity
@@ -36,7 +38,9 @@ class Header(msgspec.Struct, frozen=True):
 
 
 class SnapshotMark(msgspec.Struct, frozen=True, array_like=True):
-    """A snapshot that replaced the whole log was on disk before this record. The log continues after it."""
+    """Marks that a snapshot replaced the whole log and was on disk before this record. The log continues
+    after that snapshot.
+    """
 
     index: int
     term: int
@@ -44,7 +48,9 @@ class SnapshotMark(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Batch(msgspec.Struct, frozen=True, array_like=True):
-    """The data that one Ready has to persist: always the hard state, and ``snapshot`` before ``entries``."""
+    """The data persisted for one Ready. The hard state is always included, and ``snapshot`` is replayed
+    before ``entries``.
+    """
 
     term: int
     vote: int
@@ -75,7 +81,7 @@ def segment_name(sequence: int, first_index: int) -> str:
 
 
 def parse_name(name: str) -> tuple[int, int] | None:
-    """The sequence and first index in the name of a segment, or None for another file."""
+    """Returns the sequence number and first index from a segment's file name, or None for any other file."""
     match = _NAME.fullmatch(name)
     return None if match is None else (int(match[1], 16), int(match[2], 16))
 
@@ -85,7 +91,7 @@ def encode_header(header: Header) -> bytes:
 
 
 def decode_header(file: str, payload: memoryview) -> Header:
-    """Raises DamagedError."""
+    """Raises DamagedError if the header can't be decoded."""
     try:
         return _decode_header(payload)
     except msgspec.DecodeError as error:
@@ -93,7 +99,7 @@ def decode_header(file: str, payload: memoryview) -> Header:
 
 
 def encode_batch(batch: Batch) -> bytes:
-    """Raises CodecError for an entry whose data has no encoding."""
+    """Raises CodecError if an entry's payload can't be encoded."""
     try:
         return _encode(batch)
     except codec.UNENCODABLE as error:
@@ -101,7 +107,9 @@ def encode_batch(batch: Batch) -> bytes:
 
 
 def decode_batch(file: str, offset: int, payload: memoryview) -> Batch:
-    """Raises DamagedError. As the CRC is right, such a record was not written by this program."""
+    """Raises DamagedError if the record can't be decoded. Since its CRC is valid, that means another program
+    wrote it.
+    """
     try:
         stored = _decode_batch(payload)
     except (msgspec.DecodeError, RecursionError) as error:
@@ -114,14 +122,15 @@ def mark_of(snapshot: Snapshot) -> SnapshotMark:
     return SnapshotMark(snapshot.index, snapshot.term, snapshot.conf)
 
 
-# ---- the mark of the synced part ----------------------------------------------------------------------------
+# ---- the sync mark
+# ------------------------------------------------------------------------------------------
 
 
 class SyncedMark(msgspec.Struct, frozen=True, array_like=True):
-    """``offset`` bytes of the segment ``sequence`` were synced.
+    """Records that the first ``offset`` bytes of segment ``sequence`` have been synced.
 
-    The mark is written after every sync of the log, but itself only synced when the log is closed. After a
-    crash it may be torn or outdated, but it never claims too much.
+    The mark is written after every sync of the log, but is itself synced only on close. After a crash it may
+    be torn or stale, but it never overstates what was synced.
     """
 
     sequence: int
@@ -129,7 +138,7 @@ class SyncedMark(msgspec.Struct, frozen=True, array_like=True):
 
 
 SYNCED = "synced"
-"""The name of the mark's file."""
+"""The name of the file that holds the sync mark."""
 MARK_BYTES = 24
 
 

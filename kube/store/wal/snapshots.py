@@ -1,7 +1,7 @@
-"""Snapshots of the state machine as files. They are written in pieces, and the last two are kept.
+"""State machine snapshot files. They are written in chunks, and the last two are kept.
 
-A file consists of the same kind of records as the log: the owner's identity, the pieces from
-``kube.store.codec``, and the number of pieces, without which the snapshot is incomplete.
+A file uses the same record framing as the log. It holds the member's identity, the chunks from
+``kube.store.codec``, and finally the chunk count, without which the snapshot is incomplete.
 """
 
 import re
@@ -18,20 +18,22 @@ from kube.store.wal.record import FRAME_BYTES, DamagedError, frame, is_sound, pa
 from kube.store.wal.segment import Identity
 
 KEPT = 2
-"""The number of snapshots on disk: the newest one and one to fall back to."""
+"""The number of snapshots kept on disk: the newest and one fallback."""
 SYNC_BYTES = 16 << 20
-"""A snapshot is synced each time this much was written, so that the log's syncs never wait for more."""
+"""A snapshot file is synced after every this many bytes, which bounds how long it can delay the log's
+syncs.
+"""
 _NAME = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.snap")
 _encode = msgspec.msgpack.Encoder().encode
 _decode_identity = msgspec.msgpack.Decoder(Identity).decode
 _log = get_logger(__name__)
 
 Shared = dict[tuple[bytes, int], KeyValue]
-"""See ``SnapshotDecoder``."""
+"""KeyValue objects shared between replicas, keyed by (key, mod revision); see ``SnapshotDecoder``."""
 
 
 class End(msgspec.Struct, frozen=True, tag=True):
-    """The last record, with the number of pieces before it."""
+    """The final record of a snapshot file, with the number of chunks before it."""
 
     pieces: int
 
@@ -44,17 +46,17 @@ def snapshot_name(index: int, term: int) -> str:
 
 
 def parse_name(name: str) -> tuple[int, int] | None:
-    """The index and term in the name of a snapshot, or None for another file."""
+    """Returns the index and term from a snapshot's file name, or None for any other file."""
     match = _NAME.fullmatch(name)
     return None if match is None else (int(match[1], 16), int(match[2], 16))
 
 
 def frames(identity: Identity, pieces: Iterator[bytes]) -> Iterator[bytes]:
-    """The contents of a snapshot's file, piece by piece."""
+    """Yields the framed records of a snapshot file."""
     offset = count = 0
     framed = frame(_encode(identity), offset=0, synced=0, salt=0)
     yield framed
-    for count, piece in enumerate(pieces, 1):  # noqa: B007  # used after the loop, as the number of pieces
+    for count, piece in enumerate(pieces, 1):  # noqa: B007  # used after the loop as the chunk count
         offset += len(framed)
         framed = frame(piece, offset=offset, synced=0, salt=0)
         yield framed
@@ -62,11 +64,11 @@ def frames(identity: Identity, pieces: Iterator[bytes]) -> Iterator[bytes]:
 
 
 Read = Callable[[int, int], bytes]
-"""Takes an offset and a size, and returns fewer bytes only at the end of the file."""
+"""Reads ``(offset, size)`` from a file. It returns fewer bytes only at the end of the file."""
 
 
 def read_frames(name: str, read: Read) -> Iterator[bytes]:
-    """The payloads of a snapshot's file, without the final count. Raises DamagedError."""
+    """Yields the record payloads of a snapshot file, excluding the final chunk count. Raises DamagedError."""
     offset = count = 0
     last: bytes | None = None
     while True:
@@ -96,7 +98,7 @@ def _end(payload: bytes) -> int:
 def decode_frames(
     name: str, payloads: Iterator[bytes], known: Shared | None = None
 ) -> tuple[Identity, Snapshot]:
-    """Raises DamagedError, and CodecError for a newer format."""
+    """Raises DamagedError if the snapshot can't be decoded, or CodecError if it has a newer format."""
     decoder = SnapshotDecoder(known)
     try:
         identity = _decode_identity(next(payloads, b""))
@@ -107,7 +109,8 @@ def decode_frames(
         raise DamagedError(name, 0, f"the snapshot can't be decoded: {error}") from None
 
 
-# ---- in a member's directory --------------------------------------------------------------------------------
+# ---- snapshot files in a member's directory
+# -----------------------------------------------------------------
 
 
 class SnapshotWriter:
@@ -128,7 +131,7 @@ class SnapshotWriter:
             self._unsynced = 0
 
     def finish(self) -> None:
-        """Give the file its final name. From here on the snapshot is complete, even after a crash."""
+        """Syncs the file and renames it to its final name, after which the snapshot survives a crash."""
         assert self._file is not None
         self._file.sync()
         self._file.close()
@@ -137,7 +140,7 @@ class SnapshotWriter:
         self._disk.sync_dir()
 
     def abort(self) -> None:
-        """Remove the file, unless it is finished."""
+        """Removes the temporary file. Does nothing after ``finish``."""
         if self._file is not None:
             self._file.close()
             self._file = None
@@ -145,13 +148,13 @@ class SnapshotWriter:
 
 
 def snapshots_on(disk: Disk) -> list[tuple[int, int]]:
-    """The index and term of each snapshot, from the newest to the oldest."""
+    """Returns the (index, term) of each snapshot on disk, newest first."""
     found = [parse_name(name) for name in disk.list()]
     return sorted((each for each in found if each is not None), reverse=True)
 
 
 def load(disk: Disk, index: int, term: int, known: Shared | None = None) -> tuple[Identity, Snapshot]:
-    """Raises DamagedError, CodecError, OSError."""
+    """Loads a snapshot file. Raises DamagedError, CodecError or OSError."""
     name = snapshot_name(index, term)
     place = f"{disk.path}/{name}"
     file = disk.open(name)
@@ -165,7 +168,7 @@ def load(disk: Disk, index: int, term: int, known: Shared | None = None) -> tupl
 
 
 def size_on(disk: Disk, index: int, term: int) -> int:
-    """The size in bytes of a snapshot's file."""
+    """Returns the size in bytes of a snapshot file."""
     file = disk.open(snapshot_name(index, term))
     try:
         return file.size()
@@ -174,7 +177,7 @@ def size_on(disk: Disk, index: int, term: int) -> int:
 
 
 def remove_old(disk: Disk, count: int = KEPT) -> None:
-    """Keep the newest ``count`` snapshots and remove the others."""
+    """Removes all but the newest ``count`` snapshots."""
     old = snapshots_on(disk)[count:]
     for index, term in old:
         disk.remove(snapshot_name(index, term))

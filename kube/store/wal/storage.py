@@ -1,9 +1,9 @@
-"""A member's log, hard state and snapshots: in memory, where raft reads them, and on disk.
+"""Stores a member's log, hard state and snapshots both in memory, where Raft reads them, and on disk.
 
-``save`` and ``apply_snapshot`` change the memory and queue the same change for the disk. ``settle`` writes
-and syncs it, and nothing that depends on the change may leave the member earlier. Snapshots of the member's
-own state machine are written in pieces each time the log has grown by the size of the state. The disk thus
-takes each byte about twice, and a start reads about twice the state.
+``save`` and ``apply_snapshot`` update memory and queue the same change for the disk. ``settle`` writes and
+syncs it; the member must not send anything that depends on the change before then. The member's own snapshots
+are written in chunks whenever the log has grown by the size of the state. Each byte is therefore written
+about twice, and startup reads about twice the size of the state.
 """
 
 import asyncio
@@ -27,13 +27,13 @@ from kube.store.wal.snapshots import KEPT, Shared, SnapshotWriter, frames, remov
 from kube.store.wal.syncer import Syncer
 
 SPACE_SECONDS = 0.5
-"""The interval between attempts to get disk space that a member can't do without."""
+"""Seconds between retries when a member must wait for disk space."""
 _log = get_logger(__name__)
 
 
 class StorageOptions(Struct, frozen=True, kw_only=True):
-    """``snapshot_bytes``: a snapshot is written when the log has grown by this much since the last one, or by
-    the size of the state if that is larger.
+    """A snapshot is written when the log has grown by ``snapshot_bytes`` since the last snapshot, or by the
+    size of the state if that is larger.
     """
 
     wal: WalOptions = WalOptions()
@@ -42,9 +42,10 @@ class StorageOptions(Struct, frozen=True, kw_only=True):
 
 
 class Sharing:
-    """Lets the members of one process share equal key values and entries while their directories are read.
+    """Deduplicates equal KeyValue objects and log entries across in-process members while their directories
+    are loaded.
 
-    Members that write these objects in one process share them as well.
+    Running in-process members share these objects in the same way.
     """
 
     def __init__(self) -> None:
@@ -60,7 +61,9 @@ class Sharing:
 
 
 class WalStorage(MemoryStorage):
-    """Owns ``disk``, which stays locked until ``close``. After an OSError the storage may have ``failed``."""
+    """Disk-backed Raft storage. It owns ``disk`` and keeps it locked until ``close``. After an OSError, check
+    ``failed``.
+    """
 
     is_on_disk: ClassVar[bool] = True
 
@@ -82,17 +85,17 @@ class WalStorage(MemoryStorage):
         self._incoming: Snapshot | None = None
         """A snapshot from the leader that is not on disk yet."""
         self._unmarked: Snapshot | None = None
-        """The same snapshot, until the log has a record of it."""
+        """A snapshot from the leader that has not been recorded in the log yet."""
         self._logged = tail.size
         """The approximate size in bytes of the log since the snapshot on disk."""
         self._abandoned: list[tuple[list[SnapshotWriter], Syncer]] = []
-        """The writers of interrupted snapshots, each with the syncer that may still be running them."""
+        """The writers of interrupted snapshots, each with the syncer that may still be running their work."""
         self._disk_index = snapshot.index
         self._state_bytes = tail.snapshot_size
         """The size in bytes of the snapshot on disk."""
         self._writing = False
         self._make_room = False
-        """Whether the older snapshot on disk has to go before the next one is written."""
+        """Whether the older snapshot on disk must be deleted before the next snapshot is written."""
         self._snapshot_wanted: Callable[[Snapshot], None] | None = None
         super().apply_snapshot(snapshot)
         super().save(tail.hard_state, tail.entries, must_sync=True)
@@ -108,9 +111,11 @@ class WalStorage(MemoryStorage):
         snapshot: Snapshot,
         options: StorageOptions | None = None,
     ) -> "WalStorage":
-        """Create a member that starts with ``snapshot`` and its configuration. Blocks.
+        """Creates the storage for a member that starts from ``snapshot`` and its configuration. This call
+        blocks.
 
-        Raises FileExistsError if the directory already holds a member, DirectoryLockedError, and OSError.
+        Raises FileExistsError if the directory already holds a member. May also raise DirectoryLockedError or
+        OSError.
         """
         options = options or StorageOptions()
         disk.lock()
@@ -136,7 +141,9 @@ class WalStorage(MemoryStorage):
         options: StorageOptions | None = None,
         sharing: Sharing | None = None,
     ) -> "WalStorage":
-        """Open an existing member. Blocks. Raises DirectoryLockedError and the errors of ``recover``."""
+        """Opens an existing member's storage. This call blocks. Raises DirectoryLockedError or any error of
+        ``recover``.
+        """
         options = options or StorageOptions()
         disk.lock()
         try:
@@ -149,14 +156,16 @@ class WalStorage(MemoryStorage):
         return cls(disk, identity, options, snapshot=snapshot, tail=tail, wal=wal)
 
     def reopen(self, rng: random.Random) -> "WalStorage":
-        """Read a failed storage from disk again, to replace this one. Blocks. Raises like ``open``."""
+        """Closes this failed storage and returns a new one read from disk. This call blocks and raises the
+        same errors as ``open``.
+        """
         self._wal.close()
         self.disk.close()
         return WalStorage.open(self.disk, self.identity, rng, self.options)
 
     @property
     def failed(self) -> OSError | None:
-        """The error after which nothing can be stored any more, until ``reopen`` has read the disk again."""
+        """The fatal I/O error, if any. Once it is set, nothing can be stored until ``reopen`` is called."""
         return self._wal.failed
 
     # ---- writes
@@ -178,7 +187,7 @@ class WalStorage(MemoryStorage):
         return self._wal.has_room(size)
 
     def save(self, hard_state: HardState | None, entries: list[Entry], *, must_sync: bool) -> None:
-        """Raises CodecError for data that can't be encoded. Nothing is stored then, not even in memory."""
+        """Raises CodecError if the data can't be encoded. In that case nothing is stored, even in memory."""
         state = self.hard_state if hard_state is None else hard_state
         self._logged += self._wal.append(state, entries, self._unmarked)
         super().save(hard_state, entries, must_sync=must_sync)
@@ -189,10 +198,10 @@ class WalStorage(MemoryStorage):
         super().apply_snapshot(snapshot)
 
     async def settle(self, syncer: Syncer) -> None:
-        """Wait until everything that was saved would survive a crash.
+        """Waits until everything that was saved is durable.
 
-        If the file system can't reserve space in advance and is full, this waits for space, because raft must
-        keep its promises. After an OSError the storage has ``failed``.
+        If the disk is full and the file system does not support preallocation, this waits for free space,
+        because Raft has already accepted the writes. After an OSError, ``failed`` is set.
         """
         incoming = self._incoming
         if incoming is not None:
@@ -212,7 +221,7 @@ class WalStorage(MemoryStorage):
             await asyncio.sleep(SPACE_SECONDS)
 
     async def _write_incoming(self, snapshot: Snapshot, syncer: Syncer) -> None:
-        """Write a snapshot from the leader, and wait for disk space or a descriptor if there is none.
+        """Writes a snapshot from the leader, retrying while disk space or file descriptors are exhausted.
 
         The member can't continue without this snapshot.
         """
@@ -235,7 +244,9 @@ class WalStorage(MemoryStorage):
     # ---- snapshots of this member's state machine
 
     def on_snapshot_due(self, wanted: Callable[[Snapshot], None] | None) -> None:
-        """Call ``wanted`` with each snapshot that is due for ``write_snapshot``, or stop with None."""
+        """Registers a callback that receives each snapshot due for ``write_snapshot``. None unregisters
+        it.
+        """
         self._snapshot_wanted = wanted
         self._writing = False
 
@@ -245,16 +256,20 @@ class WalStorage(MemoryStorage):
             self._want_snapshot()
 
     def reclaim(self, state_bytes: int) -> None:
-        """Free a full disk of deleted data, if the last saved snapshot is smaller than the one on disk.
+        """Frees space on a full disk by requesting a new snapshot, if that would be smaller than the snapshot
+        on disk.
 
-        ``state_bytes`` is its approximate size. The room for it comes from the older snapshot and the log
-        behind that, which together are at least as large as the newer one.
+        ``state_bytes`` is the new snapshot's approximate size. Room is made by deleting the older of the two
+        snapshots on disk and the log that follows it, which together are at least as large as the newer
+        snapshot.
         """
         if state_bytes < self._state_bytes:
             self._want_snapshot(make_room=True)
 
     def _want_snapshot(self, *, make_room: bool = False) -> None:
-        """While a snapshot from the leader is pending, ``settle`` writes that one instead."""
+        """Requests a snapshot write, unless a snapshot from the leader is pending, which ``settle`` writes
+        instead.
+        """
         if self._snapshot_wanted is not None and self._incoming is None:
             self._make_room |= make_room
             if not self._writing:
@@ -262,10 +277,10 @@ class WalStorage(MemoryStorage):
                 self._snapshot_wanted(self.snapshot())
 
     async def write_snapshot(self, snapshot: Snapshot, syncer: Syncer) -> None:
-        """Write a snapshot in pieces, and remove the files that it makes unnecessary.
+        """Writes a snapshot in chunks, and removes the files that it makes obsolete.
 
-        If the disk is full or no file can be opened, this gives up until the next snapshot is due. Raises
-        OSError for other problems.
+        If disk space or file descriptors are exhausted, gives up until the next snapshot is due. Raises
+        OSError for other errors.
         """
         self._writing = True
         logged = self._logged
@@ -274,7 +289,8 @@ class WalStorage(MemoryStorage):
                 if self._make_room:
                     await syncer.run(partial(self._release, 1))
                 await self._write(snapshot, syncer)
-                self._logged = max(0, self._logged - logged)  # a snapshot from the leader may have reset it
+                # A snapshot from the leader may have reset the counter.
+                self._logged = max(0, self._logged - logged)
                 await syncer.run(self._release)
         except OSError as error:
             if error.errno not in PASSING:
@@ -304,7 +320,8 @@ class WalStorage(MemoryStorage):
                 written += len(framed)
             await syncer.run(writer.finish)
         except asyncio.CancelledError:
-            # The disk may still be busy with this snapshot, and a member that stops does not wait for that.
+            # The write may still be running in its thread. Clean up later, so that a stopping member need not
+            # wait for it.
             self._abandoned.append((opened, syncer))
             raise
         except BaseException:
@@ -313,7 +330,9 @@ class WalStorage(MemoryStorage):
         self._disk_index, self._state_bytes = max(self._disk_index, snapshot.index), written
 
     def _release(self, count: int = KEPT) -> None:
-        """Remove old snapshots and the log before the oldest one left. Only for the snapshots' thread."""
+        """Removes old snapshots, and the log segments before the oldest remaining snapshot. Call this only on
+        the snapshot thread.
+        """
         remove_old(self.disk, count)
         kept = snapshots_on(self.disk)
         self._wal.release(kept[-1][0])
@@ -321,8 +340,8 @@ class WalStorage(MemoryStorage):
     # ---- closing
 
     def close(self) -> None:
-        """Close the files. Changes that were not settled are lost. Blocks."""
-        with suppress(OSError):  # the next start removes the remains
+        """Closes the files. Unsynced changes are lost. This call blocks."""
+        with suppress(OSError):  # leftover files are removed on the next start
             for abandoned, _ in self._abandoned:
                 _abort(abandoned)
         self._wal.close()
@@ -345,5 +364,7 @@ def _write_snapshot(disk: Disk, identity: Identity, snapshot: Snapshot, piece_by
 
 
 def first_snapshot(voters: tuple[int, ...]) -> Snapshot:
-    """The empty snapshot with which members of a new store start, in the configuration of ``voters``."""
+    """Returns the empty snapshot that the members of a new store start from, with ``voters`` as its
+    configuration.
+    """
     return Snapshot(conf=ConfState(tuple(sorted(voters))))

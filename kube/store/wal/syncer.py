@@ -1,4 +1,4 @@
-"""Runs blocking disk work: in a thread, or in simulated time."""
+"""Runs blocking disk I/O, either in a thread or in simulated time."""
 
 import asyncio
 import threading
@@ -11,25 +11,29 @@ T = TypeVar("T")
 
 
 class Syncer(Protocol):
-    """Runs functions one after the other, in the order of the calls."""
+    """Runs blocking functions one at a time, in submission order."""
 
     async def run(self, work: Callable[[], T]) -> T:
-        """Return the result of ``work``, or raise its exception.
+        """Runs ``work`` and returns its result or raises its exception.
 
-        Work that has begun always runs to its end, even if the caller is cancelled.
+        Work that has started always runs to completion, even if the caller is cancelled.
         """
         ...
 
 
 class InlineSyncer:
-    """Runs work directly on the event loop's thread: for tests, and for a start before anything is served."""
+    """Runs work directly on the event loop's thread. It is meant for tests and for startup, before any
+    requests are served.
+    """
 
     async def run(self, work: Callable[[], T]) -> T:
         return work()
 
 
 class _Job:
-    """``finish`` runs on the waiter's event loop and resolves ``waiter``."""
+    """A unit of work for the syncer thread. ``finish`` runs on the caller's event loop and resolves
+    ``waiter``.
+    """
 
     def __init__(self, loop: asyncio.AbstractEventLoop, work: Callable[[], Any]) -> None:
         self.loop = loop
@@ -41,7 +45,7 @@ class _Job:
     def run(self) -> None:
         try:
             self._result = self.work()
-        except BaseException as error:  # noqa: BLE001  # the caller gets it
+        except BaseException as error:  # noqa: BLE001  # re-raised in the caller
             self._error = error
 
     def finish(self) -> None:
@@ -55,7 +59,9 @@ class _Job:
 
 
 class ThreadSyncer:
-    """One thread, from the first call until ``close``. An executor's calls would cost three times as much."""
+    """Runs work on a dedicated thread, which lives from the first call until ``close``. An executor would
+    cost three times as much per call.
+    """
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -72,7 +78,7 @@ class ThreadSyncer:
         return result
 
     def close(self) -> None:
-        """Finish the work that was passed to ``run``, and stop the thread."""
+        """Finishes the queued work and stops the thread."""
         if self._thread is not None:
             self._queue.put(None)
             self._thread.join()

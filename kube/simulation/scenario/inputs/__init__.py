@@ -1,1 +1,1 @@
-"""Reads a scenario with its manifests, traces and dumps. ``files`` loads them all."""
+"""Reads a scenario with its manifests, traces and cluster dumps. The entry point is in ``files``."""

@@ -1,4 +1,4 @@
-"""When a workload's objects are created. Pure."""
+"""Computes the times at which a workload's objects are created. Does no I/O."""
 
 from collections.abc import Iterable, Iterator
 from math import inf
@@ -12,7 +12,9 @@ from kube.simulation.scenario.inputs.definition import Arrivals
 
 
 class Task(Struct, frozen=True, kw_only=True, gc=False):
-    """A row of a trace: ``count`` pods with these requests, which run for ``duration`` seconds."""
+    """A row of a trace: ``count`` pods with the given resource requests, each running for ``duration``
+    seconds.
+    """
 
     at: float
     duration: float | None = None
@@ -22,11 +24,13 @@ class Task(Struct, frozen=True, kw_only=True, gc=False):
 
 
 ONCE: Final = Task(at=0.0)
-"""The arrival of a workload that has none of its own."""
+"""The single arrival, at time 0, of a workload that specifies no ``arrivals``."""
 
 
 def arrivals(given: Arrivals | None, tasks: Iterable[Task], end: float, chance: Chance) -> Iterator[Task]:
-    """In the order of time, all before ``end``. ``tasks`` are those of the trace."""
+    """Yields the arrivals before ``end`` in time order. ``tasks`` are the rows of the workload's trace, if it
+    has one.
+    """
     if given is None:
         yield ONCE
         return

@@ -1,4 +1,4 @@
-"""The form of a scenario file. docs/guides/scenarios.md describes the fields. Pure."""
+"""The schema of a scenario file. docs/guides/scenarios.md describes the fields. Does no I/O."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Annotated, Any, Final, Literal
@@ -31,14 +31,16 @@ Manifest = str | dict[str, Any] | list[dict[str, Any]]
 
 
 class Arrivals(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """When copies of a workload are created: at random times, in bursts, or as a trace says."""
+    """Specifies when copies of a workload are created: at random times, in bursts, or according to a
+    trace.
+    """
 
     poisson: Rate | None = None
     burst: Count | None = None
-    """The number of copies that are created at once, and again after each ``every``."""
+    """The number of copies created in each burst. Bursts repeat at the interval ``every``."""
     every: Seconds | None = None
     trace: str = ""
-    """The path of a CSV file, relative to the scenario's."""
+    """The path of a CSV file, relative to the scenario file."""
     begin: Seconds = field(name="from", default=Seconds(0))
     until: Seconds | None = None
 
@@ -54,14 +56,16 @@ class Arrivals(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 class Workload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Without ``arrivals``, its objects are created at the beginning."""
+    """A workload in a scenario. If ``arrivals`` is omitted, its objects are created when the simulation
+    starts.
+    """
 
     name: str
     manifest: Manifest | UnsetType = UNSET
-    """The path of a file with objects, the objects themselves, or a pod without apiVersion and kind."""
+    """A manifest file path, inline objects, or an inline pod without apiVersion and kind."""
     arrivals: Arrivals | None = None
     lifetime: AnyTime | None = None
-    """After this time the objects are deleted."""
+    """How long after their creation the objects are deleted."""
 
     def __post_init__(self) -> None:
         for problem in name_is_dns_label(self.name):
@@ -73,14 +77,16 @@ class Workload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 class Nodes(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The nodes for which everything fits that it names. In ``node``, ``*`` stands for any text."""
+    """Selects the nodes that match all of the given fields. ``node`` is a name pattern in which ``*`` is a
+    wildcard.
+    """
 
     node: str = ""
     zone: str = ""
     labels: Mapping[str, str] = EMPTY_MAP
 
     def __post_init__(self) -> None:
-        if not (self.node or self.zone or self.labels):  # as after a forgotten value
+        if not (self.node or self.zone or self.labels):  # for example, the YAML value was left empty
             raise ValueError('it needs node, zone or labels; "*" stands for all nodes')
         force_setattr(self, "node", self.node or "*")
 
@@ -95,12 +101,14 @@ class Nodes(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """What an administrator does at some time."""
+    """An administrator's action at a given time."""
 
     at: Seconds
     drain: Nodes | str | None = None
     each: Literal["uncordon", "remove"] | None = None
-    """Drain one node after the other, and do this with each when its pods have been replaced."""
+    """If set, nodes are drained one at a time, and each is uncordoned or removed once its pods have been
+    replaced.
+    """
     timeout: Seconds | None = None
     remove: Nodes | str | None = None
     scale: str = ""
@@ -130,7 +138,7 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     @property
     def what(self) -> str:
-        """``drain zone b``"""
+        """A description of the step, such as ``drain zone b``."""
         if self.scale:
             return f"scale {self.scale} to {self.replicas}"
         file = self.apply if isinstance(self.apply, str) else ""
@@ -138,7 +146,7 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 class Load(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The usage that the ready pods of a workload share."""
+    """The total CPU usage of a workload, which is shared among its ready pods."""
 
     workload: str
     cpu: str | float
@@ -146,7 +154,9 @@ class Load(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 class Expectation(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, rename="camel"):
-    """Without ``workload``, the limits for replicas hold for every workload."""
+    """Limits that the result must meet. If ``workload`` is omitted, the replica limits apply to every
+    workload.
+    """
 
     workload: str = ""
     min_ready: Ready | None = None
@@ -170,7 +180,7 @@ class Expectation(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True,
 
 
 class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A simulation with a duration, and what runs in it."""
+    """A simulated cluster, with a duration and the workloads and steps to run."""
 
     duration: Seconds
     description: str = ""
@@ -178,7 +188,7 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
     scheduler: str | dict[str, Any] = ""
     """A KubeSchedulerConfiguration, or the path of one."""
     origin: str = field(name="from", default="")
-    """The path of a snapshot or dump, relative to the scenario's."""
+    """The path of a snapshot or cluster dump, relative to the scenario file."""
     workloads: Annotated[tuple[Workload, ...], Meta(min_length=1)] = ()
     load: tuple[Load, ...] = ()
     steps: tuple[Step, ...] = ()
@@ -194,7 +204,7 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
             raise ValueError("workloads is missing")
 
     def contradictions(self) -> Iterator[tuple[Path, str]]:
-        """Entries that do not fit to others, with their places."""
+        """Yields (field path, message) for each entry that conflicts with another part of the scenario."""
         names = [workload.name for workload in self.workloads]
         for index, name in enumerate(names):
             if name in names[:index]:
@@ -217,12 +227,14 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
                 yield ("expect", index, "stepsComplete"), "the scenario has no steps"
 
     def missing_nodes(self, others: Sequence[tuple[str, Mapping[str, str]]]) -> Iterator[tuple[Path, str]]:
-        """The failures and steps that concern no node. ``others`` are the names and labels of nodes of no group."""
+        """Yields (field path, message) for each failure or step that matches no node. ``others`` holds the
+        names and labels of nodes outside any node group.
+        """
         if not self.failures and not self.steps:
             return
         usual = KubeletConfig(node_name="node")
         configs = list(self.node_configs(lambda _: usual))
-        for group in self.nodes:  # the autoscaler may add these
+        for group in self.nodes:  # include nodes that the autoscaler may add
             for number in range(min(group.max or 0, _MOST_FORESEEN)):
                 configs += [
                     group.config(f"{group.name}-{number}", zone, usual) for zone in group.zones or ("",)

@@ -1,4 +1,6 @@
-"""Loads a scenario with the files that it names, so that every mistake in them shows before a cluster starts."""
+"""Loads a scenario and the files that it references, so that all errors in them are reported before a cluster
+starts.
+"""
 
 import os
 import re
@@ -48,39 +50,43 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
     scenario: Scenario
     origin: Origin | None = None
     table: ResourceTable = msgspec.field(default_factory=builtin_table)
-    """With the custom resources that the origin and the manifests define."""
+    """The built-in resources plus the custom resources defined in the cluster dump and the manifests."""
     objects: Mapping[str, tuple[Any, ...]] = {}
     tasks: Mapping[str, tuple[Task, ...]] = {}
-    """Both by the name of the workload."""
+    """``objects`` and ``tasks`` are keyed by workload name."""
     applied: Mapping[int, tuple[tuple[Mapping[str, Any], Any], ...]] = {}
-    """By the index of a step, its objects: as they are written, and typed."""
+    """Maps each step's index to the objects it applies, as (raw dict, typed object) pairs."""
     targets: Mapping[int, Any] = {}
-    """By the index of a step, the object that it scales or deletes."""
+    """Maps each step's index to the object that it scales or deletes."""
     loads: Mapping[str, TimeSeries] = {}
     expected: tuple[str, ...] = ()
-    """For each expectation, the reference of its object, the name of the scenario's workload, or "" for all."""
+    """The target of each expectation: an object reference, the name of a scenario workload, or "" for all
+    workloads.
+    """
     scheduler: Path | Mapping[str, Any] | None = None
     """A valid KubeSchedulerConfiguration."""
     profiles: tuple[str, ...] = (DEFAULT_SCHEDULER_NAME,)
     has_extenders: bool = False
     warnings: tuple[str, ...] = ()
-    """What the simulation leaves out of the files, or has to guess."""
+    """Warnings about input that the simulation ignores or has to guess."""
     notes: tuple[str, ...] = ()
-    """The objects that the model leaves out."""
+    """Notes on the objects that the simulation omits."""
 
     variant: str = ""
-    """Tells runs of the same scenario apart."""
+    """A label that distinguishes runs of the same scenario."""
 
     @property
     def name(self) -> str:
         return f"{self.path.stem}, {self.variant}" if self.variant else self.path.stem
 
     def machines(self) -> tuple[KubeletConfig, ...]:
-        """The nodes that have power at the beginning."""
+        """Returns the kubelet configurations of the nodes that are running at the start."""
         return *(self.origin.machines if self.origin else ()), *self.scenario.node_configs(node_config)
 
     def failures_of(self, machine: KubeletConfig) -> list[NodeFailure]:
-        """The scenario's failures, each resolved to whether it names this node. The labels of a dump are only on its Nodes."""
+        """Returns the scenario's failures with their selectors resolved against this node. For a dumped
+        cluster, the labels come from the Node object, since the kubelet configuration lacks them.
+        """
         name = machine.node_name
         node = self.origin and self.origin.stored.get(
             f"{self.table.resolve('nodes')[0].prefix()}{name}".encode()
@@ -92,16 +98,18 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
         ]
 
     def created(self) -> list[Any]:
-        """The objects of all workloads and steps."""
+        """Returns the objects that the scenario's workloads and steps create."""
         applied = [obj for pairs in self.applied.values() for _, obj in pairs]
         return [*(obj for objects in self.objects.values() for obj in objects), *applied]
 
     def everything(self) -> list[Any]:
-        """Also those of the origin."""
+        """Returns the objects of the cluster dump and those that the scenario creates."""
         return [*(self.origin.stored.values() if self.origin else ()), *self.created()]
 
     def without(self, unwanted: Callable[[Any], bool], why: str) -> "LoadedScenario":
-        """The scenario without some objects, and with a note that names them after ``why``."""
+        """Returns a copy of the scenario without the unwanted objects, with a note that gives ``why`` and
+        lists them.
+        """
         names = [reference(obj) for obj in self.everything() if unwanted(obj)]
         if not names:
             return self
@@ -117,7 +125,9 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
         )
 
     def with_scheduler(self, file: Path) -> "LoadedScenario":
-        """The same scenario with another KubeSchedulerConfiguration. Raises ConfigFileError."""
+        """Returns a copy of the scenario that uses the KubeSchedulerConfiguration in ``file``. Raises
+        ConfigFileError.
+        """
         try:
             found = load_configuration(file.read_bytes(), name=str(file))
         except OSError as error:
@@ -132,12 +142,12 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
         )
 
     def mistake(self, steps: config_files.Path, why: str) -> ConfigFileError:
-        """The error for a field whose mistake shows only later."""
+        """Builds an error that points at a field of the scenario file, for problems found after parsing."""
         return config_files.fault(self.text.encode(), str(self.path), steps, why)
 
 
 def load(path: str | os.PathLike[str]) -> LoadedScenario:
-    """Raises ConfigFileError."""
+    """Loads a scenario file. Raises ConfigFileError if it is unreadable or invalid."""
     path = Path(path)
     try:
         data = path.read_bytes()
@@ -147,7 +157,9 @@ def load(path: str | os.PathLike[str]) -> LoadedScenario:
 
 
 def from_text(data: bytes, path: Path, origin: Origin | None = None) -> LoadedScenario:
-    """``origin`` is what the field ``from`` names, if that is loaded already. Raises ConfigFileError."""
+    """Loads a scenario from its file content. ``origin`` is the cluster dump that ``from`` refers to, if it
+    is already loaded. Raises ConfigFileError.
+    """
     scenario = reader.read(data, str(path))
     loaded = LoadedScenario(path=path, text=texts.decode(data), scenario=scenario, origin=origin)
     for part in (_with_origin, _with_objects, _with_traces, _with_targets, _with_loads, _scheduled):
@@ -219,7 +231,7 @@ def _table(
     read: Callable[[bytes, str], trace.Trace],
     begin: float,
 ) -> trace.Trace:
-    """A trace or time series whose times count from ``begin``."""
+    """Reads a trace or time series whose times are relative to ``begin``."""
     file = loaded.path.parent / name
     found = read(_named(loaded, file, place), str(file))
     late = sum([task.at >= loaded.scenario.duration - begin for task in found.tasks])
@@ -232,7 +244,9 @@ def _table(
 def _find(
     loaded: LoadedScenario, text: str, place: config_files.Path, what: str, fits: Callable[[Any], bool]
 ) -> Any:
-    """The object that a field names, by its reference or by a workload of the scenario that has only one that fits."""
+    """Returns the object that a scenario field refers to. ``text`` is an object reference, or the name of a
+    scenario workload with exactly one matching object.
+    """
     workloads = {
         each.name: list(filter(fits, loaded.objects[each.name]))
         for each in loaded.scenario.workloads
@@ -252,7 +266,7 @@ def _find(
 
 
 def _with_targets(loaded: LoadedScenario) -> LoadedScenario:
-    """With the objects that steps and expectations name."""
+    """Returns the scenario with the objects that its steps and expectations refer to resolved."""
     nodes = [(obj.metadata.name, obj.metadata.labels) for obj in loaded.everything() if isinstance(obj, Node)]
     for place, why in loaded.scenario.missing_nodes(nodes):
         raise loaded.mistake(place, why)
@@ -305,7 +319,9 @@ def _with_loads(loaded: LoadedScenario) -> LoadedScenario:
 
 
 def _with_idle_autoscalers_off(loaded: LoadedScenario) -> LoadedScenario:
-    """The pods of a dump are idle, so an autoscaler whose workload has no load would scale it down to its minimum."""
+    """Removes the HPAs of workloads that have no configured load. Pods from a dump are idle, so these HPAs
+    would scale their workloads down to the minimum.
+    """
     if loaded.origin is None or not loaded.origin.is_dump:
         return loaded
     idle = set()
@@ -319,7 +335,7 @@ def _with_idle_autoscalers_off(loaded: LoadedScenario) -> LoadedScenario:
 
 
 def _scheduled(loaded: LoadedScenario) -> LoadedScenario:
-    """With the scheduler's configuration that the scenario has or names."""
+    """Returns the scenario with its scheduler configuration loaded, either inline or from a file."""
     given, steps = loaded.scenario.scheduler, ("scheduler",)
     if not given:
         return loaded
@@ -340,7 +356,7 @@ def _scheduled(loaded: LoadedScenario) -> LoadedScenario:
 
 
 def _named(loaded: LoadedScenario, file: Path, steps: config_files.Path) -> bytes:
-    """The content of a file that a field names."""
+    """Reads a file that the scenario field at ``steps`` refers to."""
     try:
         return file.read_bytes()
     except OSError as error:

@@ -1,4 +1,4 @@
-"""Reads the manifests of a scenario, with the custom resources that any of them defines."""
+"""Reads a scenario's manifests, including custom resources whose CRD is in any of them."""
 
 import re
 from collections.abc import Callable, Iterator, Mapping
@@ -17,18 +17,19 @@ from kube.simulation.scenario.inputs.origin import define
 
 Mistake = Callable[[config_files.Path, str], ConfigFileError]
 Pairs = tuple[tuple[Mapping[str, Any], Any], ...]
-"""Objects as they are written, and typed."""
+"""A tuple of (raw dict, typed object) pairs."""
 
 _NAMED_FIELD: Final = re.compile(r'unknown field "([^"]+)"| - at `\$\.((?:[^`\[]|\[[0-9]+\])+)')
-"""In the message about a field with a wrong name, or in msgspec's about a value."""
+"""Extracts the field path from an unknown-field error or from a msgspec validation error."""
 
 
 def read_manifests(
     manifests: Mapping[config_files.Path, Manifest], folder: Path, table: ResourceTable, mistake: Mistake
 ) -> tuple[dict[config_files.Path, Pairs], list[str]]:
-    """Returns the objects by the place of their manifest, and the custom kinds that are left out for lack of a CRD.
+    """Returns the objects keyed by their manifest's field path, and the custom kinds that were skipped
+    because they have no CRD.
 
-    The resources of the CRDs are added to ``table``. Raises ConfigFileError.
+    Adds the resources defined by CRDs to ``table``. Raises ConfigFileError.
     """
     items = {place: list(_items(given, place, folder, mistake)) for place, given in manifests.items()}
     for place, item in (each for found in items.values() for each in found):
@@ -52,7 +53,7 @@ def read_manifests(
 def _items(
     given: Manifest, place: config_files.Path, folder: Path, mistake: Mistake
 ) -> Iterator[tuple[config_files.Path, sources.Item]]:
-    """Each object with its place in the scenario."""
+    """Yields each object of the manifest with its field path in the scenario."""
     if isinstance(given, str):
         written: list[tuple[config_files.Path, Any]] = [(place, folder / given)]
     elif isinstance(given, list):
@@ -90,7 +91,7 @@ def _decode(item: sources.Item, place: config_files.Path, table: ResourceTable, 
 
 
 def _field(error: BaseException | None) -> config_files.Path:
-    """Where the mistake is that an error is about, or one of its causes."""
+    """Returns the field path named in the error or in one of its chained exceptions, or an empty path."""
     while error is not None:
         if found := _NAMED_FIELD.search(str(error)):
             return config_files.path(found[1] or found[2])

@@ -1,4 +1,6 @@
-"""The objects that a workload creates: its manifests, with names and requests for each arrival. Pure."""
+"""Builds a workload's objects from its manifests, with names and resource requests for each arrival. Does no
+I/O.
+"""
 
 from collections.abc import Callable, Iterable, Sequence
 from math import isinf
@@ -18,13 +20,13 @@ from kube.simulation.scenario.inputs.references import renamed
 from kube.simulation.scenario.measuring.collector import WORKLOAD_LABEL
 
 TASK: Final = Pod(spec=PodSpec(containers=(Container(name="task", image="task"),), restart_policy="Never"))
-"""The manifest of a trace that has none of its own."""
+"""The default pod for a trace workload that has no manifest."""
 _TEMPLATES: Final = {"template": "template", "job_template": "jobTemplate"}
-"""Fields of a spec, with their names in manifests."""
+"""Maps the Python names of template fields in a spec to their JSON names."""
 
 
 def prepared(objects: Sequence[Any], workload: str) -> tuple[Any, ...]:
-    """Each object has a name, and the pods show to which workload they belong."""
+    """Gives each object a name and labels its pods with the workload's name."""
 
     def label(pod: Any) -> Any:
         labels = {**pod.metadata.labels, WORKLOAD_LABEL: workload}
@@ -34,7 +36,7 @@ def prepared(objects: Sequence[Any], workload: str) -> tuple[Any, ...]:
 
 
 def copies(objects: Sequence[Any], number: int, task: Task, table: ResourceTable) -> tuple[Any, ...]:
-    """The objects of the ``number``-th arrival."""
+    """Returns the copies of the objects to create for arrival ``number``."""
 
     def change(pod: Any) -> Any:
         return _sized(pod, task)
@@ -53,12 +55,12 @@ def priority_class(priority: int) -> str:
 
 
 def has_pods(objects: Iterable[Any]) -> bool:
-    """Whether any object is a pod, or makes pods."""
+    """Returns whether any of the objects is a pod or has a pod template."""
     return any(isinstance(obj, Pod) or _template(obj) is not None for obj in objects)
 
 
 def pod_spec(obj: Any) -> PodSpec | None:
-    """That of a pod, or of the pods that the object makes."""
+    """Returns the spec of a pod or of the object's pod template, or None."""
     if isinstance(obj, Pod | PodTemplateSpec):
         return obj.spec
     name = _template(obj)
@@ -66,7 +68,9 @@ def pod_spec(obj: Any) -> PodSpec | None:
 
 
 def misscripted(obj: Any, steps: config_files.Path = ()) -> tuple[config_files.Path, str] | None:
-    """The first annotation for which no container of the object's pods would start, and what is wrong with it."""
+    """Returns the field path and error message of the first invalid simulation annotation, which would keep
+    the pod's containers from starting. Returns None if all are valid.
+    """
     if isinstance(obj, Pod | PodTemplateSpec):
         containers = [container.name for container in all_containers(obj.spec)]
         for annotation, text in obj.metadata.annotations.items():
@@ -93,7 +97,7 @@ def _named(obj: Any, name: str) -> Any:
 
 
 def _change_pods(obj: Any, change: Callable[[Any], Any]) -> Any:
-    """The object with ``change`` applied to the pod that it is, or to the template of its pods."""
+    """Returns the object with ``change`` applied to it if it is a pod, or otherwise to its pod template."""
     if isinstance(obj, Pod | PodTemplateSpec):
         return change(obj)
     name = _template(obj)
@@ -103,7 +107,7 @@ def _change_pods(obj: Any, change: Callable[[Any], Any]) -> Any:
 
 
 def _template(obj: Any) -> str | None:
-    """The field of the spec from which the object's pods or jobs are made."""
+    """Returns the name of the spec field that holds the pod or job template, or None."""
     spec: Any = getattr(obj, "spec", None)
     for name in _TEMPLATES:
         if isinstance(getattr(getattr(spec, name, None), "metadata", None), ObjectMeta):
@@ -112,11 +116,14 @@ def _template(obj: Any) -> str | None:
 
 
 def _sized(pod: Any, task: Task) -> Any:
-    """A pod, or its template, with what a row of a trace says. The requests are those of the first container."""
+    """Applies a trace row's requests, duration and priority to a pod or pod template. The requests go to the
+    first container.
+    """
     spec, metadata = pod.spec, pod.metadata
     first, *others = spec.containers
     requests = {name: Quantity(amount) for name, amount in task.requests.items()}
-    devices = {name: amount for name, amount in requests.items() if "/" in name}  # they need limits too
+    # Extended resources also require limits.
+    devices = {name: amount for name, amount in requests.items() if "/" in name}
     resources = replace(
         first.resources,
         requests={**first.resources.requests, **requests},

@@ -1,4 +1,4 @@
-"""What the model leaves out for the objects of a scenario. Pure."""
+"""Lists the parts of a scenario that the simulation does not model. Does no I/O."""
 
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any, Final
@@ -22,18 +22,24 @@ _NODE_AUTOSCALERS: Final = ("cluster-autoscaler", "karpenter")
 
 
 def calls_a_server(obj: Any) -> bool:
-    """Whether the object makes the API server connect to another program, which it can't do in virtual time."""
+    """Returns whether the object makes the API server call an external server, which is impossible in virtual
+    time.
+    """
     is_webhook = isinstance(obj, MutatingWebhookConfiguration | ValidatingWebhookConfiguration)
     return is_webhook or (isinstance(obj, APIService) and obj.spec.service is not None)
 
 
 def note(sentence: str, names: Sequence[str]) -> tuple[str, ...]:
-    """The sentence with the names, if there are any."""
+    """Returns a one-element tuple with the sentence followed by the names, or an empty tuple if there are no
+    names.
+    """
     return (f"{sentence}: {listed(list(dict.fromkeys(names)))}",) if names else ()
 
 
 def omissions(objects: Sequence[Any], schedulers: Collection[str] | None) -> Iterator[str]:
-    """``schedulers`` are the names of those that run, or None if that is unknown."""
+    """Yields notes on what is not simulated. ``schedulers`` names the running schedulers, or is None if they
+    are unknown.
+    """
     specs: dict[str, PodSpec] = {
         reference(obj): spec
         for obj in objects

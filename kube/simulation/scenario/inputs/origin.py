@@ -1,4 +1,4 @@
-"""The cluster from which a scenario starts: a snapshot, and the objects in it."""
+"""The cluster that a scenario starts from: a snapshot and its decoded objects."""
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
@@ -21,13 +21,15 @@ from kube.store.kv import KeyValue
 T = TypeVar("T")
 
 _AUTOSCALERS_OFF: Final = "Switched off these autoscalers"
-"""The note of a dump about a controller that a scenario switches on again."""
+"""Prefix of a dump's note that autoscalers are disabled. The note is dropped because scenarios enable them
+again.
+"""
 
 
 class Origin(Struct, frozen=True, kw_only=True):
     snapshot: Snapshot
     stored: dict[bytes, Any]
-    """The objects by their keys in the store."""
+    """The decoded objects, keyed by their store key."""
     notes: tuple[str, ...]
 
     @classmethod
@@ -47,12 +49,14 @@ class Origin(Struct, frozen=True, kw_only=True):
 
     @property
     def machines(self) -> tuple[KubeletConfig, ...]:
-        """Those that have power."""
+        """The kubelet configurations of the running nodes."""
         return self.snapshot.contents.nodes
 
     @property
     def time(self) -> float:
-        """When the snapshot was taken. For a dump, that is just after its latest timestamp."""
+        """The time at which the snapshot was taken. For a dump, this is one second after its latest
+        timestamp.
+        """
         stamps = [obj.metadata.creation_timestamp for obj in self.stored.values()]
         stamps += [each.last_heartbeat_time for node in self.all(Node) for each in node.status.conditions]
         stamps += [each.last_transition_time for pod in self.all(Pod) for each in pod.status.conditions]
@@ -67,7 +71,7 @@ class Origin(Struct, frozen=True, kw_only=True):
 
 
 def define(table: ResourceTable, objects: Iterable[Any]) -> list[Resource]:
-    """Add the resources of the CRDs among the objects to the table, and return them."""
+    """Adds the resources defined by any CRDs among the objects to the table, and returns those resources."""
     added: list[Resource] = []
     for crd in objects:
         if isinstance(crd, CustomResourceDefinition):
@@ -80,7 +84,9 @@ def define(table: ResourceTable, objects: Iterable[Any]) -> list[Resource]:
 
 
 def _decoded(keys: Iterable[KeyValue], rows: Iterable[Resource]) -> Iterator[tuple[bytes, Any]]:
-    """The objects of these resources. What can't be decoded is left to the cluster, which reports it."""
+    """Yields (key, object) for the given resources. Values that can't be decoded are skipped; the cluster
+    reports them later.
+    """
     codecs = {row.prefix().encode(): row for row in rows if row.plural != "events"}
     for kv in keys:
         parts = kv.key.split(b"/")

@@ -1,4 +1,4 @@
-"""Reads a scenario file, and says where a mistake is and what is allowed instead. Pure."""
+"""Parses a scenario file. Errors give the location and the allowed values. Does no I/O."""
 
 from itertools import chain
 
@@ -8,9 +8,9 @@ from kube.simulation.scenario.inputs.definition import Scenario
 
 
 def read(data: bytes, source: str) -> Scenario:
-    """Raises ConfigFileError, which calls the file ``source``."""
+    """Parses and validates a scenario. Raises ConfigFileError, with ``source`` as the file name."""
     scenario = config_files.read(data, source, Scenario, values.decode)
-    # Other nodes than those of the groups are known only when the files have been loaded.
+    # With a cluster dump, the nodes are not known until the dump is loaded, so this check happens later.
     failures = (
         [] if scenario.origin else [each for each in scenario.missing_nodes(()) if "failures" in each[0]]
     )

@@ -1,4 +1,4 @@
-"""Gives the objects of a workload's copy their own names, and keeps their references to each other. Pure."""
+"""Renames the objects in each copy of a workload and updates their references to each other. Does no I/O."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
@@ -9,7 +9,7 @@ from kube.apimachinery.json.text import parse
 from kube.client.kinds import row_of_object
 
 COPY_LABEL: Final = "simulate.kube-actors.dev/copy"
-"""A label of pods, which keeps the selectors of one copy from matching the pods of another."""
+"""A pod label that keeps one copy's selectors from matching another copy's pods."""
 _NAMING: Final = {
     "claimName": "PersistentVolumeClaim",
     "deviceClassName": "DeviceClass",
@@ -27,21 +27,23 @@ _NAMING: Final = {
     "storageClassName": "StorageClass",
     "volumeName": "PersistentVolume",
 }
-"""The fields whose value is the name of an object of this kind."""
+"""Maps each field that holds an object's name to that object's kind."""
 _HOLDING: Final = {
     **dict.fromkeys(("configMap", "configMapKeyRef", "configMapRef"), "ConfigMap"),
     **dict.fromkeys(("imagePullSecrets", "secret", "secretKeyRef", "secretRef", "secrets"), "Secret"),
     "claimRef": "PersistentVolumeClaim",
     "service": "Service",
 }
-"""The fields whose own field ``name`` is one. Other references have a field ``kind`` beside the name."""
+"""Maps each field whose ``name`` subfield refers to an object to that object's kind. Other references have an
+explicit ``kind``.
+"""
 _USERS_OWN: Final = ("annotations", "data", "labels", "matchLabels", "nodeSelector", "selector", "stringData")
-"""Maps in which a key such as ``namespace`` has no meaning."""
+"""Maps with user-defined keys, in which a key such as ``namespace`` is not a reference."""
 _SELECTING: Final = ("DaemonSet", "Deployment", "PodDisruptionBudget", "ReplicaSet", "StatefulSet")
 
 
 def renamed(objects: Sequence[Any], number: int, table: ResourceTable) -> list[Any]:
-    """The objects with the number at the end of their names."""
+    """Returns copies of the objects with ``number`` appended to their names."""
     names = {(obj.kind, obj.metadata.name): f"{obj.metadata.name}-{number}" for obj in objects}
     made = []
     for obj in objects:
@@ -54,7 +56,7 @@ def renamed(objects: Sequence[Any], number: int, table: ResourceTable) -> list[A
 
 
 def _follow(tree: Any, field: str, names: Mapping[tuple[str, str], str]) -> Any:
-    """The value of a field, with the new names in all references."""
+    """Returns the field's value with all references rewritten to use the new names."""
     if isinstance(tree, list):
         return [_follow(item, field, names) for item in tree]
     if not isinstance(tree, dict) or field in _USERS_OWN:
@@ -69,7 +71,7 @@ def _follow(tree: Any, field: str, names: Mapping[tuple[str, str], str]) -> Any:
 
 
 def _pod_labels(tree: dict[str, Any]) -> list[dict[str, str]]:
-    """The labels of the object's pods, and those by which it selects pods."""
+    """Returns the object's pod label maps and pod selector maps, for the caller to modify."""
     kind, spec, found = tree["kind"], tree.get("spec") or {}, []
     if kind in _SELECTING and isinstance(spec.get("selector"), dict):
         found.append(spec["selector"].setdefault("matchLabels", {}))

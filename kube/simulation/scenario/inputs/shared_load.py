@@ -1,4 +1,4 @@
-"""Divides the total CPU usage of a workload among its ready pods. Pure."""
+"""Divides a workload's total CPU usage among its ready pods. Does no I/O."""
 
 from bisect import bisect_right
 from collections.abc import Sequence
@@ -8,7 +8,9 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.quantity import NANO
 
 TimeSeries = Sequence[tuple[float, float]]
-"""Seconds and CPUs, in the order of time. A value holds until the next one, and the first one also before its time."""
+"""(seconds, CPUs) pairs sorted by time. Each value applies until the next entry; the first also applies
+before its time.
+"""
 
 
 def total_at(series: TimeSeries, now: float) -> float:
@@ -16,7 +18,9 @@ def total_at(series: TimeSeries, now: float) -> float:
 
 
 def container_usage(pod: Pod, name: str, cpus: float) -> float:
-    """The containers share the pod's CPUs in proportion to their requests, and each is throttled at its limit."""
+    """Returns a container's CPU usage. Containers share the pod's usage in proportion to their requests, and
+    each is capped at its limit.
+    """
     containers = {each.name: each.resources for each in pod.spec.containers}
     if name not in containers:
         return 0.0

@@ -1,4 +1,6 @@
-"""Reads tables as spreadsheets save them: any separator, titles above the header, names of columns with a unit. Pure."""
+"""Parses CSV files as spreadsheets export them: with any separator, title rows above the header, and units in
+column names. Does no I/O.
+"""
 
 import csv
 import io
@@ -14,39 +16,41 @@ from kube.apimachinery.config_files import ConfigFileError, located, text_of
 
 _SEPARATORS: Final = ",;\t|"
 _TITLE_ROWS: Final = 20
-"""The most rows above the header."""
+"""How many rows at the top of the file are searched for the header."""
 _HINT: Final = re.compile(r"sep=(.)\n", re.IGNORECASE)
-"""The first line with which Excel names the separator."""
+"""Matches Excel's optional first line, which declares the separator."""
 _UNIT: Final = re.compile(r"(.+?)[ ]?[(\[]?\b([a-z]+)[)\]]?")
 _GROUPED: Final = re.compile(r"[+-]?[1-9][0-9]{0,2}[.,][0-9]{3}")
-"""The mark can be that of decimals or of thousands."""
+"""Matches numbers such as 1,234, where the mark could be a decimal mark or a thousands separator."""
 _SPACED: Final = re.compile(r"[0-9]{1,3}(?:\s[0-9]{3})+(?:\.[0-9]+)?")
 _TOTAL: Final = re.compile(
     r"(?:(?:grand |sub)?totals?|sum|average|summe|gesamt\w*|ergebnis):?", re.IGNORECASE
 )
-"""The first cell of a row at the end that is computed from the others."""
+"""Matches the label of a trailing summary row, such as "Total"."""
 _EXPONENT: Final = re.compile(r"[0-9]+(?:\.[0-9]+)?[eE][+-]?[0-9]{1,2}")
 
 
 class Column(Struct, frozen=True):
-    """``names``: what the header may call it. ``units``: what each value is worth if the header has this unit."""
+    """A known column. ``names`` are its accepted header names. ``units`` maps a unit in the header to the
+    suffix appended to each value.
+    """
 
     names: tuple[str, ...]
     units: Mapping[str, str] = {}
 
 
 class Cell(Struct, frozen=True, gc=False):
-    """``unit`` is the one of the header, or empty."""
+    """A cell value. ``unit`` is the unit from the column header, or empty."""
 
     text: str
     unit: str
 
 
 class Table:
-    """The rows below the header, and warnings about what is left out or guessed."""
+    """A parsed CSV file: its data rows, and warnings about anything that was ignored or guessed."""
 
     def __init__(self, data: bytes, source: str, columns: Mapping[str, Column], key: str) -> None:
-        """``key`` is the column that every table has. Raises ConfigFileError."""
+        """``key`` is the required column that identifies the header row. Raises ConfigFileError."""
         self.source = source
         self.warnings: list[str] = []
         text = text_of(data, source, self.warnings)
@@ -81,7 +85,7 @@ class Table:
         self.warnings.append(located(self.source, line, column, why))
 
     def __iter__(self) -> Iterator[tuple[int, dict[str, Cell]]]:
-        """The number of each line, and its cells that are not empty, by the name of their column."""
+        """Yields each data row's line number and its non-empty cells, keyed by column name."""
         lines = [each for each in islice(self._lines(), self._header + 1, None) if "".join(each[1]).strip()]
         while len(lines) > 1 and _TOTAL.fullmatch(label := next(filter(None, map(str.strip, lines[-1][1])))):
             self.warn(lines.pop()[0], "", f"the row {label} sums up the others, so it is left out")
@@ -103,7 +107,9 @@ class Table:
             raise ConfigFileError(self.source, reader.line_num + self._above, "", str(error)) from None
 
     def number(self, text: str) -> str:
-        """The text with a point as its decimal mark. Raises ValueError if the mark could separate thousands."""
+        """Normalizes a number to use a decimal point. Raises ValueError if its mark could also be a thousands
+        separator.
+        """
         if _GROUPED.fullmatch(text) and ("," in text or self.separator != ","):
             raise ValueError(
                 f"{text} can be {text.replace(',', '.')} or {re.sub('[.,]', '', text)}: save it without separators "
@@ -116,7 +122,9 @@ class Table:
 
 
 def _column(cell: str, columns: Mapping[str, Column]) -> tuple[str, str]:
-    """The name of a column in ``columns``, and the unit in the header. Names with a slash are their own."""
+    """Returns the ``columns`` key and the unit for a header cell. Names with a slash (extended resources) are
+    returned unchanged.
+    """
     written = " ".join(cell.casefold().replace("_", " ").replace("-", " ").split())
     if "/" in written:
         return cell.strip(), ""

@@ -1,4 +1,6 @@
-"""Reads a trace: a table with a row for each task, or for several equal ones. docs/guides/scenarios.md has the columns. Pure."""
+"""Parses a trace: a CSV table in which each row is a task or a group of identical tasks.
+docs/guides/scenarios.md lists the columns. Does no I/O.
+"""
 
 import re
 from collections.abc import Callable
@@ -39,38 +41,44 @@ COLUMNS: Final = {
     "priority": Column(("priority",)),
 }
 _RESOURCES: Final = {"cpu": "cpu", "memory": "memory", "gpu": "nvidia.com/gpu"}
-"""Columns with requests. Another resource is a column with its whole name."""
+"""Maps column names to the resources that they request. Any other resource needs a column with its fully
+qualified name.
+"""
 _CLOCK: Final = re.compile(r"([0-9]+):([0-5][0-9]):([0-5][0-9](?:[.,][0-9]+)?)")
 _DATE: Final = re.compile(r"([0-9]{4})([-/.])([0-9]{2})\2([0-9]{2}(?:[T ][0-9]{2}:[0-9]{2}.*)?)")
 _SHORT_HOUR: Final = re.compile(r" (?=[0-9]:)")
 _DAY_FIRST: Final = re.compile(r"([0-9]{1,2})\.([0-9]{1,2})\.([0-9]{4}|[0-9]{2})(?:\.? ([0-9]{1,2}:.*))?")
-"""Dates with dots have the day first wherever they are written."""
+"""Matches dotted dates such as 31.01.2026, which are day-first in all locales."""
 _SERIAL: Final = re.compile(r"([0-9]{5})(?:[.,]([0-9]+))?")
 _SERIAL_DAYS: Final = range(37145, 54789)
-"""The days from September 2001 to 2049, as spreadsheets count them from 1900."""
+"""Spreadsheet serial dates (days since 1900) from September 2001 to 2049."""
 _SERIAL_1970: Final = 25569
 _DAY: Final = 86400
 _UNIX: Final = 1e9
-"""From this number on, a time counts from 1970."""
+"""Times at or above this value are treated as Unix timestamps."""
 _FAR: Final = 1e11
-"""From this number on, which is the year 5138, a time is in milli-, micro- or nanoseconds."""
+"""Times at or above this value (the year 5138 in seconds) are assumed to be in milliseconds, microseconds or
+nanoseconds.
+"""
 _LEAST_MEMORY: Final = 1 << 20
 
 
 class Trace(Struct, frozen=True):
     tasks: tuple[Task, ...]
-    """In the order of time."""
+    """Sorted by time."""
     warnings: tuple[str, ...]
-    """What is left out or guessed."""
+    """Warnings about input that was ignored or guessed."""
 
 
 def read(data: bytes, source: str) -> Trace:
-    """Dates count from the earliest one. Raises ConfigFileError."""
+    """Parses a trace. Dates are converted to offsets from the earliest date. Raises ConfigFileError."""
     return _read(Table(data, source, COLUMNS, "time"))
 
 
 def read_series(data: bytes, source: str) -> Trace:
-    """A time series of CPU usage: each task has the request ``cpu``. Raises ConfigFileError."""
+    """Parses a time series of CPU usage into tasks that each have a ``cpu`` request. Raises
+    ConfigFileError.
+    """
     columns = {"time": replace(COLUMNS["time"], names=("time", "timestamp", "date")), "cpu": COLUMNS["cpu"]}
     return _read(Table(data, source, columns, "time"), required="cpu")
 
@@ -98,8 +106,9 @@ def _read(table: Table, required: str = "time") -> Trace:
 
 
 def _unit_of_times(table: Table, rows: list[tuple[int, dict[str, Cell]]]) -> str:
-    """Days if the times are dates that a spreadsheet has saved as numbers: all are in the range of today's dates, and
-    their long fractions are whole seconds. Other numbers in that range are seconds. Both get a warning.
+    """Returns "d" if the times are spreadsheet serial dates: all fall in the range of current dates, and
+    their long fractions are whole seconds. Other numbers in that range are read as seconds. Either guess adds
+    a warning.
     """
     fractions = []
     for cell in (cells[name] for _, cells in rows for name in ("time", "end") if name in cells):
@@ -122,7 +131,7 @@ def _unit_of_times(table: Table, rows: list[tuple[int, dict[str, Cell]]]) -> str
 
 class _Row:
     def __init__(self, table: Table, line: int, cells: dict[str, Cell], unit: str) -> None:
-        """``unit`` is that of times whose header has none."""
+        """``unit`` is the default for time columns whose header has no unit."""
         self._unit = unit
         self._table = table
         self._line = line
@@ -132,7 +141,7 @@ class _Row:
         return ConfigFileError(self._table.source, self._line, column, why)
 
     def task(self) -> Task:
-        """Raises ConfigFileError."""
+        """Parses the row. Raises ConfigFileError if a value is missing or invalid."""
         at = self._value("time", _time, _TIME)
         if at is None:
             raise self.mistake("time", "the row has none")
@@ -175,7 +184,7 @@ class _Row:
 
 
 class _AmbiguousError(ValueError):
-    """The value has two meanings. The message says how to write it."""
+    """A value can be read in two ways. The message says how to write it unambiguously."""
 
 
 _TIME: Final = "a time such as 90, 1m30s, 0:01:30 or 2026-01-31 08:00"
@@ -241,7 +250,7 @@ def _quantity(text: str, unit: str) -> str:
 
 
 def _memory(text: str, unit: str) -> str:
-    """Also ``4 GB`` and ``4 GiB``."""
+    """Parses a memory quantity. Also accepts forms such as ``4 GB`` and ``4 GiB``."""
     amount = _quantity(re.sub(r"\s*([kKMGT]i?)B?$", r"\1", text), unit)
     if not unit and 0 < parse_quantity(Quantity(amount)) < _LEAST_MEMORY * NANO:
         if text.endswith("m"):

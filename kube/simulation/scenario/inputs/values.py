@@ -1,4 +1,6 @@
-"""The values of a scenario file that have a form of their own: ``1h30m``, ``40/min`` and ``80%``. Pure."""
+"""Parses the scenario values that have their own syntax, such as ``1h30m``, ``40/min`` and ``80%``. Does no
+I/O.
+"""
 
 import re
 from collections.abc import Callable
@@ -12,7 +14,7 @@ _READY: Final = re.compile(r"([0-9]+(?:\.[0-9]+)?)%|[0-9]+")
 
 
 def seconds(text: str) -> float:
-    """A duration that is neither a range nor endless. Raises ValueError."""
+    """Parses a duration. Raises ValueError if it is invalid, a range, or infinite."""
     ((low, high),) = annotation_values.durations(text)
     if low != high or not isfinite(high):
         raise ValueError(text)
@@ -30,7 +32,7 @@ class Seconds(float):
 
 
 class Rate(float):
-    """How often something happens in a second: ``40/min``, ``40 per minute``."""
+    """A rate in events per second, written as ``40/min`` or ``40 per minute``."""
 
     ALLOWED: Final = "a rate above 0 such as 40/min, 2/s or 500 per hour"
 
@@ -46,7 +48,9 @@ class Rate(float):
 
 
 class Ready(str):
-    """A number of replicas, or their share of the desired ones: ``2``, ``80%``."""
+    """A minimum number of ready replicas, as a count (``2``) or as a percentage of the desired replicas
+    (``80%``).
+    """
 
     __slots__ = ()
     ALLOWED: Final = "a number of replicas such as 2, or a share up to 100% such as 80%"
@@ -59,7 +63,9 @@ class Ready(str):
         return cls(written[0])
 
     def is_met(self, fewest: int, lowest: float) -> bool:
-        """By the fewest ready replicas and their lowest share. It never asks for more replicas than are desired."""
+        """Checks the threshold against the minimum ready count (``fewest``) and the minimum ready fraction
+        (``lowest``). It is always met if all desired replicas were ready.
+        """
         if self.endswith("%"):
             return 100 * lowest >= float(self[:-1]) - 1e-9
         return lowest == 1 or fewest >= int(self)
@@ -71,7 +77,7 @@ _FORMS: Final[dict[Any, tuple[Callable[[object], Any], str]]] = {
 
 
 def decode(form: type, given: object) -> Any:
-    """The ``dec_hook`` for msgspec. Raises ValueError with what is allowed."""
+    """The ``dec_hook`` for msgspec. Raises a ValueError that describes the allowed format."""
     read, allowed = _FORMS[form]
     try:
         return read(given)

@@ -1,1 +1,1 @@
-"""Measures a run from the changes of its objects. Pure."""
+"""Derives a run's measurements from changes to its objects. Does no I/O."""

@@ -1,7 +1,7 @@
-"""Follows the ready replicas of each workload against the desired ones, from the changes that watches report. Pure.
+"""Tracks each workload's ready and desired replicas from watch events. Does no I/O.
 
-A replica counts as ready while it could serve requests: its pod is Ready, is not being deleted, and is on a machine that
-exists and has power. The API shows the last two only about a minute later.
+A replica counts as ready while it could serve requests: its pod is Ready, is not being deleted, and is on a
+node that exists and is powered on. The API reflects a lost node only about a minute later.
 """
 
 from collections import defaultdict
@@ -22,13 +22,13 @@ from kube.why.findings import findings
 
 CONTROLLERS: Final = (Deployment, ReplicaSet, StatefulSet, DaemonSet, ReplicationController)
 STARTING: Final = frozenset(("ContainerCreating", "PodInitializing", "NotReady", "Unhealthy", "MissingPods"))
-"""The reasons that ``kube why`` also gives for pods that start without trouble."""
+"""Reasons that ``kube why`` reports even for pods that are starting normally."""
 _MOST_GAPS: Final = 20
 _MOST_CAUSES: Final = 5
 
 
 def has_replicas(obj: Any) -> bool:
-    """Whether the object is a workload whose pods should be ready all the time."""
+    """Returns whether the object is a long-running workload, whose pods should always be ready."""
     owner = controller_of(obj.metadata)
     if isinstance(obj, Pod):
         is_kept = owner is not None and owner.kind in {kind.__name__ for kind in CONTROLLERS}
@@ -37,33 +37,35 @@ def has_replicas(obj: Any) -> bool:
 
 
 class GapRecord(Struct, kw_only=True):
-    """A time with fewer ready replicas than desired."""
+    """An interval during which a workload has fewer ready replicas than desired."""
 
     begin: float
     end: float | None = None
     fewest: int
     ready: int = 1
     desired: int = 1
-    """Both when their ratio was lowest."""
+    """``ready`` and ``desired`` are the counts at the moment when their ratio was lowest."""
     downtime: float = 0.0
     has_lost: bool = False
-    """Whether a ready replica was lost, as opposed to new ones that are not ready yet."""
+    """Whether a ready replica was lost, as opposed to new replicas not being ready yet."""
     causes: dict[str, str] = {}
-    """The findings of ``kube why``, by reason."""
+    """Maps each reason reported by ``kube why`` to its message."""
 
     @property
     def lowest(self) -> float:
         return self.ready / self.desired if self.desired else 1.0
 
     def explain(self, found: Iterable[Finding]) -> None:
-        """The first cause and the latest ones are kept."""
+        """Adds causes to the gap. Over the limit, only the first cause and the most recent causes are
+        kept.
+        """
         self.causes.update({each.reason: each.text for each in found})
         for reason in list(self.causes)[1 : 1 - _MOST_CAUSES]:
             del self.causes[reason]
 
 
 class Replicas:
-    """The replicas of one workload. The totals cover the gaps that have been counted."""
+    """Availability statistics for one workload. The totals include only the gaps that have been recorded."""
 
     def __init__(self, obj: Any, length: float) -> None:
         template = obj if isinstance(obj, Pod) else obj.spec.template
@@ -74,10 +76,10 @@ class Replicas:
         self.initial = self.ready = self.desired = 0
         self.ready_level, self.desired_level = Level(length), Level(length)
         self.unready: dict[str, Pod] = {}
-        """By uid."""
+        """The pods that are not ready, keyed by UID."""
         self.gap: GapRecord | None = None
         self.gaps: list[GapRecord] = []
-        """The worst ones."""
+        """The worst gaps so far."""
         self.gap_count = 0
         self.fewest: int | None = None
         self.lowest = 1.0
@@ -89,7 +91,7 @@ class Replicas:
         if gap is not None:
             if not self.ready:
                 gap.downtime += now - self._since
-            if now - gap.begin >= BLINK:  # else new pods are only on their way
+            if now - gap.begin >= BLINK:  # shorter gaps only mean that new pods are starting
                 self._lower(gap)
         is_loss = ready < self.ready
         self.ready, self.desired, self._since = ready, desired, now
@@ -102,13 +104,13 @@ class Replicas:
                 self._lower(gap)
         elif gap is not None:
             self.gap, gap.end = None, now
-            if now - gap.begin < BLINK:  # the desired number may have lagged, as that of a DaemonSet does
+            if now - gap.begin < BLINK:  # the desired count may have been stale, as it is for DaemonSets
                 gap.ready, gap.desired = gap.fewest, desired
             if gap.lowest < 1 and (gap.has_lost or gap.causes.keys() - STARTING):
                 self._count(gap, now)
 
     def finish(self, now: float) -> None:
-        """The run ends. A gap that is still open counts, whatever its cause."""
+        """Ends the measurement. A gap that is still open is recorded regardless of its cause."""
         self.change(now, self.ready, self.desired)
         if self.gap is not None:
             self._lower(self.gap)
@@ -131,7 +133,7 @@ class Replicas:
 
 
 class Loss(Struct):
-    """What a workload has lost since some moment."""
+    """The ready replicas that a workload has lost during an observation window."""
 
     before: int
     fewest: int
@@ -142,35 +144,41 @@ Losses = dict[Replicas, Loss]
 
 
 class Tracker:
-    """``now`` is always the number of seconds since the beginning of the run."""
+    """Tracks the availability of all workloads. ``now`` arguments are seconds since the start of the run."""
 
     def __init__(self, length: float, tasks: Collection[str] = ()) -> None:
-        """``length``: the seconds of a period. ``tasks``: the scenario's workloads whose bare pods come and go."""
+        """``length`` is the length of a period in seconds. ``tasks`` names the scenario workloads whose bare
+        pods are short-lived.
+        """
         self.workloads: dict[str, Replicas] = {}
         self.unexplained: dict[Replicas, None] = {}
-        """The workloads with a gap whose pods have changed since they were last examined."""
+        """The workloads with an open gap whose pods have changed since the gap was last diagnosed."""
         self.windows: dict[object, Losses] = {}
-        """Each of these is filled for as long as it is here."""
+        """The open observation windows. Replica losses are recorded in every entry until the caller removes
+        it.
+        """
         self.epoch = 0.0
-        """The cluster's wall time at the beginning."""
+        """The cluster's wall-clock time at the start of the run."""
         self._length = length
         self._tasks = tasks
         self._owners: dict[str, Replicas] = {}
-        """By the uid of a controller."""
+        """Maps each controller's UID to its workload."""
         self._pods: dict[str, tuple[Replicas, bool]] = {}
-        """By uid: the workload of a pod, and whether the pod counts as ready."""
+        """Maps each pod's UID to its workload and whether the pod counts as ready."""
         self._on_node: dict[str, dict[str, Pod]] = defaultdict(dict)
         self._gone: dict[str, Finding] = {}
-        """The nodes whose pods can't serve, whatever their status says."""
+        """The lost nodes. Their pods count as not ready regardless of pod status."""
 
     def begin(self, epoch: float) -> None:
-        """All objects that exist at the beginning have been reported."""
+        """Records the initial ready counts. Call this after all existing objects have been reported."""
         self.epoch = epoch
         for replicas in self.workloads.values():
             replicas.initial = replicas.ready
 
     def controller(self, now: float, old: Any, new: Any) -> None:
-        """An object of a kind in CONTROLLERS was created (``old`` is None), changed or deleted (``new`` is None)."""
+        """Handles the creation (``old`` is None), update or deletion (``new`` is None) of an object whose
+        kind is in CONTROLLERS.
+        """
         obj = new or old
         if not has_replicas(obj):
             owner = controller_of(obj.metadata)
@@ -204,14 +212,16 @@ class Tracker:
         else:
             replicas.unready[uid] = pod
         desired = replicas.desired
-        if replicas.kind == "Pod":  # it is missed unless its user has deleted it
+        if replicas.kind == "Pod":  # a bare pod stays desired unless the user deleted it
             desired = int(not is_leaving or has_condition(pod.status.conditions, DISRUPTION_TARGET))
         self._change(now, replicas, replicas.ready + is_ready - was_ready, desired)
         if was_ready and not is_ready:
             self._record_loss(now, replicas, pod)
 
     def machine(self, now: float, name: str, loss: Finding | None) -> None:
-        """A node has lost its power or was removed, as ``loss`` says, or it is back."""
+        """Records that a node lost power or was removed, as ``loss`` describes, or that it recovered
+        (``loss`` is None).
+        """
         if self._gone.get(name) == loss:
             return
         if loss is None:
@@ -222,7 +232,9 @@ class Tracker:
             self.pod(now, pod, pod)
 
     def ready_peers(self, pod: Pod) -> tuple[str, int]:
-        """The name of the pod's workload, and its ready replicas if the pod is one of them, or else 0."""
+        """Returns the name of the pod's workload and its ready replica count. The count is 0 if this pod is
+        not ready.
+        """
         replicas, is_ready = self._pods.get(pod.metadata.uid, (None, False))
         return ("", 0) if replicas is None else (replicas.name, replicas.ready if is_ready else 0)
 
@@ -246,7 +258,9 @@ class Tracker:
             self.unexplained[replicas] = None
 
     def _record_loss(self, now: float, replicas: Replicas, pod: Pod) -> None:
-        """The pod may be gone before it can be examined, so its last state is the first cause."""
+        """Records the loss of a ready replica. The first cause is taken from the pod's last state, because
+        the pod may be deleted before it can be diagnosed.
+        """
         gap = replicas.gap
         if gap is None:
             return

@@ -1,6 +1,6 @@
-"""Measures what happens to pods and nodes, from the changes that a watch reports. Pure.
+"""Collects pod and node statistics from watch events. Does no I/O.
 
-Only pods that exist have an entry of their own, so the size does not grow with the length of a run.
+Per-pod state is kept only while the pod exists, so memory does not grow with the length of a run.
 """
 
 from collections import Counter, defaultdict
@@ -17,13 +17,15 @@ from kube.apimachinery.quantity import NANO
 from kube.simulation.scenario.measuring.periods import PERIODS, Counts, Level, Spread
 
 WORKLOAD_LABEL: Final = "simulate.kube-actors.dev/workload"
-"""A label of pods: the workload of the scenario to which they belong."""
+"""The pod label that names the scenario workload the pod belongs to."""
 BLINK: Final = 1.0
-"""A pod that is not ready for fewer seconds is only starting or stopping, and is not counted."""
+"""Unready intervals shorter than this many seconds are ignored, because the pod is just starting or
+stopping.
+"""
 
 
 class Stage(Enum):
-    """Where a pod is in its life. The order is that of the layers in the chart."""
+    """A pod's lifecycle stage. The members are in the order in which the chart stacks them."""
 
     READY = "ready"
     UNREADY = "running, but not ready"
@@ -44,24 +46,24 @@ def stage(pod: Pod) -> Stage:
 
 
 class WorkloadRecord:
-    """What happened to the pods of a workload."""
+    """Statistics for the pods of one workload."""
 
     def __init__(self) -> None:
         self.created = self.restarts = 0
         self.succeeded = self.failed = 0
-        """Pods that ended by themselves, not because they were deleted."""
+        """Counts of pods that terminated on their own rather than being deleted."""
         self.waits = Spread()
         """How long pods waited for a node."""
         self.waits_then: dict[int, Spread] = defaultdict(Spread)
-        """The same by the period in which the pods were created."""
+        """The scheduling wait times, grouped by the period in which each pod was created."""
         self.disruptions: Counter[str] = Counter()
-        """Pods that had to leave their node, by upstream's reason."""
+        """Counts of disrupted pods, keyed by the reason in their DisruptionTarget condition."""
         self.unready = 0
-        """Pods that were not ready at some time."""
+        """The number of pods that were not ready at some point."""
         self.unready_seconds = self.longest_unready = 0.0
         self.refused = 0
         self.refusal = ""
-        """The API server's last message about an object that it did not accept."""
+        """The API server's most recent error message for a rejected object."""
 
     def refuse(self, message: str) -> None:
         self.refused += 1
@@ -69,13 +71,15 @@ class WorkloadRecord:
 
 
 class NodeRecord:
-    """How full a node is: the share of its scarcest resource that pods request."""
+    """A node's readiness and utilization over time. Utilization is the requested fraction of its scarcest
+    resource.
+    """
 
     def __init__(self, length: float) -> None:
         self.zone = ""
         self.is_ready = False
         self.is_open = False
-        """Whether it is ready and not cordoned."""
+        """Whether the node is ready and not cordoned."""
         self.allocatable: Amounts = {}
         self.requested: Amounts = {}
         self.fullness = Level(length)
@@ -92,38 +96,42 @@ class NodeRecord:
 
 
 class Collector:
-    """``now`` is always the number of seconds since the beginning of the run."""
+    """Collects pod and node statistics. ``now`` arguments are seconds since the start of the run."""
 
     def __init__(self, duration: float, workloads: Iterable[str] = ()) -> None:
-        """The records of ``workloads`` have this order."""
+        """``workloads`` determines the order of the workload records."""
         self.length = length = duration / PERIODS
-        """The seconds of a period."""
+        """The length of a period in seconds."""
         self.stages = {each: Level(length) for each in Stage}
         self.bound = Counts(length)
         self.turned_away = Counts(length)
-        """Attempts to schedule a pod that found no node."""
+        """Counts of scheduling attempts that found no node."""
         self.workloads: dict[str, WorkloadRecord] = defaultdict(WorkloadRecord)
         self.workloads.update({name: WorkloadRecord() for name in workloads})
         self.nodes: dict[str, NodeRecord] = {}
         self.requested: dict[str, Level] = defaultdict(lambda: Level(length))
         self.allocatable: dict[str, Level] = defaultdict(lambda: Level(length))
-        """Both are sums over the nodes that are ready and not cordoned, by resource."""
+        """``requested`` and ``allocatable`` are per-resource totals over the nodes that are ready and not
+        cordoned.
+        """
         self.waiting: dict[str, float] = {}
-        """When each pod without a node was created, by uid."""
+        """Maps each unscheduled pod's UID to its creation time."""
         self.unready: dict[str, float] = {}
-        """Since when pods are not ready, by uid: those that run, and those that can't start on a lost node."""
+        """Maps each unready pod's UID to the time it became unready. Covers running pods and pods that can't
+        start because their node is lost.
+        """
         self.has_begun = True
-        """False while the pods are reported that exist at the beginning."""
+        """False while the initial list of pods is being processed."""
         self._were_unready: set[str] = set()
         self._starting: dict[str, Pod] = {}
 
     def pod(self, now: float, old: Pod | None, new: Pod | None) -> None:
-        """A pod was created (``old`` is None), changed or deleted (``new`` is None)."""
+        """Handles the creation (``old`` is None), update or deletion (``new`` is None) of a pod."""
         pod = new if new is not None else old
         assert pod is not None
         record = self.workloads[pod.metadata.labels.get(WORKLOAD_LABEL, "")]
         before, after = None if old is None else stage(old), None if new is None else stage(new)
-        if old is None and not self.has_begun:  # it comes from a snapshot, with a past that does not count
+        if old is None and not self.has_begun:  # the pod comes from a snapshot, so its history is not counted
             old = pod
             self._occupy(now, None, pod)
             if after is Stage.WAITING:
@@ -157,7 +165,7 @@ class Collector:
                 record.failed += 1
 
     def end_wait(self, now: float, pod: Pod) -> None:
-        """The pod has a node, or waits no longer for another reason."""
+        """Records the pod's scheduling wait, once it is bound or has stopped waiting for another reason."""
         since = self.waiting.pop(pod.metadata.uid)
         record = self.workloads[pod.metadata.labels.get(WORKLOAD_LABEL, "")]
         record.waits.add(now - since)
@@ -178,7 +186,9 @@ class Collector:
             self._were_unready.discard(uid)
 
     def end_unready(self, now: float, pod: Pod) -> bool:
-        """The pod is ready or gone, or the run ends. Returns whether it was not ready until now."""
+        """Closes the pod's unready interval, because it became ready, was deleted, or the run ended. Returns
+        whether the interval was long enough to count.
+        """
         seconds = now - self.unready.pop(pod.metadata.uid, now)
         if seconds < BLINK:
             return False
@@ -190,7 +200,7 @@ class Collector:
         return True
 
     def _judge(self, now: float, record: WorkloadRecord, old: Pod | None, new: Pod) -> None:
-        """Count refusals of the scheduler, restarts and disruptions that the status reports for the first time."""
+        """Counts the scheduling failures, restarts and disruptions that are new in the pod's status."""
         status = new.status
         scheduled = find_condition(status.conditions, POD_SCHEDULED)
         if is_refusal(scheduled) and (
@@ -223,7 +233,7 @@ class Collector:
                     _add(now, self.requested, wanted)
 
     def node(self, now: float, old: Node | None, new: Node | None) -> None:
-        """A node was created, changed or deleted."""
+        """Handles the creation, update or deletion of a node."""
         known = new if new is not None else old
         assert known is not None
         node = self._node(known.metadata.name)
@@ -254,12 +264,14 @@ class Collector:
 
 
 def is_refusal(scheduled: PodCondition | None) -> bool:
-    """Whether the scheduler has found no node for the pod."""
+    """Returns whether the PodScheduled condition says that the scheduler found no node."""
     return scheduled is not None and scheduled.status == "False" and scheduled.reason == "Unschedulable"
 
 
 def obstacle(pod: Pod) -> str:
-    """Why a container of the pod does not start; empty if all do, or are only on their way."""
+    """Returns why a container of the pod can't start, or an empty string if all are running or starting
+    normally.
+    """
     for each in (*pod.status.init_container_statuses, *pod.status.container_statuses):
         waiting = each.state.waiting
         if waiting is not None and waiting.reason not in ("ContainerCreating", "PodInitializing"):
@@ -268,7 +280,7 @@ def obstacle(pod: Pod) -> str:
 
 
 def _is_collected(pod: Pod) -> bool:
-    """Whether the pod is being cleaned up after its node was removed."""
+    """Returns whether PodGC is deleting the pod because its node was removed."""
     disrupted = find_condition(pod.status.conditions, DISRUPTION_TARGET)
     return disrupted is not None and disrupted.reason == "DeletionByPodGC"
 
@@ -278,7 +290,7 @@ def _restarts(pod: Pod) -> int:
 
 
 def _node_of(pod: Pod | None) -> str:
-    """The node whose resources the pod occupies; empty if there is none."""
+    """Returns the name of the node whose resources the pod uses, or an empty string."""
     return "" if pod is None or pod.status.phase in (SUCCEEDED, FAILED) else pod.spec.node_name
 
 

@@ -1,4 +1,4 @@
-"""Counts the nodes of each group over time, their hours and their cost. Pure."""
+"""Tracks the node count of each group over time, along with node-hours and cost. Does no I/O."""
 
 from collections import defaultdict
 from collections.abc import Callable
@@ -11,10 +11,12 @@ _HOUR: Final = 3600
 
 
 class Fleet:
-    """A node is paid for as long as its Node exists, even if it is not ready."""
+    """Tracks node counts and cost. A node is billed for as long as its Node object exists, even if it is not
+    ready.
+    """
 
     def __init__(self, length: float, classify: Callable[[Node], tuple[str, float | None]]) -> None:
-        """``classify`` returns the group of a node, and its price for an hour if it has one."""
+        """``classify`` returns a node's group and its hourly price, or None if it has no price."""
         self.groups: dict[str, Level] = defaultdict(lambda: Level(length))
         self.unpriced: dict[str, None] = {}
         """The names of the nodes without a price."""

@@ -1,4 +1,4 @@
-"""Everything that is measured during a run, behind one method for each kind of object. Pure."""
+"""Holds all measurements of a run, and dispatches pod, node and Event changes to them. Does no I/O."""
 
 from typing import Final
 
@@ -20,16 +20,18 @@ _MEASURED: Final = (
     "ReplicationController",
     "StatefulSet",
 )
-"""The kinds whose troubles show as gaps."""
+"""Kinds whose warning Events are skipped, because their problems already show up as availability gaps."""
 _PASSING: Final = (
     "FailedComputeMetricsReplicas",
     "FailedGetResourceMetric",
     "FailedGetScale",
     "NoControllers",
 )
-"""The warnings that are usual until a new workload and its pods exist."""
+"""Warning reasons that are normal until a new workload and its pods exist."""
 _LASTING: Final = 8
-"""Such a warning counts when it has come so often, which takes an autoscaler two minutes."""
+"""A normally transient warning is reported once it has occurred this many times, which takes an HPA two
+minutes.
+"""
 
 
 class Measurements:
@@ -39,7 +41,9 @@ class Measurements:
         self.fleet = fleet
         self.log = log
         self.warnings: dict[tuple[str, str], str] = {}
-        """The last messages of warning events, such as those of a Job that can't create pods, by object and reason."""
+        """Maps (object, reason) to the latest warning Event's message, such as for a Job that can't create
+        pods.
+        """
 
     def pod(self, now: float, old: Pod | None, new: Pod | None) -> None:
         self.collector.pod(now, old, new)
@@ -57,7 +61,7 @@ class Measurements:
             self.tracker.machine(now, new.metadata.name, None)
 
     def event(self, _now: float, _old: Event | None, new: Event | None) -> None:
-        """The events that a dump brings along are history."""
+        """Records a warning Event. Events that came with a cluster dump are ignored."""
         if new is None or new.type != "Warning" or not self.collector.has_begun:
             return
         about = new.involved_object

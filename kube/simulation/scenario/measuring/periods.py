@@ -1,4 +1,6 @@
-"""Measurements over time whose size does not depend on the length of a run: it is divided into equal periods. Pure."""
+"""Fixed-size time series. A run is divided into equal periods, so memory does not depend on its length. Does
+no I/O.
+"""
 
 from array import array
 from collections import Counter
@@ -6,26 +8,26 @@ from math import ceil, log
 from typing import Final
 
 PERIODS: Final = 180
-"""The number of periods of a run."""
+"""The number of periods that a run is divided into."""
 _STEP: Final = log(1.05)
-"""Durations within 5 % of each other are counted together."""
+"""The histogram's logarithmic bucket width: each bucket is 5% wider than the previous one."""
 _SHORTEST: Final = 0.001
 
 
 class Level:
-    """A number that changes now and then. Each period has its mean."""
+    """A gauge that records its time-weighted mean for each period."""
 
     __slots__ = ("_areas", "_length", "_since", "highest", "value")
 
     def __init__(self, length: float, value: float = 0.0) -> None:
-        """``length``: the seconds of a period."""
+        """``length`` is the length of a period in seconds."""
         self.value = self.highest = value
         self._length = length
         self._since = 0.0
         self._areas = array("d", bytes(8 * PERIODS))
 
     def add(self, now: float, change: float) -> None:
-        """``now``: the seconds since the beginning of the run."""
+        """``now`` is in seconds since the start of the run."""
         self.set(now, self.value + change)
 
     def set(self, now: float, value: float) -> None:
@@ -34,7 +36,7 @@ class Level:
         self.highest = max(self.highest, value)
 
     def means(self, now: float) -> list[float]:
-        """The means of the periods so far. The last one may be incomplete."""
+        """Returns the mean of each period so far. The last period may be incomplete."""
         self._advance(now)
         length = self._length
         return [
@@ -42,7 +44,7 @@ class Level:
         ]
 
     def area(self, now: float) -> float:
-        """The number multiplied by the seconds for which it held."""
+        """Returns the integral of the value over time, in value-seconds."""
         self._advance(now)
         return sum(self._areas)
 
@@ -58,7 +60,7 @@ class Level:
 
 
 class Counts:
-    """How often something happened in each period."""
+    """Counts the occurrences of an event in each period."""
 
     __slots__ = ("_length", "counts", "total")
 
@@ -72,7 +74,7 @@ class Counts:
         self.total += 1
 
     def rates(self, now: float) -> list[float]:
-        """How often in a second."""
+        """Returns the events per second for each period so far."""
         length = self._length
         return [
             self.counts[period] / min(length, now - period * length) for period in range(begun(now, length))
@@ -80,18 +82,18 @@ class Counts:
 
 
 def begun(now: float, length: float) -> int:
-    """The number of periods that have begun."""
+    """Returns the number of periods that have started by ``now``."""
     return min(PERIODS, ceil(now / length - 1e-9))
 
 
 class Spread:
-    """The distribution of durations, exact to 5 %."""
+    """A histogram of durations with 5% precision."""
 
     __slots__ = ("count", "longest", "steps")
 
     def __init__(self) -> None:
         self.steps: Counter[int] = Counter()
-        """By the logarithm of the duration. 0 has everything below a millisecond."""
+        """Counts per logarithmic bucket. Bucket 0 holds all durations up to a millisecond."""
         self.count = 0
         self.longest = 0.0
 
@@ -102,13 +104,13 @@ class Spread:
         self.longest = max(self.longest, seconds)
 
     def include(self, other: "Spread") -> None:
-        """Add the cases of another one."""
+        """Adds the samples of another histogram to this one."""
         self.steps.update(other.steps)
         self.count += other.count
         self.longest = max(self.longest, other.longest)
 
     def quantile(self, share: float) -> float:
-        """The duration that this share of the cases does not exceed; 0 without any case."""
+        """Returns the duration at the given quantile (0 to 1), or 0 if there are no samples."""
         left = share * self.count
         for step in sorted(self.steps):
             left -= self.steps[step]

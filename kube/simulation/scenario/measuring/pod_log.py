@@ -1,4 +1,4 @@
-"""A row for each pod of a run, for ``-o csv``. Pure."""
+"""Records one row per pod for ``-o csv``. Does no I/O."""
 
 from msgspec import Struct
 
@@ -9,12 +9,14 @@ from kube.simulation.scenario.measuring.collector import WORKLOAD_LABEL, Stage, 
 
 
 class PodRow(Struct, kw_only=True, gc=False):
-    """Times are seconds since the beginning, and None for what has not happened."""
+    """One pod's CSV row. Times are seconds since the start of the run, or None if the event has not
+    happened.
+    """
 
     namespace: str
     pod: str
     workload: str
-    """The scenario's workload, or else the pod's controller."""
+    """The scenario workload that the pod belongs to, or otherwise the pod's controller."""
     node: str = ""
     created: float
     scheduled: float | None = None
@@ -23,13 +25,13 @@ class PodRow(Struct, kw_only=True, gc=False):
     state: str = ""
     restarts: int = 0
     reason: str = ""
-    """Why the pod was displaced, has no node, or does not start."""
+    """Why the pod was disrupted, is unschedulable, or can't start."""
 
 
 class PodLog:
     def __init__(self) -> None:
         self.rows: dict[str, PodRow] = {}
-        """By uid."""
+        """Keyed by pod UID."""
 
     def pod(self, now: float, old: Pod | None, new: Pod | None) -> None:
         pod = new or old

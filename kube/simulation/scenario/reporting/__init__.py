@@ -1,1 +1,1 @@
-"""Presents a result: the verdict, the summary for the terminal, and the HTML report. Pure."""
+"""Formats a result as a verdict, a terminal summary and an HTML report. Does no I/O."""

@@ -1,6 +1,6 @@
-"""Draws measurements over time as SVG: lines, stacked areas and a map of rows. Pure.
+"""Draws time series as SVG: line charts, stacked area charts and a node heat map. Does no I/O.
 
-Colours are classes, so the page's style sheet decides them, for light and dark.
+Colors are set through CSS classes, so the page's style sheet can choose them for light and dark mode.
 """
 
 from collections import defaultdict
@@ -22,12 +22,12 @@ RIGHT: Final = 16
 TOP: Final = 18
 BOTTOM: Final = 22
 LEVELS: Final = 8
-"""The number of colours between an empty and a full node."""
+"""The number of color steps between an empty node and a full node."""
 _AREAS: Final = 6
-"""The number of colours of the palette ``l``."""
+"""The number of colors in the ``l`` palette."""
 
 Series = Mapping[str, Sequence[float]]
-"""The values of each period, by what they are called."""
+"""Maps each series name to its value in each period."""
 
 _TIMES: Final = tuple(
     [
@@ -43,14 +43,14 @@ _TIMES: Final = tuple(
 
 
 class Scale(Struct, frozen=True, kw_only=True):
-    """What the axes of a chart show. Charts that are compared have the same one."""
+    """The axis ranges of a chart. Charts that are compared use the same scale."""
 
     seconds: float
     period: float
     top: float
-    """The highest value."""
+    """The maximum of the y axis."""
     text: Callable[[float], str]
-    """Writes a value."""
+    """Formats a y-axis value."""
     outages: tuple[Outage, ...] = ()
 
     def x(self, seconds: float, width: int = WIDTH) -> float:
@@ -61,7 +61,7 @@ class Scale(Struct, frozen=True, kw_only=True):
 
 
 def round_times(end: float, most: int) -> list[float]:
-    """At most ``most`` round times up to ``end``, with equal distances."""
+    """Returns evenly spaced round times from 0 to ``end``, with at most ``most`` intervals."""
     step = next((step for step in _TIMES if end / step <= most), 86400.0 * ceil(end / most / 86400))
     return [step * index for index in range(int(end / step + 1e-9) + 1)]
 
@@ -73,7 +73,9 @@ def round_numbers(end: float, most: int) -> list[float]:
 
 
 def stacked(series: Series, scale: Scale, palette: str = "c") -> str:
-    """Areas on top of each other, the first one at the bottom. The palette ``l`` has no warning colours."""
+    """Draws a stacked area chart with the first series at the bottom. The ``l`` palette has no warning
+    colors.
+    """
     base = [0.0] * max(map(len, series.values()), default=0)
     shapes = []
     for index, values in enumerate(series.values()):
@@ -99,7 +101,9 @@ def lines(series: Series, scale: Scale) -> str:
 
 
 def replicas(ready: Sequence[float], desired: Sequence[float], scale: Scale) -> str:
-    """A chart without axes for a cell of a table. What is desired but not ready shows in the colour of a warning."""
+    """Draws a sparkline for a table cell. Replicas that are desired but not ready appear in the warning
+    color.
+    """
     areas = [
         f'<path class="area {colour}" d="M{_steps(values, scale)}V{scale.y(0):.1f}H{LEFT}Z"/>'
         for colour, values in (("c1", desired), ("c0", ready))
@@ -110,13 +114,15 @@ def replicas(ready: Sequence[float], desired: Sequence[float], scale: Scale) -> 
 
 
 def _legend(entries: Sequence[tuple[str, str]]) -> str:
-    """``entries`` are classes and names."""
+    """``entries`` are (CSS class, label) pairs."""
     items = [f'<li class="{colour}">{escape(name)}</li>' for colour, name in entries]
     return f"<ul>{''.join(items)}</ul>"
 
 
 def _steps(values: Sequence[float], scale: Scale, *, backwards: bool = False) -> str:
-    """A path that is level in each period. It begins with coordinates, without a command."""
+    """Returns SVG path data for a step function that is constant within each period. The caller must prepend
+    the initial command.
+    """
     ends = [scale.x(min(scale.seconds, scale.period * index)) for index in range(len(values) + 1)]
     steps = list(zip(ends, ends[1:], map(scale.y, values), strict=False))
     if backwards:
@@ -130,7 +136,7 @@ def _steps(values: Sequence[float], scale: Scale, *, backwards: bool = False) ->
 
 
 def _chart(shapes: str, series: Series, scale: Scale) -> str:
-    """The shapes with axes, outages and a text for each period that shows when the mouse is there."""
+    """Wraps the shapes in an SVG with axes, outage markers and a tooltip for each period."""
     return (
         f'<svg viewBox="0 0 {WIDTH} {HEIGHT}" role="img">{_outages(scale, HEIGHT, WIDTH)}{"".join(_grid(scale))}'
         f"{shapes}{_times(scale, HEIGHT, WIDTH)}{''.join(_notes(series, scale))}</svg>"
@@ -154,7 +160,7 @@ def _times(scale: Scale, height: int, width: int) -> str:
 
 
 def _outages(scale: Scale, height: int, width: int) -> str:
-    """The times of failures and steps, with their names where there is room."""
+    """Draws markers for failures and steps, with labels where there is room."""
     drawn, free = [], 0.0
     for each in sorted(scale.outages, key=lambda outage: outage.begin):
         x, end = scale.x(each.begin, width), scale.x(each.end, width)
@@ -178,7 +184,7 @@ def _notes(series: Series, scale: Scale) -> Iterator[str]:
 
 
 def node_map(rows: Sequence[NodeRow], scale: Scale, width: int) -> str:
-    """A row for each node, whose colour shows how full it is."""
+    """Draws a heat map with one row per node, colored by utilization."""
     size = max(2.0, min(16.0, 420 / max(1, len(rows))))
     height = int(TOP + size * len(rows) + BOTTOM)
     paths: dict[str, list[str]] = defaultdict(list)
@@ -208,7 +214,9 @@ def node_map(rows: Sequence[NodeRow], scale: Scale, width: int) -> str:
 
 
 def _runs(row: NodeRow) -> Iterator[tuple[int, int, str]]:
-    """The periods, from and up to, in which a row has the same colour. Nodes that don't exist have none."""
+    """Yields (start, end, color) for each span of periods with the same color. Periods in which the node does
+    not exist are skipped.
+    """
     colours = [
         ""
         if not present

@@ -1,4 +1,4 @@
-"""The report of one or several runs, as one HTML page that refers to nothing outside of it. Pure."""
+"""Renders one or more runs as a single self-contained HTML page. Does no I/O."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
@@ -22,19 +22,19 @@ from kube.simulation.scenario.reporting.words import count, rate, several, share
 from kube.simulation.scenario.result import Outage, Result
 
 MARK: Final = '<meta name="generator" content="kube simulate">'
-"""Tells a report from other files."""
+"""Identifies an HTML file as a generated report."""
 _MOST_ROWS: Final = 200
 
 
 class _Kind(Struct, frozen=True):
-    """A kind of chart."""
+    """Describes one type of chart in the report."""
 
     heading: str
     remark: str
     series: Callable[[Result], Series]
     draw: Callable[[Series, Scale], str]
     text: Callable[[float], str]
-    """Writes a value."""
+    """Formats a y-axis value."""
 
 
 _CHARTS: Final = (
@@ -71,7 +71,7 @@ _CHARTS: Final = (
 
 
 def report(results: Sequence[Result]) -> str:
-    """Results that are compared stand side by side, with the same scales."""
+    """Returns the HTML page. Multiple results are shown side by side with the same scales."""
     names = " and ".join([result.name for result in results])
     return f"""<!doctype html>
 <html lang="en">
@@ -140,7 +140,7 @@ def _verdict(result: Result) -> str:
 
 
 def _replicas(result: Result, results: Sequence[Result]) -> str:
-    """A row with a small chart for each workload, and the causes of its gaps."""
+    """Renders a table with a row and sparkline for each workload, followed by the causes of its gaps."""
     named, rows = verdict.ranked(result), []
     for name, each in named[:_MOST_ROWS]:
         top = max(*each.desired_over_time, *each.ready_over_time, 1, 1)
@@ -197,7 +197,7 @@ def _nodes(result: Result, results: Sequence[Result]) -> str:
 
 
 def _workloads(results: Sequence[Result]) -> str:
-    """One table, in which the runs of a workload are neighbours."""
+    """Renders a single table in which each workload's rows from all runs are adjacent."""
     heads: tuple[str, ...] = WORKLOAD_HEADINGS
     rows: list[tuple[str, ...]] = []
     for name in dict.fromkeys([each.name for result in results for each in result.workloads]):

@@ -1,5 +1,5 @@
-"""The style sheet of the report. Classes ``c0`` to ``c3`` are areas, ``l0`` to ``l5`` lines, and ``f0`` to ``f8``
-say how full a node is.
+"""The report's style sheet. Classes ``c0`` to ``c3`` color areas, ``l0`` to ``l5`` color lines, and ``f0`` to
+``f8`` show node utilization.
 """
 
 from typing import Final

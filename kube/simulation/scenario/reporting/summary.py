@@ -1,4 +1,4 @@
-"""What a result says in a few figures, for the terminal and the report. Pure."""
+"""Summarizes a result in a few key figures, for the terminal and the HTML report. Does no I/O."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
@@ -14,7 +14,7 @@ WORKLOAD_HEADINGS: Final = (
 
 
 def title(result: Result) -> str:
-    """``zone-failure: 30m, 12 nodes, seed 1``"""
+    """Returns a title such as ``zone-failure: 30m, 12 nodes, seed 1``."""
     lasted = span(result.simulated)
     if result.simulated < result.duration:
         lasted = f"{lasted} of {span(result.duration)}, interrupted"
@@ -23,7 +23,7 @@ def title(result: Result) -> str:
 
 
 def workload_row(each: WorkloadResult) -> tuple[str, ...]:
-    """The cells below WORKLOAD_HEADINGS."""
+    """Returns a table row whose cells match WORKLOAD_HEADINGS."""
     counts = (each.created, each.succeeded, each.failed, each.unready, sum(each.disruptions.values()))
     waits = (each.waits.median, each.waits.p95, each.waits.longest)
     return (each.name, *map(count, counts), *map(span, waits), count(each.waiting))
@@ -32,7 +32,7 @@ def workload_row(each: WorkloadResult) -> tuple[str, ...]:
 class Figure(NamedTuple):
     name: str
     value: float | None
-    """None if the run has no such figure."""
+    """None if the figure does not apply to the run."""
     write: Callable[[float], str]
 
     @property
@@ -63,12 +63,14 @@ def _figures(result: Result, resources: Iterable[str]) -> Iterator[Figure]:
 
 
 def figures(result: Result) -> Iterator[tuple[str, str]]:
-    """The most important numbers, each with its name."""
+    """Returns the key figures as (name, formatted value) pairs."""
     return ((each.name, each.text) for each in _figures(result, [scarcest(result)]) if each.value is not None)
 
 
 def comparison(results: Sequence[Result]) -> tuple[list[str], list[list[str]]]:
-    """The headings and rows of a table. Each run after the first has a column with its differences from that one."""
+    """Returns the headings and rows of a comparison table. Each run after the first has an extra column with
+    its difference from the first run.
+    """
     resources = list(dict.fromkeys(map(scarcest, results)))
     headings = [
         "",
@@ -97,7 +99,7 @@ def _difference(first: Figure, other: Figure) -> str:
 
 
 def spending(result: Result) -> str:
-    """``6.00 node-hours cost 2.28.``"""
+    """Returns a sentence such as ``6.00 node-hours cost 2.28.``"""
     if result.cost is None:
         return f"{money(result.node_hours)} node-hours."
     rest = f", not counting {several(result.unpriced, 'node')} without a price" if result.unpriced else ""
@@ -105,7 +107,9 @@ def spending(result: Result) -> str:
 
 
 def remarks(result: Result) -> Iterator[str]:
-    """What the gaps of replicas don't say: the troubles of other pods, and what the API server refused."""
+    """Yields notes on problems that the availability gaps don't cover: warnings, problems of other pods, and
+    objects that the API server rejected.
+    """
     told = {each.workload or OTHER for each in result.availability if each.gaps}
     causes = " ".join(cause.text for each in result.availability for gap in each.gaps for cause in gap.causes)
     yield from result.warnings

@@ -1,4 +1,6 @@
-"""Says what a user of the cluster would have noticed: first in one sentence, then for each workload. Pure."""
+"""Describes what users of the cluster would have noticed, in one sentence and then per workload. Does no
+I/O.
+"""
 
 import re
 from collections import Counter
@@ -10,12 +12,14 @@ from kube.simulation.scenario.result import OTHER, Availability, Gap, Result, St
 
 HEADINGS: Final = ("workload", "ready", "lowest", "without service", "longest gap", "gaps")
 _GAPS: Final = 3
-"""The most gaps of a workload that are described."""
+"""The maximum number of gaps described per workload."""
 _INSUFFICIENT: Final = re.compile(r"Insufficient ([\w./-]*\w)|Too many (pods)")
 
 
 def problems(result: Result) -> list[str]:
-    """All that went wrong, the worst first. Each workload counts only for its worst problem."""
+    """Returns a phrase for each type of problem, worst first. Each workload is counted only under its worst
+    problem.
+    """
     states = Counter(map(_severity, result.availability))
     rows, longest = (
         result.workloads,
@@ -74,20 +78,22 @@ def headline(result: Result) -> str:
 
 
 def scarcest(result: Result) -> str:
-    """The resource with the highest peak. If the scheduler has missed any, it is one of those."""
+    """Returns the resource with the highest peak utilization. If the scheduler reported insufficient
+    resources, only those are considered.
+    """
     texts = [each.reason for each in result.workloads]
     texts += [cause.text for each in result.availability for gap in each.gaps for cause in gap.causes]
     missed = sorted({name for text in texts for name in insufficient(text)})
 
     def height(name: str) -> tuple[float, float]:
-        values = result.requested.get(name) or (1.0,)  # no pod that asks for it has found a node
+        values = result.requested.get(name) or (1.0,)  # no pod that requests this resource was scheduled
         return round(max(values), 2), sum(values) / len(values)
 
     return max(missed or result.requested, key=height, default="")
 
 
 def insufficient(message: str) -> list[str]:
-    """The resources that a message of the scheduler names."""
+    """Returns the resources that a scheduler message reports as insufficient."""
     return [resource or pods for resource, pods in _INSUFFICIENT.findall(message)]
 
 
@@ -98,12 +104,14 @@ def _severity(each: Availability) -> int:
 
 
 def _is_task(workload: str, result: Result) -> bool:
-    """Whether the pods of one of the scenario's workloads are not counted as replicas."""
+    """Returns whether a scenario workload has no long-running replicas whose availability is tracked."""
     return all((each.workload or OTHER) != workload for each in result.availability)
 
 
 def ranked(result: Result) -> list[tuple[str, Availability]]:
-    """The worst first, each with its name: that of the scenario's workload if it has no other replicas."""
+    """Returns (name, availability) pairs, worst first. An entry uses the scenario workload's name if it is
+    that workload's only entry.
+    """
     sizes = Counter(each.workload for each in result.availability)
     ordered = sorted(result.availability, key=lambda each: (-_severity(each), each.lowest, -each.recovery))
     return [
@@ -113,7 +121,7 @@ def ranked(result: Result) -> list[tuple[str, Availability]]:
 
 
 def row(name: str, each: Availability) -> tuple[str, ...]:
-    """The cells below HEADINGS."""
+    """Returns a table row whose cells match HEADINGS."""
     downtime = span(each.downtime) if not each.lowest else "-"
     recovery = "not recovered" if each.ready < each.desired else span(each.recovery) if each.gaps else "-"
     return (
@@ -148,7 +156,9 @@ def _describe(gap: Gap, each: Availability) -> str:
 
 
 def step_remarks(result: Result) -> Iterator[str]:
-    """Of a drain that takes one node after the other, only the nodes with an obstacle are named."""
+    """Yields a line for each step. For a node-by-node drain, only nodes whose drain was blocked get their own
+    line.
+    """
     for each in result.steps:
         if each.obstacle or not each.node:
             yield f"At {span(each.begin)}, {each.what}: {_ending(each)}"

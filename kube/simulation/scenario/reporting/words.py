@@ -1,4 +1,4 @@
-"""Numbers as the summary and the report write them. Pure."""
+"""Number formatting for the summary and the report. Does no I/O."""
 
 from math import floor
 
@@ -6,12 +6,14 @@ from kube.api.printers.duration import human
 
 
 def span(seconds: float) -> str:
-    """``0s``, ``0.3s``, ``4m12s``."""
+    """Formats a duration, such as ``0s``, ``0.3s`` or ``4m12s``."""
     return f"{seconds:.1g}s" if 0 < seconds < 1 else human(seconds)
 
 
 def moment(seconds: float) -> str:
-    """Simulated pods can start in no time, but real ones can't."""
+    """Formats a duration, but says "a moment" below one second, because simulated pods can start instantly
+    and real pods can't.
+    """
     return span(seconds) if seconds >= 1 else "a moment"
 
 
@@ -24,17 +26,17 @@ def count(number: float) -> str:
 
 
 def several(number: int, noun: str) -> str:
-    """``1 node``, ``5,000 nodes``."""
+    """Formats a count with its noun, such as ``1 node`` or ``5,000 nodes``."""
     return f"{count(number)} {noun}{'' if number == 1 else 's'}"
 
 
 def rate(number: float) -> str:
-    """``0.25``, ``1,500``."""
+    """Formats a rate, such as ``0.25`` or ``1,500``."""
     return count(number) if number >= 100 else f"{number:.3g}"
 
 
 def percent(value: float) -> str:
-    """Rounded down, so that a share just below a limit does not look like the limit."""
+    """Rounds down, so that a value just below a limit does not appear to meet it."""
     return f"{floor(100 * value + 1e-9)} %"
 
 
