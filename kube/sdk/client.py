@@ -331,7 +331,7 @@ class Client(ObjectClient):
         """
         if follow:  # this method is not async, so ``async for`` over it also raises this error
             raise TypeError(
-                f"logs returns one text: to follow it, loop over the lines of follow_logs({pod!r})"
+                f"logs returns a single string: to follow it, loop over the lines of follow_logs({pod!r})"
             )
         options = PodLogOptions(
             container=container,
@@ -400,7 +400,7 @@ class Client(ObjectClient):
     ) -> Request:
         if not isinstance(given, str | Mapping) and not hasattr(given, "metadata"):
             raise TypeError(
-                f'pass a pod, its name or a text like "deployment/web", not {type(given).__name__}'
+                f'pass a pod, its name or a string like "deployment/web", not {type(given).__name__}'
             )
         resource, name, namespace = await self._target(pod_by_default(given), "", namespace)
         return await targets.request(
@@ -412,7 +412,7 @@ class Client(ObjectClient):
             return self._local_streams()
         if self._http is None:
             raise TypeError(
-                "this transport does not reach pods: use Cluster.client or Client.from_kubeconfig"
+                "this transport does not support pod streams: use Cluster.client or Client.from_kubeconfig"
             )
         return HTTPPodStreams(self._http)
 

@@ -457,7 +457,7 @@ class ObjectClient(TypedClient):
     async def _learn_kind_of(self, obj: Any) -> None:
         if isinstance(obj, type) or not hasattr(obj, "api_version"):
             raise TypeError(
-                f"pass a dict or an object, not {type(obj).__name__}: apply takes texts, paths and lists"
+                f"pass a dict or an object, not {type(obj).__name__}: apply takes strings, paths and lists"
             )
         await self._kinds.by_type(obj.api_version, obj.kind)
 

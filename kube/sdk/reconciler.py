@@ -78,9 +78,7 @@ class FunctionReconciler:
         try:
             found = [obj for obj in self._cache if any(concerns(obj, each) for each in states)]
         except Exception:  # noqa: BLE001  # a failure on one object must not make other objects miss the change
-            _LOG.exception(
-                "a function of watches failed, so all objects are reconciled", controller=self.name
-            )
+            _LOG.exception("a watch predicate failed, so all objects are reconciled", controller=self.name)
             found = list(self._cache)
         return [meta_namespace_key(obj) for obj in found]
 

@@ -119,5 +119,5 @@ class _PodProcess(CommandProgram):
 
     async def _dial(self, _host: str, port: int) -> Streams:
         if (address := await self._launch.address(port)) is None:
-            raise RuntimeServiceError(f"the operator does not listen at the port {port}")
+            raise RuntimeServiceError(f"the operator is not listening on port {port}")
         return await asyncio.open_connection(*address)

@@ -94,7 +94,7 @@ class Samples:
             try:
                 await client.create(sample.manifest)
             except ApiError as error:
-                raise ShakeSetupError(f"the sample {sample.ref} is refused: {error}") from None
+                raise ShakeSetupError(f"the sample {sample.ref} was rejected: {error}") from None
 
     async def change(self, edit: "Edit", client: Client, *, takes_back: bool = True) -> None:
         await self.create(client)

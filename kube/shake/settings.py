@@ -63,7 +63,7 @@ class Settings(Struct, frozen=True, kw_only=True):
         for name, code in given.items():
             if inspect.iscoroutine(code):
                 code.close()
-                raise TypeError(f"pass the {name}'s function without calling it: each trial calls it anew")
+                raise TypeError(f"pass the {name}'s function without calling it: each trial calls it again")
             if not callable(code) and not (isinstance(code, Sequence) and code):
                 raise TypeError(
                     f"the {name} is a command, or an async function that takes a client, not {code!r}"
@@ -71,7 +71,7 @@ class Settings(Struct, frozen=True, kw_only=True):
             if callable(code) and not _takes_one_argument(code):
                 raise TypeError(f"the {name}'s function takes one argument, a Client")
         if self.image and callable(self.operator):
-            raise TypeError("only a command can run for a pod: give one as the operator, or leave out image")
+            raise TypeError("image requires the operator to be a command: pass a command, or leave out image")
         if self.image and "programs" in self.cluster:
             raise ValueError("the operator is the only program of a pod: leave out programs or image")
         for pattern in self.only:

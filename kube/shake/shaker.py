@@ -403,7 +403,7 @@ class Shaker:
 
     def _judge_refusal(self, fault: Fault, run: Run) -> tuple[Verdict, str]:
         if fault.target not in run.refusals:
-            return "not confirmed", "RBAC has not refused this request again"
+            return "not confirmed", "RBAC did not deny this request again"
         return self._report(fault, run, refusals((), replace(run, refusals=frozenset([fault.target]))))
 
     async def _judge(self, fault: Fault, first: Run | Experiment) -> tuple[Verdict, str]:

@@ -237,7 +237,7 @@ class Tap:
         self._injection.begin()
         if action == "kill":
             self._kill_operator()
-        raise ConnectionDroppedError("the connection was closed before the answer")
+        raise ConnectionDroppedError("the connection was closed before the response")
 
     def _kill_operator(self) -> None:
         self._injection.kill()

@@ -142,9 +142,7 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
     def _next_minute(self) -> None:
         turns, seconds = self.turns - self._minute[0], self._now - self._minute[1]
         if seconds < MINUTE:
-            raise LivelockError(
-                f"{turns} turns of the event loop have taken only {seconds:.3f} s of virtual time"
-            )
+            raise LivelockError(f"{turns} event loop iterations took only {seconds:.3f} s of virtual time")
         self._minute = (self.turns, self._now)
 
     def _run_once(self) -> None:

@@ -205,7 +205,7 @@ class SnapshotDecoder:
             raise CodecError("it is empty")
         found = sum(map(len, self._key_values))
         if found != self._expected:
-            raise CodecError(f"it contains {found} key values instead of {self._expected}")
+            raise CodecError(f"it contains {found} key-value pairs instead of {self._expected}")
         if head.state is None:
             return Snapshot(head.index, head.term, head.conf)
         every = chain.from_iterable(self._key_values)

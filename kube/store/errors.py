@@ -243,7 +243,7 @@ class DiskFullError(NoSpaceError):
     directory: str
 
     def __str__(self) -> str:
-        return f"{self.message}: the disk under {self.directory} is full; reads go on, and so do deletions; other writes need free space"
+        return f"{self.message}: the disk under {self.directory} is full; reads and deletions still work; other writes need free space"
 
 
 @dataclass(eq=False)

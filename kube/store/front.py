@@ -271,7 +271,7 @@ class Front(Observer, ABC):
         member.report_failures()
 
     def watch_failed(self, error: Exception) -> None:
-        self._log.error("the receiver of a watch failed, so the watch was ended", exc_info=error)
+        self._log.error("a watch sink failed, so the watch was closed", exc_info=error)
 
     @abstractmethod
     def _find_leader(self) -> None:

@@ -291,5 +291,5 @@ class Subscriptions:
             try:
                 subscription.end(StoppedError())
             except Exception:  # noqa: BLE001  # one failing sink must not keep the rest from getting their final batch
-                _log.exception("the receiver of a watch failed when the watch ended")
+                _log.exception("a watch sink failed while the watch was closing")
         self._all.clear()

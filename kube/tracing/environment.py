@@ -54,7 +54,7 @@ def export_settings(environ: Mapping[str, str]) -> ExportSettings:
     def value(suffix: str, valid: re.Pattern[str], expected: str) -> str:
         name = variable(suffix)
         if name and not valid.fullmatch(given[name]):
-            log.warning("an invalid variable is ignored", variable=name, expected=expected)
+            log.warning("an invalid environment variable is ignored", variable=name, expected=expected)
             return ""
         return given.get(name, "")
 

@@ -86,7 +86,7 @@ class HTTPReceiver:
                 )
         except TimeoutError:
             raise ExportError(
-                f"{self._url} does not answer within {settings.timeout:g} s", is_retryable=True
+                f"{self._url} did not respond within {settings.timeout:g} s", is_retryable=True
             ) from None
         except ValueError as error:  # for example, credentials in both the URL and a header
             raise ExportError(str(error), is_retryable=False) from None

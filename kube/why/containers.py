@@ -150,7 +150,7 @@ def _waiting(
     end = status.last_state.terminated
     if reason == "CrashLoopBackOff" and end is not None:
         text, advice = how(evidence, container, end)
-        text = f"The container {name} has restarted {_times(status.restart_count)} and ends each time. Last, {text}."
+        text = f"The container {name} has restarted {_times(status.restart_count)} and exits each time. Last time, {text}."
         return Finding(reason, text, advice, evidence.logs.get(name, ()))
     if reason in ("", "ContainerCreating"):
         return _preparing(evidence, f"The container {name} is being created.")
@@ -196,7 +196,7 @@ def _create(message: str) -> str:
     found = _MISSING.search(message)
     if found is None:
         return ""
-    return f"Create the {_KINDS[found[1].lower()]} {found[2]}. The pod then goes on by itself."
+    return f"Create the {_KINDS[found[1].lower()]} {found[2]}. The pod then starts automatically."
 
 
 def _probed(evidence: Evidence, container: Container, kind: str, probe: Probe) -> Finding:

@@ -99,7 +99,9 @@ async def decision(
         replay, explanation = await repeat(asked, version)
     scheduler = replay.scheduler
     if made_room:
-        notes.append("Pods of lower priority had ended there to make room for the pod, so no score mattered.")
+        notes.append(
+            "Pods of lower priority were preempted there to make room for the pod, so no score mattered."
+        )
     elif node and not unknown:
         notes += _difference(node, explanation, version)
     if not node and pod.spec.scheduling_group is not None and explanation.best:
@@ -165,7 +167,7 @@ def _difference(node: str, explanation: Explanation, version: str) -> Iterator[s
     elif explanation.best and node not in explanation.best:
         better = explanation.best[0]
         yield (
-            f"By this state {better} was better. The cluster has changed between the decision and the binding, the "
+            f"In this state, {better} was better. The cluster has changed between the decision and the binding, the "
             "scheduler was binding other pods at the same time, or it looked only at a part of the nodes."
             if version
             else f"Now {better} would be better."
@@ -177,7 +179,7 @@ def _plugins(name: str, configuration: "SchedulerConfiguration | None") -> tuple
     replayed.
     """
     if configuration is not None and name in {profile.scheduler_name for profile in configuration.profiles}:
-        notes = ["The scheduler also asks extenders, which are not asked here."]
+        notes = ["The scheduler also calls extenders, which are not called here."]
         return (configuration.profiles, configuration.registry), notes if configuration.extenders else []
     note = (
         f"The plugins of the scheduler {name} are unknown, so the default ones are shown. --scheduler-config names "

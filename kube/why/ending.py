@@ -52,12 +52,12 @@ def terminating(evidence: Evidence) -> Iterator[Finding]:
             yield Finding(event.reason, event.message)
         if left >= 0:
             yield Finding(
-                "Terminating", f"The pod is being deleted. Its containers have {human(left)} to end."
+                "Terminating", f"The pod is being deleted. Its containers have {human(left)} to exit."
             )
         else:
             yield Finding(
                 "Terminating",
-                f"The pod is being deleted. Its containers should have ended {human(-left)} ago.",
+                f"The pod is being deleted. Its containers should have exited {human(-left)} ago.",
             )
     if meta.finalizers:
         names = ", ".join(meta.finalizers)

@@ -76,7 +76,9 @@ class Replay:
                 except ApiError as error:
                     if kind in (Node, Pod):
                         raise
-                    self.complaints.append(f"Without some objects that plugins read: {error.message}")
+                    self.complaints.append(
+                        f"Some objects that plugins need could not be read: {error.message}"
+                    )
 
     async def _fill(self, kind: type[Any]) -> None:
         listed = await self._client.list(

@@ -108,7 +108,7 @@ class _Report:
                 yield
         except (ApiError, TimeoutError) as error:
             self.blocks.append(
-                [f"More could not be read: {str(error) or 'the server did not answer in time'}"]
+                [f"The rest could not be read: {str(error) or 'the server did not respond in time'}"]
             )
 
     async def begin(self) -> None:

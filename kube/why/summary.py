@@ -120,7 +120,7 @@ def _headline(made: Decision, fitting: Sequence[NodeExplanation]) -> str:
     if explanation.message:
         return explanation.message.removesuffix(".")
     if made.node and all(made.node != node.name for node in fitting):
-        return "by the state that is known, the pod does not fit there"
+        return "in the known cluster state, the pod does not fit there"
     if not fitting:
         return f"the pod fits on none of {counted(len(explanation.nodes))}"
     if made.node not in explanation.best:
@@ -134,8 +134,8 @@ def _headline(made: Decision, fitting: Sequence[NodeExplanation]) -> str:
 
 def _state(made: Decision) -> str:
     if made.resource_version:
-        return f"The state is that of resource version {made.resource_version}, just before the pod got its node."
-    return "The state is the present one."
+        return f"This is based on resource version {made.resource_version}, just before the pod got its node."
+    return "This is based on the current state."
 
 
 def _shortage(lack: Shortage) -> str:

@@ -53,7 +53,9 @@ def unscheduled(evidence: Evidence) -> Iterator[Finding]:
     for name, claim in evidence.claims.items():
         yield from _claim(evidence, name, claim)
     if node:
-        yield Finding("Nominated", f"Pods of lower priority are being ended on {node} to make room for it.")
+        yield Finding(
+            "Nominated", f"Pods of lower priority are being preempted on {node} to make room for it."
+        )
     if only := target_node(pod):
         yield Finding("OneNode", f"The pod is for {only} only, as those of DaemonSets are each for one node.")
     group = evidence.group
@@ -91,7 +93,7 @@ def _untouched(seconds: float, scheduler: str) -> Finding:
 def _claim(evidence: Evidence, name: str, claim: PersistentVolumeClaim | None) -> Iterator[Finding]:
     if claim is None:
         yield Finding(
-            "ClaimNotFound", f"Its PersistentVolumeClaim {name} does not exist.", f"Create the claim {name}."
+            "ClaimNotFound", f"Its PersistentVolumeClaim {name} does not exist.", f"Create the PVC {name}."
         )
     elif claim.status.phase != "Bound":
         event = evidence.last(*_PROVISIONING, about=name)

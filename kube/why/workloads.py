@@ -154,10 +154,10 @@ async def _missing(
         return tuple(found)
     number = f"{present} of {wanted} pods {'exists' if present == 1 else 'exist'}."
     if isinstance(obj, Job) and (manager := external_manager(obj)):
-        text = f"{number} The program {manager} makes them, as spec.managedBy says."
+        text = f"{number} The program {manager} creates them, as spec.managedBy says."
         return (Finding("MissingPods", text, f"Check that {manager} runs."),)
     if present and kind == "StatefulSet" and obj.spec.pod_management_policy != "Parallel":
-        return (Finding("MissingPods", f"{number} Each pod is made when those before it are ready."),)
+        return (Finding("MissingPods", f"{number} Each pod is created when those before it are ready."),)
     failures = [each for each in await _events(client, obj) if each.reason == "FailedCreate"]
     if failures:
         return (_refused("FailedCreate", failures[-1].message),)
@@ -218,7 +218,7 @@ def _between_runs(job: CronJob) -> Finding:
 def _unselected(service: Service) -> Finding:
     if labels := str(_selector(service.spec.selector)):
         return Finding("NoPods", f"No pod in its namespace has the labels of its selector: {labels}.")
-    return Finding("NoSelector", "The Service has no selector, so its endpoints are made by hand.")
+    return Finding("NoSelector", "The Service has no selector, so its endpoints are managed manually.")
 
 
 _IDLE: Final[Mapping[str, Callable[[Any], Finding]]] = {

@@ -168,7 +168,7 @@ async def test_a_full_disk_refuses_writes_until_there_is_space_and_reads_go_on()
         await store.put(b"k", b"v")
         disk.free = 0
         acknowledged = 0
-        with pytest.raises(DiskFullError, match="the disk under memory is full; reads go on"):  # noqa: PT012  # as many as fit
+        with pytest.raises(DiskFullError, match="the disk under memory is full; reads and deletions"):  # noqa: PT012  # as many as fit
             for number in range(1000):
                 await store.put(b"f%d" % number, b"v" * 100)
                 acknowledged += 1

@@ -189,7 +189,7 @@ async def test_configured_schedulers_and_preemption_are_explained():
         answer = await why(client, "large", configuration=cluster.scheduler_configuration)
         decision = answer.pod.decision
         assert decision.explanation.weights[FIT] == 7
-        assert decision.notes[0].startswith("Pods of lower priority had ended there")
+        assert decision.notes[0].startswith("Pods of lower priority were preempted there")
         (victim,) = (await why(client, "small")).deleted
         assert victim.reason == "Preempted"
         assert "ago: Preempted by pod " in victim.text

@@ -194,7 +194,7 @@ ROWS = [
             "pod": pod(containerStatuses=[state(**waiting("CrashLoopBackOff"), last=ENDED, restarts=4)]),
             "logs": {"app": ("cannot connect",)},
         },
-        "CrashLoopBackOff: The container app has restarted 4 times and ends each time. Last, it ended with exit code 1.",
+        "CrashLoopBackOff: The container app has restarted 4 times and exits each time. Last time, it ended with exit code 1.",
         "",
         id="crash loop",
     ),

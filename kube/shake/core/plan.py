@@ -32,16 +32,16 @@ NO_OLD_STATES: Final = "with old states, which its lists do not allow"
 
 _STORIES: Final[dict[Action, str]] = {
     "kill": "The operator is killed after its write {}, and started again.",
-    "lose-answer": "The operator's write {} is carried out, and its answer is lost.",
-    "fail": "The operator's write {} is refused with 500.",
+    "lose-answer": "The operator's write {} succeeds, but the response is lost.",
+    "fail": "The operator's write {} fails with 500.",
     "conflict": "The operator's write {} gets 409, because another client has just written the object.",
     "hold": "The operator's watches of {} lag behind its other watches.",
     "hide": "The operator's watch misses the write {} and what follows, and then expires.",
     "stale": "The operator restarts later, and first sees the state before its write {}.",
-    "fail-read": "The operator's read {} is refused with 500.",
+    "fail-read": "The operator's read {} fails with 500.",
     "timeout-read": "The operator's read {} times out with 504.",
     "rbac": "Without any fault, the operator lacks the permission {}.",
-    "change": "Without any fault, a sample is changed and the change is taken back: {}.",
+    "change": "Without any fault, a sample is changed and the change is reverted: {}.",
 }
 
 
@@ -68,7 +68,7 @@ class Fault(Struct, frozen=True):
     def absence(self) -> str:
         """The explanation to report if a run succeeded without triggering this fault."""
         if self.action == "hold":
-            return "no event came for the watch"
+            return "the watch received no events"
         if self.action == "stale":
             return "the write did not come, or no list after the restart allowed an old state"
         return f"the {'read' if self.action in READ_ACTIONS else 'write'} did not come"

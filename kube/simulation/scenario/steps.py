@@ -177,7 +177,7 @@ class Steps:
         names = [
             each.metadata.name for each in budgets if from_stored_selector(each.spec.selector).matches(labels)
         ]
-        return f"Its budgets are {listed(names)}." if names else ""
+        return f"Its PodDisruptionBudgets are {listed(names)}." if names else ""
 
     # Node-by-node drains
 

@@ -36,7 +36,7 @@ class Config(Struct, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         if self.id <= 0:
-            raise ValueError(f"a member id is positive, not {self.id}")
+            raise ValueError(f"a member id must be positive, not {self.id}")
         if not 0 < self.heartbeat_ticks < self.election_ticks:
             raise ValueError(
                 f"the heartbeat interval is {self.heartbeat_ticks} ticks, not shorter than the election "

@@ -102,6 +102,6 @@ def test_a_node_that_does_not_fit_is_not_compared() -> None:
     text = "\n".join(
         lines(Answer(PodAnswer("web", "default", "Running", "1/1", "0", "5m", "b", (), made)), 100)
     )
-    assert "Why b: by the state that is known, the pod does not fit there." in text
+    assert "Why b: in the known cluster state, the pod does not fit there." in text
     assert "b did not fit: Insufficient cpu" in text
     assert "CHOSEN" not in text

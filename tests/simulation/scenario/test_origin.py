@@ -232,7 +232,7 @@ def test_each_copy_has_its_own_budget(tmp_path: Path) -> None:
         ({"steps": [{"at": 1, "delete": "pdb/apis"}]}, "did you mean poddisruptionbudget/api?"),
         (
             {"steps": [{"at": 1, "drain": "workr-1"}]},
-            "4: steps[0].drain: it concerns no node: none is named workr-1: did you mean worker-1?",
+            "4: steps[0].drain: it matches no node: no node is named workr-1: did you mean worker-1?",
         ),
         ({"steps": [{"at": 1, "remove": {"zone": "d"}}]}, "there is no zone d: the choices are a, b, c"),
         (
@@ -245,7 +245,7 @@ def test_each_copy_has_its_own_budget(tmp_path: Path) -> None:
         ({"steps": [{"at": "1h", "drain": "*"}]}, "3: steps[0].at: the simulation has ended"),
         ({"steps": [{"at": 1, "apply": workload("web", -1)}]}, "steps[0].apply.spec.replicas: "),
         ({"steps": [{"at": 1, "apply": []}]}, "steps[0].apply: it has no objects"),
-        ({"failures": [{"at": 1, "zone": "d"}]}, "3: failures[0]: it concerns no node"),
+        ({"failures": [{"at": 1, "zone": "d"}]}, "3: failures[0]: it matches no node"),
         (
             {"expect": [{"workload": "sts/bd", "minReady": 1}]},
             "3: expect[0].workload: there is no workload sts/bd: did you mean statefulset/db?",
@@ -257,7 +257,10 @@ def test_each_copy_has_its_own_budget(tmp_path: Path) -> None:
             {"load": [{"workload": "deployment/shop", "cpu": "2Gi"}]},
             "4: load[0].cpu: 2Gi is neither an amount",
         ),
-        ({"load": [{"workload": "deployment/shop", "cpu": "bad.csv"}]}, "bad.csv:3: cpu: the row has none"),
+        (
+            {"load": [{"workload": "deployment/shop", "cpu": "bad.csv"}]},
+            "bad.csv:3: cpu: the value is missing",
+        ),
         ({"nodes": [{"name": "worker"}]}, "has a node worker-0 already"),
     ],
 )

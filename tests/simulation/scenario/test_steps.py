@@ -40,7 +40,10 @@ def test_a_budget_paces_a_drain(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("names", "message"),
-    [(["all"], "The disruption budget all needs 2"), (["all", "more"], "Its budgets are all, more.")],
+    [
+        (["all"], "The disruption budget all needs 2"),
+        (["all", "more"], "Its PodDisruptionBudgets are all, more."),
+    ],
 )
 def test_a_blocked_drain_names_the_budget(names: list[str], message: str, tmp_path: Path) -> None:
     budgets = [budget(name, "web", minAvailable=2) for name in names]

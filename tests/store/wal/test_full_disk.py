@@ -92,7 +92,9 @@ def check(path: Path, limit: int, ballast: Path, writers: int = 1) -> None:
     assert done.returncode == 0, done.stderr
     acknowledged, refusal, while_full, reopened, after = json.loads(done.stdout)
     assert acknowledged > 10
-    assert re.search(rf"the disk under {re.escape(str(path))}(/member-\d)? is full; reads go on", refusal)
+    assert re.search(
+        rf"the disk under {re.escape(str(path))}(/member-\d)? is full; reads and deletions", refusal
+    )
     assert while_full == reopened == acknowledged
     assert after == 1
 

@@ -48,11 +48,9 @@ class Arrivals(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         if (self.poisson is not None) + (self.burst is not None) + bool(self.trace) != 1:
             raise ValueError("arrivals need one of poisson, burst and trace")
         if self.every is not None and (self.burst is None or self.every <= 0):
-            raise FieldError(
-                "every", "the time between two bursts is given together with burst, and above 0 s"
-            )
+            raise FieldError("every", "the time between bursts requires burst, and must be above 0 s")
         if self.until is not None and (self.trace or self.until <= self.begin):
-            raise FieldError("until", "the end of arrivals is after from, and a trace has its own")
+            raise FieldError("until", "until must be later than from, and can't be used with a trace")
 
 
 class Workload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -125,7 +123,7 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
             if getattr(self, name) is not None and self.action != "drain":
                 raise FieldError(name, "only a drain has this field")
         if self.timeout is not None and self.timeout <= 0:
-            raise FieldError("timeout", "it is longer than 0 s")
+            raise FieldError("timeout", "it must be longer than 0 s")
 
     @property
     def action(self) -> str:
@@ -197,7 +195,7 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
     def __post_init__(self) -> None:
         super().__post_init__()
         if self.duration <= 0:
-            raise FieldError("duration", "a simulation takes longer than 0 s")
+            raise FieldError("duration", "the duration must be longer than 0 s")
         if not self.origin and not self.nodes:
             raise ValueError("nodes is missing")
         if not (self.origin or self.workloads or self.steps):
@@ -247,18 +245,18 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
         selectors += [(("steps", index, step.action), step.nodes) for index, step in enumerate(self.steps)]
         for place, selector in selectors:
             if selector is not None and not any(selector.matches(*node) for node in nodes):
-                yield place, f"it concerns no node: {_node_hint(selector, nodes)}"
+                yield place, f"it matches no node: {_node_hint(selector, nodes)}"
 
 
 def _node_hint(selector: Nodes, nodes: Sequence[tuple[str, Mapping[str, str]]]) -> str:
     names = list(dict.fromkeys(name for name, _ in nodes))
     if not any(fits(selector.node, name) for name in names):
-        return f"none is named {selector.node}: {nearest(selector.node, names)}"
+        return f"no node is named {selector.node}: {nearest(selector.node, names)}"
     zones = sorted({labels[ZONE_LABEL] for _, labels in nodes if ZONE_LABEL in labels})
     if selector.zone and selector.zone not in zones:
         return f"there is no zone {selector.zone}: {nearest(selector.zone, zones)}"
     pairs = sorted({f"{key}={value}" for _, labels in nodes for key, value in labels.items()})
     for pair in (f"{key}={value}" for key, value in selector.labels.items()):
         if pair not in pairs:
-            return f"none has the label {pair}: {nearest(pair, pairs)}"
-    return f"none has all of {selector}"
+            return f"no node has the label {pair}: {nearest(pair, pairs)}"
+    return f"no node matches all of {selector}"

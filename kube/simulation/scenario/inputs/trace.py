@@ -91,7 +91,7 @@ def _read(table: Table, required: str = "time") -> Trace:
         row = _Row(table, line, cells, unit)
         task = row.task()
         if required not in cells:
-            raise row.mistake(required, "the row has none")
+            raise row.mistake(required, "the value is missing")
         dates += task.at >= _UNIX
         if 0 < dates <= len(tasks):
             raise row.mistake("time", "either all times are dates, or none is")
@@ -144,7 +144,7 @@ class _Row:
         """Parses the row. Raises ConfigFileError if a value is missing or invalid."""
         at = self._value("time", _time, _TIME)
         if at is None:
-            raise self.mistake("time", "the row has none")
+            raise self.mistake("time", "the value is missing")
         duration, end = self._value("duration", _seconds, _DURATION), self._value("end", _time, _TIME)
         if duration is None and end is not None:
             if end < at:

@@ -125,7 +125,7 @@ def remarks(result: Result) -> Iterator[str]:
         if each.stuck and each.name not in told:
             yield f"{each.name}: {several(each.stuck, 'pod')} with a node can't run: {each.obstacle}"
         if each.refused:
-            yield f"{each.name}: the API server refused {several(each.refused, 'object')}: {each.refusal}"
+            yield f"{each.name}: the API server rejected {several(each.refused, 'object')}: {each.refusal}"
 
 
 def mean(values: Sequence[float]) -> float:

@@ -48,7 +48,7 @@ def test_a_file_can_be_saved_in_any_way(data: bytes) -> None:
             "duration: 1 hur",
             ":2: duration: 1 hur is not a duration such as 90s, 20m or 1h30m",
         ),
-        ("duration: 1h", "duration: 0", ":2: duration: a simulation takes longer than 0 s"),
+        ("duration: 1h", "duration: 0", ":2: duration: the duration must be longer than 0 s"),
         ("duration: 1h\n", "", ":2: duration is missing"),
         ("count: 60", "cuont: 60", ":4: nodes[0].cuont: there is no such field: did you mean count?"),
         ("count: 60", "x: 1", ":4: nodes[0].x: there is no such field: the fields here are name, count, "),
@@ -76,12 +76,12 @@ def test_a_file_can_be_saved_in_any_way(data: bytes) -> None:
         (
             "zone: b",
             "zone: d",
-            ":13: failures[0]: it concerns no node: there is no zone d: the choices are a, b, c",
+            ":13: failures[0]: it matches no node: there is no zone d: the choices are a, b, c",
         ),
         (
             "zone: b",
             "node: web-*",
-            ":13: failures[0]: it concerns no node: none is named web-*: the choices are node-0",
+            ":13: failures[0]: it matches no node: no node is named web-*: the choices are node-0",
         ),
         ("40/min", "40/min, from: 1h", ":9: workloads[0].arrivals.from: the simulation has ended by then"),
         ("at: 20m", "at: 2h", ":13: failures[0].at: the simulation has ended by then"),

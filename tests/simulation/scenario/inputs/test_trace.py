@@ -76,7 +76,7 @@ def test_tables_of_all_kinds(text: str, tasks: tuple[Task, ...]) -> None:
         ("time,memory\n1,256m\n", ":2: memory: 256m are thousandths of a byte: write 256Mi or 256M"),
         ("time\n31.02.2024\n", ":2: time: '31.02.2024' is not a time"),
         ("time,cpu\n1,x\n", ":2: cpu: 'x' is not an amount such as 2"),
-        ("time,cpu\n,1\n", ":2: time: the row has none"),
+        ("time,cpu\n,1\n", ":2: time: the value is missing"),
         ("time,count\n1,2.5\n", ":2: count: '2.5' is not a whole number"),
         ("time,priority\n1,2e9\n", ":2: priority: '2e9' is not a whole number up to 1000000000"),
         ("time,end\n9,5\n", ":2: end: it is before the time of the row"),
