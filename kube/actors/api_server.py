@@ -19,9 +19,7 @@ from kube.store.kv import Store
 
 
 class ApiServer(Actor[None]):
-    """Runs an API server instance and connects `loopback` to it. After a restart it listens on the same
-    port.
-    """
+    """Runs an API server instance and connects `loopback` to it. After a restart it listens on the same port."""
 
     stop_timeout: ClassVar[float] = 2.0
 

@@ -153,9 +153,7 @@ class Controller(Actor[Message]):
         self._start_workers()
 
     def _start_workers(self) -> None:
-        """Starts a worker for each ready key, up to the worker limit, and sets a timer for the next delayed
-        key.
-        """
+        """Starts a worker for each ready key, up to the worker limit, and sets a timer for the next delayed key."""
         if self._unsynced:
             return
         queue = self._queue

@@ -48,9 +48,7 @@ class Candidacy(Struct, frozen=True, kw_only=True):
 
 
 def part(chosen: Collection[str], known: Collection[str]) -> str:
-    """Returns the ``Candidacy.part`` name for a subset of controllers, or an empty string if all are
-    chosen.
-    """
+    """Returns the ``Candidacy.part`` name for a subset of controllers, or an empty string if all are chosen."""
     if len(chosen) == len(known):
         return ""
     names = "-".join(sorted(chosen))

@@ -86,9 +86,7 @@ def _sender(name: str, handler: Handler[T], on_synced: tuple[Tell, ...]) -> List
 
 
 def _key_sender(ref: Ref[Any], keys: Keys[T], missed: Missed[T], synced: Any) -> Listener[T]:
-    """Returns a listener that sends the result of ``keys`` to ``ref``, and ``synced`` once after the initial
-    list.
-    """
+    """Returns a listener that sends the result of ``keys`` to ``ref``, and ``synced`` once after the initial list."""
 
     def send(old: T | None, new: T | None) -> Awaitable[None] | None:
         if old is new is None:

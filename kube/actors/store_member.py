@@ -103,9 +103,7 @@ class StoreMember(Actor[Input]):
             raise
 
     async def _with_files(self, work: Callable[[], Awaitable[None]]) -> None:
-        """Runs ``work``. Raises HopelessError if data files are missing, because a restart can't restore
-        them.
-        """
+        """Runs ``work``. Raises HopelessError if data files are missing, because a restart can't restore them."""
         try:
             await work()
         except FileNotFoundError as error:

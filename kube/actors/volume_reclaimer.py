@@ -25,9 +25,7 @@ class VolumeReclaimer(Actor[Any]):
         self._client = TypedClient(transport)
         self._volumes = volumes
         self._listed: set[str] | None = set()
-        """The directory names of the volumes seen during the initial list, or None once that list is
-        complete.
-        """
+        """The directory names of the volumes seen during the initial list, or None once that list is complete."""
 
     def on_start(self) -> None:
         follow(self, self._client, PersistentVolume)

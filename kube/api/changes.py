@@ -26,9 +26,7 @@ def _has_texts(node: Node) -> bool:
 
 
 def replaced_values(node: Node, old: Struct, new: Struct) -> FieldSet | None:
-    """Returns the paths of the fields whose values changed, or None if any field or item was added or
-    removed.
-    """
+    """Returns the paths of the fields whose values changed, or None if any field or item was added or removed."""
     found: list[Path] = []
     if node.map is None or not _compare(node.map, old, new, (), found):
         return None
@@ -36,9 +34,7 @@ def replaced_values(node: Node, old: Struct, new: Struct) -> FieldSet | None:
 
 
 def _compare(kind: Map, old: Struct, new: Struct, path: Path, found: list[Path]) -> bool:
-    """Appends the paths of changed fields to ``found``. Returns False if a field or item was added or
-    removed.
-    """
+    """Appends the paths of changed fields to ``found``. Returns False if a field or item was added or removed."""
     cls = old.__class__
     if new.__class__ is not cls:
         return False
@@ -61,9 +57,7 @@ def _compare(kind: Map, old: Struct, new: Struct, path: Path, found: list[Path])
 
 @cache
 def _members_of(kind: Map, cls: type[Struct]) -> tuple[tuple[str, Node | None, bool], ...]:
-    """Returns each struct field's path element, its schema node (None if unknown) and whether it is
-    atomic.
-    """
+    """Returns each struct field's path element, its schema node (None if unknown) and whether it is atomic."""
     nodes = [(name, kind.fields.get(name)) for name in cls.__struct_encode_fields__]
     return tuple((f"f:{name}", node, node is not None and node.is_atomic) for name, node in nodes)
 

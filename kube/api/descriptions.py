@@ -30,9 +30,7 @@ class _Described(Struct):
 
 
 class TypeText(Struct):
-    """The descriptions of a type and of its properties, by JSON name. Missing descriptions are empty
-    strings.
-    """
+    """The descriptions of a type and of its properties, by JSON name. Missing descriptions are empty strings."""
 
     description: str = ""
     properties: Mapping[str, _Described] = field(default_factory=dict)
@@ -50,9 +48,7 @@ class Descriptions(Struct, frozen=True):
     """The descriptions of all types, by OpenAPI definition name (``io.k8s.api.core.v1.Pod``)."""
 
     source: str
-    """The name of the directory that the descriptions were read from, or empty if the package is not
-    installed.
-    """
+    """The name of the directory that the descriptions were read from, or empty if the package is not installed."""
     types: Mapping[str, TypeText]
 
     def of(self, definition: str) -> TypeText:
@@ -64,9 +60,7 @@ _NONE: Final = Descriptions("", {})
 
 
 def newest_folder(names: Mapping[int, str]) -> str:
-    """Returns the directory of the newest version up to ``MINOR``, else of the oldest version, else an empty
-    string.
-    """
+    """Returns the directory of the newest version up to ``MINOR``, else of the oldest version, else an empty string."""
     older = [minor for minor in names if minor <= MINOR]
     if older:
         return names[max(older)]
@@ -94,9 +88,7 @@ def read(root: Path) -> Descriptions:
 
 @cache
 def descriptions() -> Descriptions:
-    """Returns the descriptions from the installed package, or an empty set. The first call takes about 20
-    ms.
-    """
+    """Returns the descriptions from the installed package, or an empty set. The first call takes about 20 ms."""
     spec = find_spec(PACKAGE)
     if spec is None or not spec.submodule_search_locations:
         return _NONE

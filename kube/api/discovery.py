@@ -78,9 +78,7 @@ class Discovery:
         return None
 
     def resource_list(self, group: str, version: str) -> meta_v1.APIResourceList | None:
-        """Returns the document for ``/apis/GROUP/VERSION`` or ``/api/v1``, or None if the version is not
-        served.
-        """
+        """Returns the document for ``/apis/GROUP/VERSION`` or ``/api/v1``, or None if the version is not served."""
         cached = self._documents().resources
         if (group, version) not in cached:
             rows = self._rows(group, version)
@@ -168,9 +166,7 @@ def _api_resources(row: Resource) -> list[meta_v1.APIResource]:
 
 
 def _foreign(row: Resource, subresource: Subresource) -> tuple[str, str]:
-    """Returns the group and version of a subresource's kind, or empty strings if they match the parent
-    resource.
-    """
+    """Returns the group and version of a subresource's kind, or empty strings if they match the parent resource."""
     home = (subresource.group, subresource.version)
     return ("", "") if home == row.group_version else home
 
@@ -189,9 +185,7 @@ def _resource(row: Resource) -> apidiscovery_v2.APIResourceDiscovery:
 
 
 def _response_kind(row: Resource) -> meta_v1.GroupVersionKind:
-    """Returns the resource's response kind. As upstream, only custom resources include the group and
-    version.
-    """
+    """Returns the resource's response kind. As upstream, only custom resources include the group and version."""
     if row.is_custom and row.stored:
         return meta_v1.GroupVersionKind(group=row.group, version=row.version, kind=row.kind)
     return meta_v1.GroupVersionKind(kind=row.kind)

@@ -38,9 +38,7 @@ def _declared(package: str, name: str, field: str) -> Field | None:
 
 
 def declared_type(mismatch: Mismatch) -> str:
-    """Returns the expected type as Go prints it: ``v1.RestartPolicy``, ``[]v1.Capability``,
-    ``v1.ResourceList``.
-    """
+    """Returns the expected type as Go prints it: ``v1.RestartPolicy``, ``[]v1.Capability``, ``v1.ResourceList``."""
     struct, name = mismatch.path[-1]
     package, _ = type_key(struct)
     field = _declared(*type_key(struct), name)

@@ -70,9 +70,7 @@ def _field(field: Field) -> Node:
 
 
 def _typed(field: Field, kind: GoType, wrappers: tuple[str, ...], *, is_outermost: bool = False) -> Node:
-    """Returns the merge schema of a Go type, processing its pointer, slice and map wrappers from the outside
-    in.
-    """
+    """Returns the merge schema of a Go type, processing its pointer, slice and map wrappers from the outside in."""
     if not wrappers:
         return _named(field, kind, is_outermost=is_outermost)
     outer, rest = wrappers[0], wrappers[1:]
@@ -101,9 +99,7 @@ def _named(field: Field, kind: GoType, *, is_outermost: bool) -> Node:
 
 
 def _keys(field: Field, kind: GoType) -> tuple[tuple[str, Any], ...]:
-    """Returns a list's key fields with their defaults. A field that is always encoded defaults to its zero
-    value.
-    """
+    """Returns a list's key fields with their defaults. A field that is always encoded defaults to its zero value."""
     declared = {each.json: each for each in fields_of(kind.package, kind.name)}
     return tuple((name, _default(declared[name])) for name in field.list_keys)
 

@@ -142,9 +142,7 @@ class Field(Struct, frozen=True, kw_only=True):
 
 
 def parse_go_type(package: str, text: str) -> GoType:
-    """Parses a Go type as written in ``package``, such as ``*metav1.Time``, ``[]Container`` or
-    ``T=string``.
-    """
+    """Parses a Go type as written in ``package``, such as ``*metav1.Time``, ``[]Container`` or ``T=string``."""
     wrappers: list[str] = []
     name = text
     while True:
@@ -199,9 +197,7 @@ def _lines(package: str) -> str:
 
 @memoize(_TYPES)
 def _rows(package: str, name: str) -> tuple[list[str], ...]:
-    """Returns a type's table rows without the package and name columns, or an empty tuple for an unknown
-    type.
-    """
+    """Returns a type's table rows without the package and name columns, or an empty tuple for an unknown type."""
     lines, start = _lines(package), f"\n{package}\t{name}\t"
     rows = []
     at = lines.find(start)
@@ -240,9 +236,7 @@ def fields_of(package: str, name: str) -> tuple[Field, ...]:
 
 @memoize(_TYPES)
 def message_of(package: str, name: str) -> tuple[Field, ...]:
-    """Returns the fields of a type's protobuf message. An inlined struct is a single field with an empty
-    name.
-    """
+    """Returns the fields of a type's protobuf message. An inlined struct is a single field with an empty name."""
     return tuple(
         _field(package, ["" if row[0] == "(inline)" else row[0], *row[1:]])
         for row in _rows(package, name)

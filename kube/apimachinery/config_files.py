@@ -94,9 +94,7 @@ class ConfigFile:
         return self.decode_part(tree, (), form, decode)
 
     def decode_kind(self, form: type[F], kind: str, versions: Sequence[str]) -> F:
-        """Decodes a Kubernetes configuration object. A mapping passed from Python may omit kind and
-        apiVersion.
-        """
+        """Decodes a Kubernetes configuration object. A mapping passed from Python may omit kind and apiVersion."""
         if isinstance(self._tree, dict):
             defaults = (kind, versions[0]) if self._data is None else ("", "")
             given, version = (
@@ -145,9 +143,7 @@ class ConfigFile:
             ) from None
 
     def _given_fields(self, tree: Any, at: Path, form: Any) -> Any:
-        """Returns the tree without null fields, which occur when all entries of a section are commented
-        out.
-        """
+        """Returns the tree without null fields, which occur when all entries of a section are commented out."""
         form = _plain(form)
         if self._verbatim and form is str and isinstance(tree, int | float):
             return _find(self._data or b"", at)[1] or tree
@@ -275,9 +271,7 @@ def _name(steps: Path) -> str:
 
 
 def line_of(data: bytes, steps: Path) -> int:
-    """Returns the line of a value in the first document, or of its closest existing parent, or 0 if
-    unknown.
-    """
+    """Returns the line of a value in the first document, or of its closest existing parent, or 0 if unknown."""
     return _find(data, steps)[0] if data else 0
 
 

@@ -124,9 +124,7 @@ class AlreadyExistsError(ApiError):
 
 
 class ConflictError(ApiError):
-    """409: the object has changed since it was read, or an applied field is owned by another field
-    manager.
-    """
+    """409: the object has changed since it was read, or an applied field is owned by another field manager."""
 
 
 class InvalidError(ApiError):
@@ -438,9 +436,7 @@ def is_too_many_requests(error: BaseException | None) -> bool:
 
 
 class ignoring:  # noqa: N801  # lowercase, like contextlib.suppress
-    """Suppresses errors that match any of the predicates: ``with ignoring(is_not_found, is_conflict):
-    ...``
-    """
+    """Suppresses errors that match any of the predicates: ``with ignoring(is_not_found, is_conflict): ...``"""
 
     def __init__(self, *tests: Callable[[BaseException], bool]) -> None:
         self._tests = tests

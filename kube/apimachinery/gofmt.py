@@ -50,9 +50,7 @@ def _quoted(char: str) -> str:
 
 
 def plain(value: object) -> str:
-    """Formats a decoded JSON value like Go's `%v`: `map[a:1 b:[x y]]`, with sorted keys and `<nil>` for
-    null.
-    """
+    """Formats a decoded JSON value like Go's `%v`: `map[a:1 b:[x y]]`, with sorted keys and `<nil>` for null."""
     match value:
         case None:
             return "<nil>"

@@ -229,9 +229,7 @@ def from_label_selector(selector: LabelSelector | None) -> Selector:
 
 
 def from_stored_selector(selector: LabelSelector | None) -> Selector:
-    """Converts a LabelSelector, treating a malformed one as matching nothing. Older releases stored such
-    selectors.
-    """
+    """Converts a LabelSelector, treating a malformed one as matching nothing. Older releases stored such selectors."""
     try:
         return from_label_selector(selector)
     except SelectorError:
@@ -257,9 +255,7 @@ def stored_selector_matches(selector: LabelSelector | None, labels: Labels) -> b
 
 
 def format_label_selector(selector: LabelSelector | None) -> str:
-    """Formats a selector for a table: `<none>` if it has no requirements, and `<error>` if it is
-    malformed.
-    """
+    """Formats a selector for a table: `<none>` if it has no requirements, and `<error>` if it is malformed."""
     try:
         return str(from_label_selector(selector)) or "<none>"
     except SelectorError:

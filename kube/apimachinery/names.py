@@ -191,9 +191,7 @@ def dns1035_label(value: str) -> Complaints:
 
 @_memoized
 def label_key(value: str) -> Complaints:
-    """Validates a qualified name: an optional `subdomain/` prefix, then at most 63 characters from
-    `A-Za-z0-9-_.`.
-    """
+    """Validates a qualified name: an optional `subdomain/` prefix, then at most 63 characters from `A-Za-z0-9-_.`."""
     if _SOUND_KEY_RE.fullmatch(value):
         return ()
     prefix, slash, name = value.partition("/")
@@ -335,7 +333,5 @@ GENERATED_PREFIX_MAX: Final = 63 - GENERATED_SUFFIX_LENGTH
 
 
 def generate_name(prefix: str, chance: Chance) -> str:
-    """Returns a name for metadata.generateName: up to 58 characters of the prefix plus five random
-    characters.
-    """
+    """Returns a name for metadata.generateName: up to 58 characters of the prefix plus five random characters."""
     return prefix[:GENERATED_PREFIX_MAX] + chance.suffix(GENERATED_SUFFIX_LENGTH)

@@ -23,9 +23,7 @@ from kube.base.cache import memoize
 from kube.base.cost import SHORT, spend
 
 _BUDGETS: Final = (256 << 10, 4 << 20)
-"""The RE2 memory limits to try for a pattern, in bytes. RE2 uses whatever the program leaves for its state
-cache.
-"""
+"""The RE2 memory limits to try for a pattern, in bytes. RE2 uses whatever the program leaves for its state cache."""
 _MAX_LENGTH: Final = 250_000
 """The maximum pattern length plus repeat counts for RE2, which expands all repetitions before it checks its
 memory limit.
@@ -58,9 +56,7 @@ class RegexpError(ValueError):
 
 
 class Regexp:
-    """A compiled pattern. ``size`` is its instruction count, and ``max_bytes`` is the most memory that it can
-    use.
-    """
+    """A compiled pattern. ``size`` is its instruction count, and ``max_bytes`` is the most memory that it can use."""
 
     def __init__(self, program: Any, alphabet: Alphabet | None) -> None:
         self._program = program
@@ -75,9 +71,7 @@ class Regexp:
         return next(self.find_all(text), None) is not None  # RE2 would match \B inside a multibyte character
 
     def find_all(self, text: str) -> Iterator[str]:
-        """Yields all matches from left to right, skipping an empty match that directly follows another
-        match.
-        """
+        """Yields all matches from left to right, skipping an empty match that directly follows another match."""
         octets, end = self._subject(text), -1
         offset = index = 0
         for start, stop in self._spans(octets):

@@ -104,9 +104,7 @@ class Alphabet:
 
 
 def tokens(pattern: str) -> Iterator[tuple[str, str]]:
-    """Yields each token of a pattern (an escape, a class or another character) with the flags in effect
-    there.
-    """
+    """Yields each token of a pattern (an escape, a class or another character) with the flags in effect there."""
     active = [""]
     for match in _TOKEN.finditer(pattern):
         token, flags = match[0], match["flags"]

@@ -75,9 +75,7 @@ def parse(tokens: Iterable[tuple[str, str]]) -> Program:
 
 
 def _check_size(program: Program) -> None:
-    """Raises TooLargeError if the program exceeds Go's limits, which bound the number of VM threads in a
-    search.
-    """
+    """Raises TooLargeError if the program exceeds Go's limits, which bound the number of VM threads in a search."""
     size, times = 0, [1]
     for step in program:
         if isinstance(step, _Loop):

@@ -33,9 +33,7 @@ T = TypeVar("T")
 
 
 class DecodeError(ValueError):
-    """Raised if the bytes cannot be decoded as the requested type. The message matches that of Go's
-    decoder.
-    """
+    """Raised if the bytes cannot be decoded as the requested type. The message matches that of Go's decoder."""
 
     def __init__(self, message: str, mismatch: Mismatch | None = None) -> None:
         super().__init__(message)
@@ -58,9 +56,7 @@ _SCALARS: Final[dict[type, Callable[[str], str]]] = {
 
 
 def dec_hook(kind: type, value: Any) -> Any:
-    """The msgspec decode hook for Quantity, Time, MicroTime and Duration. Custom resource decoders use it
-    too.
-    """
+    """The msgspec decode hook for Quantity, Time, MicroTime and Duration. Custom resource decoders use it too."""
     if type(value) is str:
         return _SCALARS[kind](value)
     if kind is Quantity:

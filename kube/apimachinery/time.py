@@ -54,9 +54,7 @@ class _ZeroTime(str):
 
 
 ZERO_TIME: Final = cast("Time", _ZeroTime(min(_ZERO_TIMES)))
-"""The value of a field that is explicitly set to the zero time. It is falsy but not None, and is encoded as
-null.
-"""
+"""The value of a field that is explicitly set to the zero time. It is falsy but not None, and is encoded as null."""
 
 
 class Time(str, metaclass=PlainStr):
@@ -279,9 +277,7 @@ def canonical_duration(text: str) -> str:
 
 
 def format_duration(nanoseconds: int) -> str:
-    """Formats a duration like Go: in hours, minutes and seconds, or in one smaller unit if it is below a
-    second.
-    """
+    """Formats a duration like Go: in hours, minutes and seconds, or in one smaller unit if it is below a second."""
     if nanoseconds == 0:
         return "0s"
     sign, span = ("-", -nanoseconds) if nanoseconds < 0 else ("", nanoseconds)

@@ -106,9 +106,7 @@ def parse(text: str) -> Url:
 
 
 def parse_request_uri(text: str) -> Url:
-    """Parses an absolute URL or path like `url.ParseRequestURI`, where `#` has no special meaning. Raises
-    UrlError.
-    """
+    """Parses an absolute URL or path like `url.ParseRequestURI`, where `#` has no special meaning. Raises UrlError."""
     return _parse(text, in_request=True)
 
 
@@ -203,9 +201,7 @@ def _split_port(host: str) -> tuple[str, str]:
 
 
 def _unescaped_host(text: str, in_zone: bool = False) -> str:
-    """Unescapes a host, in which only non-ASCII bytes may be escaped. A zone may also escape valid host
-    characters.
-    """
+    """Unescapes a host, in which only non-ASCII bytes may be escaped. A zone may also escape valid host characters."""
     for match in re.finditer(r"%.{0,2}|[\x00-\x7f]", text, re.DOTALL):
         found = match[0]
         if found[0] != "%":
@@ -232,9 +228,7 @@ def _bad_escape(text: str) -> str:
 
 
 def _three_bytes(text: str) -> str:
-    """Returns the first three bytes, even if that splits a character, as Go does when it quotes a bad
-    escape.
-    """
+    """Returns the first three bytes, even if that splits a character, as Go does when it quotes a bad escape."""
     return text[:3].encode("utf-8", "surrogateescape")[:3].decode("utf-8", "surrogateescape")
 
 
@@ -251,9 +245,7 @@ def _percent(match: re.Match[str]) -> str:
 
 
 def _escaped_as_written(text: str, forbidden: re.Pattern[str]) -> str:
-    """Returns the string unchanged if it is validly escaped, and otherwise re-escapes it in the standard
-    way.
-    """
+    """Returns the string unchanged if it is validly escaped, and otherwise re-escapes it in the standard way."""
     if not forbidden.search(_KEPT.sub("", text)):
         return text
     return _escaped(_unescaped(text), forbidden)

@@ -117,9 +117,7 @@ class Access:
         self._log = get_logger(__name__)
 
     def follow_files(self, tasks: TaskOwner) -> None:
-        """Starts tasks that reload the authentication and authorization configuration files when they
-        change.
-        """
+        """Starts tasks that reload the authentication and authorization configuration files when they change."""
         if self._authentication.changes is None and self._authorization.changes is None:
             return
         from kube.apiserver.followed_file import follow  # noqa: PLC0415  # most servers have no such files
@@ -139,9 +137,7 @@ class Access:
         self._bearer.tokens = (*self._inside, *self._outside(self._authentication))
 
     def _use_modes(self, found: AuthorizationOptions) -> None:
-        """Applies a reloaded authorization configuration, in which Webhook is the only mode that may be
-        removed.
-        """
+        """Applies a reloaded authorization configuration, in which Webhook is the only mode that may be removed."""
         if missing := set(self._authorization.modes) - set(found.modes) - {"Webhook"}:
             raise ConfigurationError(f"missing required types: {sorted(missing)}")
         self._authorization = found

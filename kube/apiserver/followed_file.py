@@ -13,9 +13,7 @@ from kube.base.metrics import Metrics
 T = TypeVar("T")
 
 Changes = Callable[[], T | None]
-"""Returns a file's newly parsed content, or None if it has not changed. Raises ConfigurationError or
-OSError.
-"""
+"""Returns a file's newly parsed content, or None if it has not changed. Raises ConfigurationError or OSError."""
 
 _SECONDS: Final = 1.0
 """The interval at which a file is polled."""

@@ -433,9 +433,7 @@ class Instance:
                 self._http.serve(each.dup())
 
     async def retire(self) -> None:
-        """Stops serving HTTP: closes streams and finishes pending requests. In-process requests still
-        work.
-        """
+        """Stops serving HTTP: closes streams and finishes pending requests. In-process requests still work."""
         self._stopping = True
         await self._leave()
         if self._http is not None:

@@ -135,9 +135,7 @@ class Interceptor:
         """
 
     async def filter(self, inner: Inner, exchange: Exchange) -> Answer:
-        """An HTTP filter that drops connections on injected faults, and logs requests that never reach the
-        backend.
-        """
+        """An HTTP filter that drops connections on injected faults, and logs requests that never reach the backend."""
         observation, self.deadline = exchange.observation, exchange.deadline
         observation.agent = exchange.request.header("User-Agent").partition("/")[0][:_LONGEST]
         try:

@@ -53,9 +53,7 @@ class Loopback:
     """
 
     def __init__(self, *, intercepts_http: bool = False) -> None:
-        """If ``intercepts_http`` is true, HTTP requests also pass through the interceptor, at about 12 µs
-        each.
-        """
+        """If ``intercepts_http`` is true, HTTP requests also pass through the interceptor, at about 12 µs each."""
         self.intercepts_http = intercepts_http
         self.instance: Instance | None = None
         self.interceptor = Interceptor()

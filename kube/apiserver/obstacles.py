@@ -19,9 +19,7 @@ _PASSING: Final = (Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED)
 
 
 def is_outage(error: Exception) -> bool:
-    """Returns whether a request failed because the store is unavailable, rather than because of its
-    contents.
-    """
+    """Returns whether a request failed because the store is unavailable, rather than because of its contents."""
     cause = error.__cause__ if isinstance(error, ApiError) else error
     return isinstance(cause, TooManyRequestsError) or (
         isinstance(cause, StoreError) and cause.code in _PASSING

@@ -48,9 +48,7 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     """The Service CIDR, or two comma-separated CIDRs for dual-stack."""
     tuning: Tuning = Tuning()
     aggregates_roles: bool = True
-    """Whether the clusterrole-aggregation controller runs. If so, the default roles are created already
-    aggregated.
-    """
+    """Whether the clusterrole-aggregation controller runs. If so, the default roles are created already aggregated."""
     enabled_plugins: frozenset[str] = frozenset()
     disabled_plugins: frozenset[str] = frozenset()
     unscripted: "Unscripted | None" = None
@@ -58,9 +56,7 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     watches_first: bool = False
     """Whether each response waits until all pending watch events have been sent."""
     max_events: int = MAX_EXPIRING
-    """The maximum number of stored Events. Beyond it, the oldest are deleted before their one-hour TTL
-    expires.
-    """
+    """The maximum number of stored Events. Beyond it, the oldest are deleted before their one-hour TTL expires."""
     documents: Mapping[str, bytes] = field(default_factory=dict)
     """Static JSON documents by path, served to users who are authorized for that path."""
     encryption: bytes = b""

@@ -42,9 +42,7 @@ NODES: Final = "system:nodes"
 
 _backend = default_backend()  # load now, so that the first signature does not block the event loop
 IS_REPRODUCIBLE: Final = _backend.ecdsa_deterministic_supported()
-"""Whether deterministic ECDSA (RFC 6979) is available, which makes certificates and tokens reproducible from
-a seed.
-"""
+"""Whether deterministic ECDSA (RFC 6979) is available, which makes certificates and tokens reproducible from a seed."""
 
 _PrivateKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 
@@ -58,9 +56,7 @@ _RENEWAL: Final = 0.8
 """The fraction of a certificate's lifetime after which it is renewed."""
 _LIFETIME: Final = timedelta(days=365)
 _BACKDATE: Final = timedelta(days=1)
-"""Certificates are backdated to tolerate clock skew on clients and on other control planes that share the
-CA.
-"""
+"""Certificates are backdated to tolerate clock skew on clients and on other control planes that share the CA."""
 _REQUEST_BACKDATE: Final = timedelta(minutes=5)
 _SHORT: Final = timedelta(hours=8)
 """Upstream's values for signing CSRs. Certificates that last at least ``_SHORT`` also expire earlier by the
@@ -166,9 +162,7 @@ class CertificateAuthority:
         return self.pair.certificate
 
     def server(self, now: float, names: Iterable[str] = (), service_ip: str = "10.96.0.1") -> KeyPair:
-        """Issues the API server's serving certificate. ``names`` are additional host names or IP
-        addresses.
-        """
+        """Issues the API server's serving certificate. ``names`` are additional host names or IP addresses."""
         wanted = dict.fromkeys((*SERVER_NAMES, *SERVER_ADDRESSES, service_ip, *names))
         alternatives = x509.SubjectAlternativeName([_general_name(name) for name in wanted if name])
         return self._issue("kube-apiserver", (), ExtendedKeyUsageOID.SERVER_AUTH, now, alternatives)
@@ -249,9 +243,7 @@ def token_key(chance: Chance) -> bytes:
 
 
 def _private_key(chance: Chance) -> ec.EllipticCurvePrivateKey:
-    """Generates a P-256 key per FIPS 186-5, A.2.1. Drawing 64 extra random bits makes the modulo bias
-    negligible.
-    """
+    """Generates a P-256 key per FIPS 186-5, A.2.1. Drawing 64 extra random bits makes the modulo bias negligible."""
     return ec.derive_private_key(int.from_bytes(chance.token(40), "big") % (_ORDER - 1) + 1, _CURVE)
 
 

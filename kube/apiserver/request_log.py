@@ -1,6 +1,4 @@
-"""A log of recent requests from external clients, and the RBAC permissions they needed. Bodies are not
-kept.
-"""
+"""A log of recent requests from external clients, and the RBAC permissions they needed. Bodies are not kept."""
 
 from collections import deque
 from collections.abc import Iterator, Sequence
@@ -126,9 +124,7 @@ class RequestLog:
         return [each for each in self if user in ("", each.user) and agent in ("", each.agent)]
 
     def writes(self, *, user: str = "", agent: str = "") -> list[LoggedRequest]:
-        """Returns the write requests from this user and agent, including those that failed or changed
-        nothing.
-        """
+        """Returns the write requests from this user and agent, including those that failed or changed nothing."""
         return [each for each in self.select(user=user, agent=agent) if each.is_write]
 
     def role(self, name: str = "operator", *, user: str = "", agent: str = "") -> str:

@@ -39,9 +39,7 @@ WINDOW: Final = 10.0
 ANSWER_SECONDS: Final = 5.0
 """The timeout for a request to a kubelet in another process."""
 _REMOTE_AT_ONCE: Final = 100
-"""The maximum number of concurrent requests to kubelets in other processes. Each request uses a
-connection.
-"""
+"""The maximum number of concurrent requests to kubelets in other processes. Each request uses a connection."""
 _PATH: Final = "/stats/summary"
 _BILLION: Final = 10**9
 

@@ -12,9 +12,7 @@ class Tuning(Struct, frozen=True, kw_only=True):
 
     enable_priority_and_fairness: bool = True
     max_requests_inflight: int = 400
-    """With priority and fairness, the sum of both limits is the number of seats. Otherwise, 0 means
-    unlimited.
-    """
+    """With priority and fairness, the sum of both limits is the number of seats. Otherwise, 0 means unlimited."""
     max_mutating_requests_inflight: int = 200
     request_timeout: float | None = None
     """Defaults to one minute."""

@@ -23,9 +23,7 @@ from kube.controllers.nodelifecycle.pods import BY_NODE
 TO_BE_DELETED: Final = "ToBeDeletedByClusterAutoscaler"
 DELETION_CANDIDATE: Final = "DeletionCandidateOfClusterAutoscaler"
 UNREMOVABLE: Final = "autoscaler.kube-actors.dev/unremovable"
-"""The annotation that explains why an underutilized node is not removed. Cluster-autoscaler only logs the
-reason.
-"""
+"""The annotation that explains why an underutilized node is not removed. Cluster-autoscaler only logs the reason."""
 _EFFECTS: Final = {TO_BE_DELETED: NO_SCHEDULE, DELETION_CANDIDATE: PREFER_NO_SCHEDULE}
 
 _STEP: Final = 5.0
@@ -50,9 +48,7 @@ class Actuator:
         self.last_failure = -inf
 
     async def mark(self, node: Node, taint: str, unremovable: str = "") -> bool:
-        """Sets the node's autoscaler taint to ``taint`` ("" removes it). Returns whether the node was
-        updated.
-        """
+        """Sets the node's autoscaler taint to ``taint`` ("" removes it). Returns whether the node was updated."""
         spec, metadata = node.spec, node.metadata
         own = [each.key for each in spec.taints if each.key in _EFFECTS]
         if own == ([taint] if taint else []) and metadata.annotations.get(UNREMOVABLE, "") == unremovable:

@@ -28,9 +28,7 @@ SCAN: Final = "/scan"
 """The work queue key that triggers a scan. All other keys are names of nodes that are being deleted."""
 SCAN_INTERVAL: Final = 10.0
 _NEW_POD_BUFFER: Final = 2.0
-"""If all unschedulable pods are younger than this, more are likely to follow, so scale-up waits for the next
-scan.
-"""
+"""If all unschedulable pods are younger than this, more are likely to follow, so scale-up waits for the next scan."""
 _UNREADY_TIME: Final = 1200.0
 _DELAY_AFTER_FAILURE: Final = 180.0
 _MAX_DELETIONS: Final = 10

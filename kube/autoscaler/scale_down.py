@@ -26,17 +26,13 @@ _REPLICATED: Final = frozenset({"ReplicationController", "Job", "ReplicaSet", "S
 RECHECK_TIMEOUT: Final = 300.0
 """--unremovable-node-recheck-timeout"""
 SYSTEM_POD_TIMEOUT: Final = 3600.0
-"""A kube-system pod without a PodDisruptionBudget blocks the removal of its node until the pod is this
-old.
-"""
+"""A kube-system pod without a PodDisruptionBudget blocks the removal of its node until the pod is this old."""
 _NEW_PER_SCAN: Final = 20
 """The maximum number of nodes that can become unneeded in one scan."""
 
 
 def belongs_to_node(pod: Pod) -> bool:
-    """Returns whether the pod is a mirror or DaemonSet pod, which is deleted with its node instead of being
-    moved.
-    """
+    """Returns whether the pod is a mirror or DaemonSet pod, which is deleted with its node instead of being moved."""
     owner = controller_of(pod.metadata)
     return is_mirror_pod(pod) or (owner is not None and owner.kind == "DaemonSet")
 
@@ -86,18 +82,12 @@ class Planner:
         self._budgets = budgets
         self._threshold = threshold
         self.unneeded: dict[str, float] = {}
-        """Maps each unneeded node to the time when it became unneeded. All of these nodes can be removed
-        together.
-        """
+        """Maps each unneeded node to the time when it became unneeded. All of these nodes can be removed together."""
         self.unremovable: dict[str, tuple[str, float]] = {}
-        """Maps each underutilized node that cannot be removed to the reason and the time of the next
-        check.
-        """
+        """Maps each underutilized node that cannot be removed to the reason and the time of the next check."""
 
     async def update(self, candidates: Iterable[Node], leaving: Collection[str], now: float) -> None:
-        """Recomputes the unneeded nodes. ``leaving`` lists the draining nodes, whose pods also need room
-        elsewhere.
-        """
+        """Recomputes the unneeded nodes. ``leaving`` lists the draining nodes, whose pods also need room elsewhere."""
         snapshot, before = self._snapshot, self.unneeded
         underused = [
             node.metadata.name

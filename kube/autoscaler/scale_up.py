@@ -1,6 +1,4 @@
-"""Decides which node group to grow and by how much, following cluster-autoscaler's estimator and expander
-packages.
-"""
+"""Decides which node group to grow and by how much, following cluster-autoscaler's estimator and expander packages."""
 
 import random
 from collections import Counter

@@ -63,9 +63,7 @@ class Snapshot:
                 await self._rest()
 
     def _update_pod(self, old: Pod | None, new: Pod | None) -> None:
-        """Updates a pod in the cache. A pod that is waiting for preemption is counted on its nominated
-        node.
-        """
+        """Updates a pod in the cache. A pod that is waiting for preemption is counted on its nominated node."""
         node = "" if new is None else new.spec.node_name or new.status.nominated_node_name
         if new is not None and node and not is_pod_terminal(new) and not is_expendable(new):
             self._cache.put_pod(_on_node(new, node))
@@ -96,9 +94,7 @@ class Snapshot:
         return self._cycle(pod).framework.sign(PodInfo(pod, self._cache.facts.of(pod))) or pod.metadata.uid
 
     def _cycle(self, pod: Pod) -> SchedulingCycle:
-        """Returns the scheduling cycle of the pod's profile. Pods of unknown schedulers use the first
-        profile.
-        """
+        """Returns the scheduling cycle of the pod's profile. Pods of unknown schedulers use the first profile."""
         cycles = self._scheduler.cycles
         cycle = cycles.get(pod.spec.scheduler_name) or next(iter(cycles.values()))
         if cycle.framework.admit(pod):
@@ -150,9 +146,7 @@ class Snapshot:
             self._undo.append(partial(self._cache.put_node, node))
 
     async def schedule(self, pod: Pod, among: Container[str] | None = None) -> str:
-        """Places an unassigned pod on the first node that fits. Returns the node's name, or "" if no node
-        fits.
-        """
+        """Places an unassigned pod on the first node that fits. Returns the node's name, or "" if no node fits."""
         await self._rest()
         if not self._cache.columns.count:
             return ""
@@ -183,7 +177,5 @@ def _on_node(pod: Pod, node: str) -> Pod:
 
 
 def _with_default_requests(spec: PodSpec) -> PodSpec:
-    """Defaults missing requests to the limits. The API server does this for pods, but not for pod
-    templates.
-    """
+    """Defaults missing requests to the limits. The API server does this for pods, but not for pod templates."""
     return default(Pod(spec=spec)).spec

@@ -34,9 +34,7 @@ _REMEDY: Final = (
     "give the client a valid certificate from this server's CA, such as the one in the cluster's current kubeconfig;"
     " a client with a token must send no certificate"
 )
-"""Python's ssl module aborts the handshake for a certificate from an unknown CA, so the client never gets a
-401.
-"""
+"""Python's ssl module aborts the handshake for a certificate from an unknown CA, so the client never gets a 401."""
 
 log = get_logger(__name__)
 

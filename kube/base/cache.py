@@ -142,9 +142,7 @@ def memoize(
 
 
 class OneAtATime(dict[K, V]):
-    """An unbounded dict that computes missing values under a lock. Use it only for keys that users don't
-    control.
-    """
+    """An unbounded dict that computes missing values under a lock. Use it only for keys that users don't control."""
 
     def __init__(self, compute: Callable[[K], V]) -> None:
         super().__init__()

@@ -11,9 +11,7 @@ from msgspec import Struct
 
 
 class Cause(Struct, frozen=True, gc=False):
-    """One link in a causal chain: a request, a timer or a watch event. `parent` is the cause that triggered
-    it.
-    """
+    """One link in a causal chain: a request, a timer or a watch event. `parent` is the cause that triggered it."""
 
     id: str
     name: str
@@ -43,9 +41,7 @@ memory.
 
 
 class because:  # noqa: N801  # reads as a statement: with because(cause)
-    """A context manager that sets the current cause, which is attached to the block's messages, tasks and log
-    lines.
-    """
+    """A context manager that sets the current cause, which is attached to the block's messages, tasks and log lines."""
 
     __slots__ = ("_cause", "_token")
 
@@ -101,9 +97,7 @@ class Tracer(Protocol):
 
 
 class Causes:
-    """Creates sequentially numbered causes for one cluster, so that runs with the same seed produce the same
-    IDs.
-    """
+    """Creates sequentially numbered causes for one cluster, so that runs with the same seed produce the same IDs."""
 
     __slots__ = ("_numbers", "_prefix")
 

@@ -140,9 +140,7 @@ class LoopScheduler:
 
 
 _SCHEDULERS: Final[WeakValueDictionary[int, LoopScheduler]] = WeakValueDictionary()
-"""The schedulers by loop id. Each is kept alive only by its scheduled callback, its waiting tasks and actor
-systems.
-"""
+"""The schedulers by loop id. Each is kept alive only by its scheduled callback, its waiting tasks and actor systems."""
 
 
 def loop_scheduler() -> LoopScheduler:

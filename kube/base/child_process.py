@@ -134,9 +134,7 @@ async def start_process(*command: str, **options: Any) -> Process:
 
 
 async def output_of(process: Process | asyncio.subprocess.Process) -> tuple[bytes, bytes]:
-    """Waits for the process to exit and returns (stdout, stderr). Kills the process if the wait is
-    cancelled.
-    """
+    """Waits for the process to exit and returns (stdout, stderr). Kills the process if the wait is cancelled."""
     try:
         return await process.communicate()
     except BaseException:

@@ -288,9 +288,7 @@ class StallGuard:
 
 
 def stopwatch_of(clock: Clock) -> Callable[[], float]:
-    """Returns a time function for metrics. For clocks that follow real time, this is the faster
-    ``perf_counter``.
-    """
+    """Returns a time function for metrics. For clocks that follow real time, this is the faster ``perf_counter``."""
     source = unguarded(clock)
     return time.perf_counter if isinstance(source, SystemClock | JumpingClock) else source.monotonic
 
@@ -300,9 +298,7 @@ def unguarded(clock: Clock) -> Clock:
 
 
 def without_jumps(clock: Clock) -> Clock:
-    """Returns a clock that ignores jumps, for times that other programs check, such as certificate validity
-    dates.
-    """
+    """Returns a clock that ignores jumps, for times that other programs check, such as certificate validity dates."""
     source = unguarded(clock)
     return source.host if isinstance(source, JumpingClock) else clock
 

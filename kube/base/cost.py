@@ -74,9 +74,7 @@ def spend(units: int) -> None:
 
 
 def load(module: str) -> None:
-    """Imports a large module. On the event loop, the first import raises LengthyError to force a rerun in a
-    thread.
-    """
+    """Imports a large module. On the event loop, the first import raises LengthyError to force a rerun in a thread."""
     if module not in _LOADED:
         spend(SHORT)
         import_module(module)

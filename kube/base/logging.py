@@ -24,9 +24,7 @@ _PACKAGE: Final = __file__[: -len("base/logging.py")]
 
 
 class _LastResort(logging.Handler):
-    """If logging is not configured, passes records about user code to ``logging.lastResort`` and drops all
-    others.
-    """
+    """If logging is not configured, passes records about user code to ``logging.lastResort`` and drops all others."""
 
     def emit(self, record: logging.LogRecord) -> None:
         handlers = (each for name in (record.name, ROOT, None) for each in logging.getLogger(name).handlers)
@@ -182,6 +180,4 @@ def _quote(value: object) -> str:
 _PROCESSORS: Final = (_add_cause, _to_record)
 
 _FRAMES: Final = 4
-"""The number of stack frames up to the caller, skipping structlog's proxy, ``_write`` and the logging
-method.
-"""
+"""The number of stack frames up to the caller, skipping structlog's proxy, ``_write`` and the logging method."""

@@ -22,9 +22,7 @@ _NEGLIGIBLE: Final = SHORT // 8
 priority and fairness already limits the requests per loop iteration.
 """
 _TURNS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]] = WeakKeyDictionary()
-"""Allows one offloaded computation at a time per loop. More threads would compete with the event loop for the
-GIL.
-"""
+"""Allows one offloaded computation at a time per loop. More threads would compete with the event loop for the GIL."""
 _RUNNING: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, int]] = WeakKeyDictionary()
 """The number of pending `in_thread` calls per loop."""
 

@@ -5,9 +5,7 @@ from pathlib import Path
 
 
 def write_private(path: Path, data: bytes) -> None:
-    """Atomically replaces the file with one that only its owner can read. Follows symbolic links. Raises
-    OSError.
-    """
+    """Atomically replaces the file with one that only its owner can read. Follows symbolic links. Raises OSError."""
     from tempfile import mkstemp  # noqa: PLC0415  # tempfile also imports shutil
 
     target = path.resolve() if path.is_symlink() else path

@@ -47,9 +47,7 @@ def add_build_info(metrics: Metrics) -> None:
 
 
 def add_process_metrics(metrics: Metrics, *wanted: str) -> None:
-    """Registers the ``wanted`` process metrics, or all by default. Systems without /proc report only CPU
-    time.
-    """
+    """Registers the ``wanted`` process metrics, or all by default. Systems without /proc report only CPU time."""
     reads: dict[str, Callable[[], float]] = {"process_cpu_seconds_total": time.process_time}
     if _OWN.exists():
         reads |= {

@@ -67,9 +67,7 @@ def is_running(pid: int) -> bool:
 
 
 def _of_threads(pid: int, name: str) -> list[bytes]:
-    """Reads the /proc file ``name`` of each thread of a process, skipping threads that exit in the
-    meantime.
-    """
+    """Reads the /proc file ``name`` of each thread of a process, skipping threads that exit in the meantime."""
     found = []
     with suppress(OSError):
         for thread in (_PROC / str(pid) / "task").iterdir():

@@ -1,6 +1,4 @@
-"""Decodes text files in UTF-8, UTF-16 or UTF-32, with or without a byte order mark, and with any line
-endings.
-"""
+"""Decodes text files in UTF-8, UTF-16 or UTF-32, with or without a byte order mark, and with any line endings."""
 
 import codecs
 import re

@@ -49,9 +49,7 @@ class Timers:
         self._clock = clock
         self._owner = owner
         self._heap: list[tuple[float, int, Timer, Context]] = []
-        """A heap of (deadline, sequence number, timer, context). Cancelled timers remain in it as dead
-        entries.
-        """
+        """A heap of (deadline, sequence number, timer, context). Cancelled timers remain in it as dead entries."""
         self._sequence = itertools.count()
         self._dead = 0
         self._sleeping_until: float | None = None

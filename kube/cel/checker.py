@@ -171,9 +171,7 @@ class Checker:
         return DYN  # `validators` rejects mixed literals, except in the arguments of `format`.
 
     def present(self, node: syntax.Node, *, optional: bool) -> Type:
-        """Checks an element of a literal and returns its type. For an optional (`?`) element, the type is
-        unwrapped.
-        """
+        """Checks an element of a literal and returns its type. For an optional (`?`) element, the type is unwrapped."""
         found = self.check(node)
         if not optional or found.kind is Kind.DYN:
             return found
@@ -266,9 +264,7 @@ def is_optional(subject: Type) -> bool:
 
 
 def _unlike(given: Sequence[Type], wanted: Sequence[Type]) -> bool:
-    """Returns whether the types obviously don't match. This quick test rules out most overloads of an
-    operator.
-    """
+    """Returns whether the types obviously don't match. This quick test rules out most overloads of an operator."""
     return len(given) != len(wanted) or any(
         left.kind is not right.kind and left.kind not in _ADAPTABLE and right.kind not in _ADAPTABLE
         for left, right in zip(given, wanted, strict=True)

@@ -49,9 +49,7 @@ class Sizes:
         self._entries: dict[syntax.Node, _Entries] = {}
 
     def size(self, node: syntax.Node) -> Range:
-        """Returns the size range of a string, list or map. Other values have size 1, or 0 if a schema
-        declares them.
-        """
+        """Returns the size range of a string, list or map. Other values have size 1, or 0 if a schema declares them."""
         return self._known_size(node) or UNKNOWN
 
     def element_size(self, node: syntax.Node) -> Range:

@@ -12,17 +12,13 @@ _MOST: Final = 10_000_000
 
 
 def limit(steps: int) -> None:
-    """Raises CostExceeded if ``steps`` is too large. A step is one output character or about 100 ns of
-    work.
-    """
+    """Raises CostExceeded if ``steps`` is too large. A step is one output character or about 100 ns of work."""
     if steps > _MOST:
         raise CostExceeded("operation cancelled: actual cost limit exceeded")
 
 
 def extent(value: Any, known: dict[int, int] | None = None) -> int:
-    """Counts the elements of a list or map recursively. A list that appears several times is counted each
-    time.
-    """
+    """Counts the elements of a list or map recursively. A list that appears several times is counted each time."""
     if isinstance(value, (str, bytes)) or not isinstance(value, (Mapping, Sequence)):
         return 1
     known = {} if known is None else known

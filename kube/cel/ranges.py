@@ -39,9 +39,7 @@ UNKNOWN: Final = Range(0, UNLIMITED)
 TRAVERSAL: Final = 0.1
 """The cost of reading one character."""
 PATTERN: Final = 0.25
-"""The cost factor per character of a regular expression. It is multiplied by the cost of traversing the
-input.
-"""
+"""The cost factor per character of a regular expression. It is multiplied by the cost of traversing the input."""
 
 
 Estimate = tuple[Range, Range | None]

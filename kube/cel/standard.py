@@ -120,9 +120,7 @@ def _arithmetic() -> list[Overload]:
 
 
 def _time_parts() -> list[Overload]:
-    """Returns the overloads of the timestamp getters (with and without a time zone) and the duration
-    getters.
-    """
+    """Returns the overloads of the timestamp getters (with and without a time zone) and the duration getters."""
     parts: list[tuple[str, str, Callable[..., int]]] = [
         ("getFullYear", "year", times.part(lambda day: day.year)),
         ("getMonth", "month", times.part(lambda day: day.month - 1)),
@@ -208,9 +206,7 @@ _ARITHMETIC: Final = sorted(
     ),
     key=lambda row: row.id,
 )
-"""The arithmetic overloads, in cel-go's order. The order matters because the first match binds an unknown
-type.
-"""
+"""The arithmetic overloads, in cel-go's order. The order matters because the first match binds an unknown type."""
 
 FUNCTIONS: Final = (
     Overload("_?_:_", "conditional", (BOOL, _A, _A), _A, unevaluated),

@@ -99,9 +99,7 @@ def _zone_offset(moment: Timestamp, zone: str) -> int:
 
 
 def part(read: Callable[[datetime], int]) -> Callable[..., int]:
-    """Builds a getter for one timestamp field. The getter takes an optional time zone, which defaults to
-    UTC.
-    """
+    """Builds a getter for one timestamp field. The getter takes an optional time zone, which defaults to UTC."""
 
     def get(moment: Timestamp, zone: str = "UTC") -> int:
         return read(local(moment, _zone_offset(moment, zone)))

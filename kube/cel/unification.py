@@ -100,9 +100,7 @@ def _fits(bindings: Bindings, given: Type, wanted: Type) -> bool:
 
 
 def _binds(bindings: Bindings, subject: Type, parameter: Type) -> tuple[bool, bool]:
-    """Tries to bind ``parameter`` to ``subject``. Returns (success, whether the parameter was already
-    bound).
-    """
+    """Tries to bind ``parameter`` to ``subject``. Returns (success, whether the parameter was already bound)."""
     if subject == parameter:
         return True, True
     bound = bindings.get(parameter.name)

@@ -128,9 +128,7 @@ class Seen:
 
 
 def equal(left: Any, right: Any, seen: Seen | None = None) -> bool:
-    """Implements CEL's `==`. Numbers of different types compare by value, and any other type mismatch is
-    false.
-    """
+    """Implements CEL's `==`. Numbers of different types compare by value, and any other type mismatch is false."""
     kind = type(left)
     if left is right:
         return kind is not float or left == left  # noqa: PLR0124 - NaN differs from itself
@@ -171,9 +169,7 @@ _ORDERED: Final = frozenset((bool, bytes, Duration, float, int, str, Timestamp, 
 
 
 def size(value: Any) -> int:
-    """Returns a value's size for cost calculation: the length of a string, bytes, list or map, and otherwise
-    1.
-    """
+    """Returns a value's size for cost calculation: the length of a string, bytes, list or map, and otherwise 1."""
     kind = type(value)
     if kind in _SIZED:
         return len(value)

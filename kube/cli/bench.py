@@ -12,9 +12,7 @@ PACKAGE = Path(__file__).parents[1]
 
 class _Unparsed(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Passes the arguments through, because click's parser would drop the ``--`` before an operator's
-        command.
-        """
+        """Passes the arguments through, because click's parser would drop the ``--`` before an operator's command."""
         ctx.params["arguments"] = tuple(args)
         return []
 

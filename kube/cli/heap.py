@@ -11,13 +11,9 @@ from collections.abc import Callable
 from typing import Final
 
 GC_THRESHOLDS: Final = (20_000, 125, 100)
-"""High thresholds make collections rare, because each one pauses all requests (5 ms for 20,000 young
-objects).
-"""
+"""High thresholds make collections rare, because each one pauses all requests (5 ms for 20,000 young objects)."""
 TRIM_SECONDS: Final = 30.0
-"""The interval between heap trims. A trim takes up to 10 ms to free tens of megabytes, and almost no time
-otherwise.
-"""
+"""The interval between heap trims. A trim takes up to 10 ms to free tens of megabytes, and almost no time otherwise."""
 
 
 def trimmer() -> Callable[[int], int] | None:

@@ -88,9 +88,7 @@ def _imported(name: str) -> ModuleType:
 
 
 class LazyGroup(click.Group):
-    """Imports a command's module only when the command is invoked. ``table`` has the format of
-    ``COMMANDS``.
-    """
+    """Imports a command's module only when the command is invoked. ``table`` has the format of ``COMMANDS``."""
 
     def __init__(self, *args: Any, table: Mapping[str, tuple[str, str]] = COMMANDS, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)

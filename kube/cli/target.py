@@ -23,9 +23,7 @@ name_option: Final = click.option(
 
 
 def find_kubeconfig(given: Path | None) -> Path | None:
-    """Returns the kubeconfig path for any kind of cluster, or None to use $KUBECONFIG. Raises
-    CommandError.
-    """
+    """Returns the kubeconfig path for any kind of cluster, or None to use $KUBECONFIG. Raises CommandError."""
     return None if given is None and os.environ.get("KUBECONFIG") else find_own_kubeconfig(given, None)
 
 

@@ -30,9 +30,7 @@ _agent_option = click.option("--agent", help="Only requests of this program, as 
 
 @click.group()
 def fault() -> None:
-    """Inject faults into requests and watches. The cluster needs --test-bench, or must come from kube
-    envtest.
-    """
+    """Inject faults into requests and watches. The cluster needs --test-bench, or must come from kube envtest."""
 
 
 @fault.command()
@@ -95,9 +93,7 @@ def delete(number: int | None, everything: bool, kubeconfig: Path | None) -> Non
 def requests(
     *, writes: bool, role: str | None, clear: bool, kubeconfig: Path | None, output: str, **who: str | None
 ) -> None:
-    """List the requests of external clients. The cluster needs --test-bench, or must come from kube
-    envtest.
-    """
+    """List the requests of external clients. The cluster needs --test-bench, or must come from kube envtest."""
     if (clear and (role or writes or any(who.values()))) or (role and (writes or output == "json")):
         raise click.UsageError("--clear takes no other options, and --role only --user and --agent")
     if clear:

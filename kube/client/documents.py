@@ -47,9 +47,7 @@ class Document(NamedTuple):
         return _line(self.text, self.start)
 
     def line_of(self, steps: tuple[str | int, ...]) -> int:
-        """Returns the line of the value at this path of keys and indexes, or of its closest existing
-        ancestor.
-        """
+        """Returns the line of the value at this path of keys and indexes, or of its closest existing ancestor."""
         if not steps:
             return self.line
         indent = " " * (self.start - self.text.rfind("\n", 0, self.start) - 1)

@@ -37,9 +37,7 @@ from kube.client.keys import HasMetadata
 from kube.client.typed import TypedClient
 
 MAX_QUEUED: Final = 30_000
-"""This is enough for the events of 10,000 pods that start simultaneously on nodes that share a
-broadcaster.
-"""
+"""This is enough for the events of 10,000 pods that start simultaneously on nodes that share a broadcaster."""
 CONCURRENT_WRITES: Final = 16
 CALM: Final = 64
 """A single writer is used, as in client-go, until this many writes have started without a new event arriving.
@@ -54,9 +52,7 @@ RETRY_SECONDS: Final = 10.0
 
 
 class UnwantedError(Exception):
-    """Raised by a transport if nothing in the cluster can read events. The broadcaster then stops
-    recording.
-    """
+    """Raised by a transport if nothing in the cluster can read events. The broadcaster then stops recording."""
 
 
 class _Record(Struct, eq=False, gc=False):
@@ -72,9 +68,7 @@ class _Record(Struct, eq=False, gc=False):
 
 
 class _Write(Struct, eq=False, gc=False):
-    """A pending write. A later event with the same name replaces ``event``, even while the write is in
-    flight.
-    """
+    """A pending write. A later event with the same name replaces ``event``, even while the write is in flight."""
 
     event: Event
     is_new: bool
@@ -119,16 +113,12 @@ class EventBroadcaster:
         concurrency limit.
         """
         self._paused_writers = 0
-        """The number of writers waiting at the checkpoint. Starting more writers would not shorten that
-        wait.
-        """
+        """The number of writers waiting at the checkpoint. Starting more writers would not shorten that wait."""
         self._is_watched = False
         self._calm = 0
         """The number of writes that have begun since the last event was recorded."""
         self._unconnected: dict[str, deque[_Write]] = {}
-        """The writes held back for each disconnected host. Hosts without their own client share the key
-        "".
-        """
+        """The writes held back for each disconnected host. Hosts without their own client share the key ""."""
         self._is_called = False
         """Whether a writer has been started that has not looked at the queue yet."""
         self._idle = asyncio.Event()
@@ -186,9 +176,7 @@ class EventBroadcaster:
                 self._tasks.start(self._watch_writers(), name="watch writers")
 
     async def _watch_writers(self) -> None:
-        """Allows more writers whenever all running writers are stalled. Returns when all writers have
-        exited.
-        """
+        """Allows more writers whenever all running writers are stalled. Returns when all writers have exited."""
         while self._writers:
             written = self.written
             await self.clock.sleep(TIMEOUT)
@@ -242,9 +230,7 @@ class EventBroadcaster:
                 self._idle.set()
 
     def _correlate(self) -> None:
-        """Turns queued records into pending writes. An event is merged into a pending write with the same
-        name.
-        """
+        """Turns queued records into pending writes. An event is merged into a pending write with the same name."""
         now = self.clock.monotonic()
         for _ in range(min(len(self._queue), per_slice(16))):
             event = self._correlator.correlate(self._event(self._queue.popleft()), now)
@@ -303,9 +289,7 @@ class EventBroadcaster:
         self._call_writer()
 
     async def _write(self, write: _Write) -> None:
-        """Writes an event, repeating the write if the event changed in the meantime. Raises
-        ConnectionFailedError.
-        """
+        """Writes an event, repeating the write if the event changed in the meantime. Raises ConnectionFailedError."""
         written = None
         while written is not write.event:
             written = write.event

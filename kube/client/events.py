@@ -37,17 +37,13 @@ AGGREGATE_FROM: Final = 10
 AGGREGATE_INTERVAL: Final = 600.0
 SPAM_BURST: Final = 25
 SPAM_RATE: Final = 1 / 300
-"""The refill rate in tokens per second. After its burst, a source can write one event per object every 5
-minutes.
-"""
+"""The refill rate in tokens per second. After its burst, a source can write one event per object every 5 minutes."""
 
 COMBINED: Final = "(combined from similar events): "
 
 
 class EventRecorder(Protocol):
-    """Records events without ever blocking or failing. Events that overflow the queue are dropped and
-    counted.
-    """
+    """Records events without ever blocking or failing. Events that overflow the queue are dropped and counted."""
 
     def event(self, obj: HasMetadata | ObjectReference, type_: str, reason: str, message: str) -> None:
         """Records an event. ``type_`` is Normal or Warning, ``reason`` is a short UpperCamelCase word, and
@@ -230,9 +226,7 @@ class _History(Struct, eq=False, gc=False):
         return event if self._accept(now) else None
 
     def _aggregate(self, event: Event, now: float) -> tuple[Event, Any]:
-        """Returns the event, aggregated if its group has many messages, and a key that identical events
-        share.
-        """
+        """Returns the event, aggregated if its group has many messages, and a key that identical events share."""
         key, message = (event.type, event.reason), event.message
         if event.action:
             return event, (*key, message)

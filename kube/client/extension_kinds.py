@@ -1,6 +1,4 @@
-"""Discovers the resources of extension API servers, which appear in neither CRDs nor the built-in resource
-table.
-"""
+"""Discovers the resources of extension API servers, which appear in neither CRDs nor the built-in resource table."""
 
 from kube.api.helpers.api_services import is_available, is_only_simulated
 from kube.api.resources import Resource

@@ -58,9 +58,7 @@ def parse(text: str | bytes, resources: ResourceTable, *, source: str = "the man
 
 
 def decode(data: bytes, resources: ResourceTable) -> tuple[Any, ...]:
-    """Decodes a JSON object, or the items of a list. Raises ValueError, with a suggested fix if one is
-    known.
-    """
+    """Decodes a JSON object, or the items of a list. Raises ValueError, with a suggested fix if one is known."""
     try:
         return tuple(_objects(data, resources))
     except WrongFieldError:

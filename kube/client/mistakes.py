@@ -101,18 +101,14 @@ def warn_of_unknown_keys(obj: Any) -> None:
 
 
 def warn_of_dropped_fields(answers: Iterable[str], written: Any) -> None:
-    """Re-issues the server's unknown-field warnings with a suggested field name. ``written`` is the stored
-    object.
-    """
+    """Re-issues the server's unknown-field warnings with a suggested field name. ``written`` is the stored object."""
     for why in answers:
         if unknown := _UNKNOWN.search(why):
             _warn(f"{written.kind} is written without the {unknown[0]}{_nearest(type(written), unknown[1])}")
 
 
 def _nearest(form: Any, path: str) -> str:
-    """Returns a "did you mean" hint for the first unknown field in the path, or "" if no field has a similar
-    name.
-    """
+    """Returns a "did you mean" hint for the first unknown field in the path, or "" if no field has a similar name."""
     for index, _, name in _STEP.findall(path):
         form = _members(form)[0]
         if index and get_origin(form) is tuple:

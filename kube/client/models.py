@@ -10,9 +10,7 @@ from typing import Any, Final
 from kube.api.resources import builtin_table
 
 _CLASS_NAME: Final = re.compile(r"([A-Z][a-z]+)?(V\d+(?:(?:alpha|beta)\d+)?)(\w+)")
-"""Matches model class names such as ``V1Pod``, or ``CoreV1Event`` for a kind that exists in several
-groups.
-"""
+"""Matches model class names such as ``V1Pod``, or ``CoreV1Event`` for a kind that exists in several groups."""
 
 
 def is_model(value: object) -> bool:

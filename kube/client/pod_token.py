@@ -1,6 +1,4 @@
-"""Requests the ServiceAccount token for a pod's projected volume. The token is bound to the pod's
-lifetime.
-"""
+"""Requests the ServiceAccount token for a pod's projected volume. The token is bound to the pod's lifetime."""
 
 from kube.api.types.authentication_v1 import (
     BoundObjectReference,
@@ -15,9 +13,7 @@ from kube.client.typed import TypedClient
 async def pod_token(
     client: TypedClient, pod: Pod, projection: ServiceAccountTokenProjection
 ) -> TokenRequestStatus:
-    """Returns the token and its expiry time. A kubelet refreshes it after 80% of its lifetime. Raises
-    ApiError.
-    """
+    """Returns the token and its expiry time. A kubelet refreshes it after 80% of its lifetime. Raises ApiError."""
     meta = pod.metadata
     spec = TokenRequestSpec(
         audiences=(projection.audience,) if projection.audience else (),

@@ -31,9 +31,7 @@ def without_stray_bytes(text: str) -> str:
 
 
 class Reviews:
-    """Creates and caches TokenReviews and SubjectAccessReviews. ``client`` needs permission to create
-    both.
-    """
+    """Creates and caches TokenReviews and SubjectAccessReviews. ``client`` needs permission to create both."""
 
     def __init__(self, client: TypedClient, clock: Clock) -> None:
         self._client = client

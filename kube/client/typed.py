@@ -333,9 +333,7 @@ class TypedClient:
         return self.resource(kind)
 
     def _resource_of(self, obj: Any) -> Resource:
-        """Looks up an object's resource, and caches it in ``_rows`` for built-in types. Raises
-        LookupError.
-        """
+        """Looks up an object's resource, and caches it in ``_rows`` for built-in types. Raises LookupError."""
         row = row_of_object(self.resources, obj.api_version, obj.kind)
         if not row.is_custom and row.type is type(obj):  # all custom kinds share one type
             self._rows[type(obj)] = row

@@ -59,9 +59,7 @@ class Retries:
 async def states_of(
     client: TypedClient, resource: Resource, namespace: str, selectors: Mapping[str, Any], retries: Retries
 ) -> AsyncGenerator[Collection[Any], None]:
-    """Yields the current set of matching objects after each change, restarting the watch as often as
-    necessary.
-    """
+    """Yields the current set of matching objects after each change, restarting the watch as often as necessary."""
     objects: dict[str, Any] = {}
     version = ""
     while True:

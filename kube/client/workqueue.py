@@ -37,15 +37,11 @@ class Result(Struct, frozen=True):
 
 
 class InvalidObjectError(ValueError):
-    """A stored object has a value that validation would reject. It is logged as one line without a
-    traceback.
-    """
+    """A stored object has a value that validation would reject. It is logged as one line without a traceback."""
 
 
 class NotYetError(Exception):
-    """A reconciler has to wait for something outside its control. It is logged as one line without a
-    traceback.
-    """
+    """A reconciler has to wait for something outside its control. It is logged as one line without a traceback."""
 
 
 class Reconciler(Protocol):
@@ -211,9 +207,7 @@ class WorkQueue(Generic[K]):
     # Shutdown
 
     def shut_down(self) -> None:
-        """Stops accepting new items and drops delayed ones. Items that are already queued are still handed
-        out.
-        """
+        """Stops accepting new items and drops delayed ones. Items that are already queued are still handed out."""
         self._shutting_down = True
         self._waiting.clear()
         self._waiting_heap.clear()

@@ -32,9 +32,7 @@ def _is_disrupted(pod: Any) -> bool:
 
 
 def _is_tracked(pod: Any) -> bool:
-    """Returns whether the pod has finalizers, and may therefore be tracked by a Job, including a deleted
-    Job.
-    """
+    """Returns whether the pod has finalizers, and may therefore be tracked by a Job, including a deleted Job."""
     return bool(pod.metadata.finalizers)
 
 
@@ -71,9 +69,7 @@ def _names_disk(pod: Any) -> bool:
 
 
 def _wants_to_grow(claim: Any) -> bool:
-    """Returns whether a bound PVC requests a size other than its capacity. Validation only allows a larger
-    size.
-    """
+    """Returns whether a bound PVC requests a size other than its capacity. Validation only allows a larger size."""
     size = claim.status.capacity.get("storage")
     return size is not None and size != claim.spec.resources.requests.get("storage")
 
@@ -91,9 +87,7 @@ def _has_selector(service: Any) -> bool:
 
 
 def _is_written_by_controller(endpoints: Any) -> bool:
-    """Returns whether the endpoints controller created the object, and so must delete it along with its
-    Service.
-    """
+    """Returns whether the endpoints controller created the object, and so must delete it along with its Service."""
     return "endpoints.kubernetes.io/managed-by" in endpoints.metadata.labels
 
 
@@ -149,6 +143,4 @@ ACTIVATION: Final[Mapping[str, Mapping[Resource, Callable[[Any], bool]]]] = {
         ("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies"): _any
     },
 }
-"""Maps each controller to its trigger predicates by resource. The first matching object starts the
-controller.
-"""
+"""Maps each controller to its trigger predicates by resource. The first matching object starts the controller."""

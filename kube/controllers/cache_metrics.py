@@ -1,6 +1,4 @@
-"""Controller metrics that are computed from the informer caches at scrape time, with upstream's names and
-labels.
-"""
+"""Controller metrics that are computed from the informer caches at scrape time, with upstream's names and labels."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping

@@ -132,9 +132,7 @@ def _subset(
 def truncated(
     subsets: tuple[EndpointSubset, ...], most: int = MAX_CAPACITY
 ) -> tuple[tuple[EndpointSubset, ...], bool]:
-    """Truncates the subsets to ``most`` addresses, preferring ready ones. Also returns whether any were
-    dropped.
-    """
+    """Truncates the subsets to ``most`` addresses, preferring ready ones. Also returns whether any were dropped."""
     ready = sum(len(subset.addresses) for subset in subsets)
     not_ready = sum(len(subset.not_ready_addresses) for subset in subsets)
     if ready + not_ready <= most:

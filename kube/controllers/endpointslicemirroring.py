@@ -79,9 +79,7 @@ def _endpoint(address: EndpointAddress, ip: str, ready: bool) -> Endpoint:
 
 
 def new_slice(endpoints: Endpoints, key: Key, members: Iterable[Endpoint], name: str = "") -> EndpointSlice:
-    """Builds a slice that replaces the slice called ``name``. If ``name`` is empty, the server generates
-    one.
-    """
+    """Builds a slice that replaces the slice called ``name``. If ``name`` is empty, the server generates one."""
     metadata = endpoints.metadata
     annotations = {
         name: text for name, text in metadata.annotations.items() if name not in (TRIGGER_TIME, LAST_APPLIED)
@@ -131,9 +129,7 @@ class EndpointSliceMirroringController:
         )
 
     def _keys(self, old: Endpoints | None, new: Endpoints | None) -> Iterable[str]:
-        """Skips the Endpoints of Services with a selector, whose slices come from the EndpointSlice
-        controller.
-        """
+        """Skips the Endpoints of Services with a selector, whose slices come from the EndpointSlice controller."""
         (key,) = own_key(old, new)
         service = self._services.get_by_key(key)
         return () if service is not None and service.spec.selector else (key,)
@@ -209,9 +205,7 @@ class EndpointSliceMirroringController:
 
 
 def _changes(wanted: Mirror, held: Iterable[EndpointSlice]) -> dict[str, int]:
-    """Counts the added, updated and removed endpoints, considering only slices whose ports are still
-    wanted.
-    """
+    """Counts the added, updated and removed endpoints, considering only slices whose ports are still wanted."""
     before = {
         (slice_.address_type, slice_.ports, each.addresses): each
         for slice_ in held

@@ -57,9 +57,7 @@ class Remains(Struct, frozen=True):
     estimate: int = 0
     errors: tuple[str, ...] = ()
     unknown: tuple[str, ...] = ()
-    """The group versions whose extension server is unavailable, and which may therefore still hold
-    objects.
-    """
+    """The group versions whose extension server is unavailable, and which may therefore still hold objects."""
 
     def __add__(self, other: "Remains") -> "Remains":
         return Remains(
@@ -117,9 +115,7 @@ def conditions(
 
 
 def grace_of(pods: Iterable[Pod], deleted_at: float, now: float) -> int:
-    """Returns the pods' longest grace period, or 0 if that much time has passed since the namespace was
-    deleted.
-    """
+    """Returns the pods' longest grace period, or 0 if that much time has passed since the namespace was deleted."""
     longest = max(
         (pod.spec.termination_grace_period_seconds or 0 for pod in pods if not is_pod_terminal(pod)),
         default=0,
@@ -207,9 +203,7 @@ class NamespaceController:
         return Result()
 
     async def _delete_content(self, namespace: Namespace) -> Remains:
-        """Deletes the pods first. Other objects are deleted once no pods remain, or if the pods cannot be
-        deleted.
-        """
+        """Deletes the pods first. Other objects are deleted once no pods remain, or if the pods cannot be deleted."""
         extensions, unknown = await extension_kinds.extension_kinds(self._client)
         rows = [
             row

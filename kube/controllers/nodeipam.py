@@ -26,9 +26,7 @@ def default_range(nodes: int, mask: int) -> str:
 
 
 class CidrSet:
-    """Allocates equally sized subnets of a cluster CIDR round-robin, so that a released subnet is not reused
-    soon.
-    """
+    """Allocates equally sized subnets of a cluster CIDR round-robin, so that a released subnet is not reused soon."""
 
     def __init__(self, cluster_cidr: str, mask: int) -> None:
         """If ``cluster_cidr`` is empty, 10.244.0.0/16 is used first, then the rest of 10.128.0.0/9.

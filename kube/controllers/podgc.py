@@ -38,9 +38,7 @@ ORPHANED: Final[Mapping[str, str]] = {
 
 
 class PodGCConfig(Struct, frozen=True, kw_only=True):
-    """Periods are in seconds. Up to ``terminated_threshold`` terminated pods are kept, or all of them if it
-    is 0.
-    """
+    """Periods are in seconds. Up to ``terminated_threshold`` terminated pods are kept, or all of them if it is 0."""
 
     check_period: float = 20.0
     quarantine: float = 40.0

@@ -54,9 +54,7 @@ class PodGroupClaims(ResourceClaimController):
         return _member_keys(new) if old is None and new is not None else ()
 
     def _claim_changed(self, old: ResourceClaim | None, new: ResourceClaim | None) -> Iterable[str]:
-        """Enqueues the PodGroup when one of its generated ResourceClaims is deleted, so that it is
-        recreated.
-        """
+        """Enqueues the PodGroup when one of its generated ResourceClaims is deleted, so that it is recreated."""
         owner = None if old is None or new is not None else controller_of(old.metadata)
         if old is None or owner is None or owner.kind != "PodGroup":
             return ()

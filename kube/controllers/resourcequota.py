@@ -107,9 +107,7 @@ class ResourceQuotaController:
         return [meta_namespace_key(quota) for quota in quotas if self._free(quota, row, old, new)]
 
     def _expect_count(self, row: Resource, new: HasMetadata) -> None:
-        """Schedules a recount after an object is added, because a stale cache may have missed it in the last
-        count.
-        """
+        """Schedules a recount after an object is added, because a stale cache may have missed it in the last count."""
         for quota in self._quotas.list(namespace=new.metadata.namespace):
             key = meta_namespace_key(quota)
             if key in self._resting and concerned(row, quota.spec.hard, self._extended(row)):

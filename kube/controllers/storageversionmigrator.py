@@ -157,9 +157,7 @@ class StorageVersionMigratorController:
         return row
 
     async def _write_all(self, row: Resource, objects: Sequence[HasMetadata]) -> tuple[int, Exception | None]:
-        """Rewrites the objects, stopping at the first error. Returns the number of remaining objects and that
-        error.
-        """
+        """Rewrites the objects, stopping at the first error. Returns the number of remaining objects and that error."""
         left = len(objects)
         for start in range(0, len(objects), AT_ONCE):
             calls = [partial(self._write_again, row, each) for each in objects[start : start + AT_ONCE]]

@@ -36,9 +36,7 @@ class AddressPool:
         return self._size > 0
 
     def occupy(self, addresses: Collection[str]) -> None:
-        """Marks addresses that were allocated before this process started. The most recent address must come
-        last.
-        """
+        """Marks addresses that were allocated before this process started. The most recent address must come last."""
         taken = [int(ipaddress.ip_address(address)) - self._prefix for address in addresses]
         if taken:
             self._next = max(taken) + 1

@@ -47,9 +47,7 @@ async def check(
 
 
 def _result(answer: bytes) -> tuple[bool, str]:
-    """Parses the health response. An empty body means that the server lacks the service or the health
-    protocol.
-    """
+    """Parses the health response. An empty body means that the server lacks the service or the health protocol."""
     if len(answer) < 5:
         return False, "error: health rpc probe failed: the server has no status for this service"
     status = next((int(value) for field, value in protowire.fields(answer[5:]) if field == 1), 0)

@@ -1,6 +1,4 @@
-"""Parses and matches ``--host-image`` rules, which name the images that run directly on the host. Does no
-I/O.
-"""
+"""Parses and matches ``--host-image`` rules, which name the images that run directly on the host. Does no I/O."""
 
 import shlex
 from collections.abc import Iterable

@@ -31,9 +31,7 @@ class IDMapping(msgspec.Struct, frozen=True):
 
 
 class UserNamespace(msgspec.Struct, frozen=True):
-    """User namespace options. Mode POD creates a namespace with these mappings, and mode NODE uses the
-    host's.
-    """
+    """User namespace options. Mode POD creates a namespace with these mappings, and mode NODE uses the host's."""
 
     mode: NamespaceMode = NamespaceMode.NODE
     uids: tuple[IDMapping, ...] = ()

@@ -156,9 +156,7 @@ class Machine:
         return True
 
     async def _connect(self) -> bool:
-        """Connects to the init process. If that process is shutting down, waits for it to exit and returns
-        False.
-        """
+        """Connects to the init process. If that process is shutting down, waits for it to exit and returns False."""
         try:
             connection = connect(self._socket_path)
         except OSError:

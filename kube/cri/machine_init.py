@@ -115,9 +115,7 @@ def _enter(namespace: int) -> None:
 
 
 def _end_inner_machines() -> None:
-    """Sends SIGTERM to the init processes of nested machines and waits, so that they can remove their
-    cgroups.
-    """
+    """Sends SIGTERM to the init processes of nested machines and waits, so that they can remove their cgroups."""
     script = f"\0{__file__}\0".encode()
     inner = []
     for process in Path("/proc").glob("[0-9]*"):

@@ -45,9 +45,7 @@ class NodeFolder:
 
 
 def _remove_abandoned() -> None:
-    """Removes the directories of crashed processes, and the cgroups of machines that were killed with
-    them.
-    """
+    """Removes the directories of crashed processes, and the cgroups of machines that were killed with them."""
     for folder in Path(gettempdir()).glob(f"{_PREFIX}*"):
         with suppress(OSError):
             if has_ended((folder / _OWNER).read_text()):

@@ -59,9 +59,7 @@ class NodeOptions(msgspec.Struct, frozen=True, kw_only=True):
     host_images: "tuple[HostImageRule, ...]" = ()
     """The images that run from the host's files instead, with the ``oci`` and ``process`` runtimes."""
     endpoint: str = ""
-    """The socket of an already running container runtime, such as
-    ``unix:///run/containerd/containerd.sock``.
-    """
+    """The socket of an already running container runtime, such as ``unix:///run/containerd/containerd.sock``."""
     lasting: bool = False
     """If true, containers keep running after this process exits, and the next process adopts them."""
 

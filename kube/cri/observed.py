@@ -9,9 +9,7 @@ from typing import Any, TypeVar, cast
 S = TypeVar("S")
 
 Around = Callable[[str], AbstractContextManager[object] | None]
-"""Returns the context manager to wrap around calls to the named method, or None if the method is not
-instrumented.
-"""
+"""Returns the context manager to wrap around calls to the named method, or None if the method is not instrumented."""
 
 
 class _Observed:

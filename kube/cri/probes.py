@@ -52,9 +52,7 @@ async def probe_port(probe: Probe, pod_ip: str, dial: Dial) -> tuple[bool, str]:
 
 
 async def http_get(action: HTTPGetAction, pod_ip: str, dial: Dial, purpose: str) -> int:
-    """Returns the HTTP status of the response, following only same-host redirects. Raises OSError or
-    ValueError.
-    """
+    """Returns the HTTP status of the response, following only same-host redirects. Raises OSError or ValueError."""
     host, scheme = action.host or pod_ip, (action.scheme or "HTTP").lower()
     path = action.path if action.path.startswith("/") else f"/{action.path}"
     url = f"{scheme}://{join_host_port(host, _number(action.port))}{path}"

@@ -122,9 +122,7 @@ class Passage:
 
 
 def start_passing(tasks: TaskOwner, client: Streams, dial: Callable[[], Awaitable[Streams]]) -> None:
-    """Proxies a connection in a new task. The client is closed even if the task is cancelled before it
-    starts.
-    """
+    """Proxies a connection in a new task. The client is closed even if the task is cancelled before it starts."""
     if tasks.closed:
         client[1].close()
     else:

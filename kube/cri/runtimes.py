@@ -22,9 +22,7 @@ _MODULES: Final = {
     "containerd": "kube.cri.containerd.node",
     "process": "kube.cri.process.node",
 }
-"""The modules of the real runtimes, in order of preference. ``kube.cri.node_runtime`` describes their
-interface.
-"""
+"""The modules of the real runtimes, in order of preference. ``kube.cri.node_runtime`` describes their interface."""
 NAMES: Final = (SIMULATED, *_MODULES, AUTO)
 _IS_LINUX: Final = platform.system() == "Linux"
 _TRIAL_SECONDS: Final = 120.0

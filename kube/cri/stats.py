@@ -45,9 +45,7 @@ class SwapUsage(msgspec.Struct, frozen=True):
 
 
 class PsiData(msgspec.Struct, frozen=True):
-    """Time stalled on a resource: the total in microseconds, and percentages over the last 10, 60 and 300
-    seconds.
-    """
+    """Time stalled on a resource: the total in microseconds, and percentages over the last 10, 60 and 300 seconds."""
 
     total: int
     avg10: float
@@ -82,9 +80,7 @@ class DiskIo(msgspec.Struct, frozen=True):
 
 
 class ContainerStats(msgspec.Struct, frozen=True):
-    """A container's statistics. ``writable_layer`` measures the files that it has written outside of its
-    volumes.
-    """
+    """A container's statistics. ``writable_layer`` measures the files that it has written outside of its volumes."""
 
     id: str
     name: str

@@ -67,9 +67,7 @@ Run = Callable[[Terminal], Awaitable[int]]
 
 
 class StreamingService(Protocol):
-    """Logs, exec, attach and port forwarding for one node's containers. All methods may raise
-    RuntimeServiceError.
-    """
+    """Logs, exec, attach and port forwarding for one node's containers. All methods may raise RuntimeServiceError."""
 
     def container_log(self, container_id: str) -> ContainerLog: ...
 
@@ -90,9 +88,7 @@ class StreamingService(Protocol):
         """
 
     async def dial(self, host: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        """Connects to a TCP address from the node's network, where pod IPs are reachable. May also raise
-        OSError.
-        """
+        """Connects to a TCP address from the node's network, where pod IPs are reachable. May also raise OSError."""
 
     async def attach(self, container_id: str, terminal: Terminal) -> None:
         """Attaches the terminal to the container's main process until it exits."""

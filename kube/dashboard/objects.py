@@ -1,6 +1,4 @@
-"""The dashboard's data about arbitrary objects: the list of kinds, and an object with its owners and
-dependents.
-"""
+"""The dashboard's data about arbitrary objects: the list of kinds, and an object with its owners and dependents."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -22,9 +20,7 @@ from kube.base.offload import offload
 from kube.client.typed import TypedClient
 
 SECRETS: Final = "/secrets"
-"""The dashboard's own path for the Secrets table. The API server's table is not used because it exposes
-annotations.
-"""
+"""The dashboard's own path for the Secrets table. The API server's table is not used because it exposes annotations."""
 HIDDEN: Final = "(hidden)"
 MOST_DEPENDENTS: Final = 200
 
@@ -96,9 +92,7 @@ def _scope(resource: Resource, namespace: str) -> str | None:
 
 
 def without_annotations(secret: Secret) -> Secret:
-    """Masks a Secret's annotation values, because kubectl, kopf and other tools copy the Secret's data
-    there.
-    """
+    """Masks a Secret's annotation values, because kubectl, kopf and other tools copy the Secret's data there."""
     hidden = dict.fromkeys(secret.metadata.annotations, HIDDEN)
     return replace(secret, metadata=replace(secret.metadata, annotations=hidden))
 

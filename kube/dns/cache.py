@@ -15,9 +15,7 @@ Question = tuple[Name, RdataType, bool]
 
 CAPACITY: Final = 10_000
 MAX_BYTES: Final = 1 << 20
-"""The maximum total wire size of the cached responses. As Python objects they take tens of times more
-memory.
-"""
+"""The maximum total wire size of the cached responses. As Python objects they take tens of times more memory."""
 SHORTEST: Final = 5
 LONGEST: Final = 30
 """The maximum TTL in seconds, as in kubeadm's CoreDNS configuration."""

@@ -121,9 +121,7 @@ def _pod_keys(pod: Pod | None) -> list[Key]:
 
 
 def _endpoints(found: EndpointSlice) -> Endpoints:
-    """Returns a slice's ready endpoints. Unknown readiness counts as ready. FQDN slices yield no
-    addresses.
-    """
+    """Returns a slice's ready endpoints. Unknown readiness counts as ready. FQDN slices yield no addresses."""
     hosts: dict[str, list[str]] = {}
     for endpoint in () if found.address_type == "FQDN" else found.endpoints:
         if endpoint.conditions.ready is not False:

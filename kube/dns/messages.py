@@ -47,9 +47,7 @@ def name_text(name: Name) -> str:
 
 
 def rrsets(records: Iterable[Record], asked: Name) -> list[RRset]:
-    """Groups records into RRsets. ``asked`` is the name in the question, whose letter case the response
-    preserves.
-    """
+    """Groups records into RRsets. ``asked`` is the name in the question, whose letter case the response preserves."""
     names = {name_text(asked): asked}
     found: dict[tuple[str, str], RRset] = {}
 

@@ -13,9 +13,7 @@ RESTARTS_FORGOTTEN: Final = 600.0
 
 
 class Backoff:
-    """Per-key back-off. A key resets after ``forgotten`` seconds without a failure, by default twice the
-    maximum.
-    """
+    """Per-key back-off. A key resets after ``forgotten`` seconds without a failure, by default twice the maximum."""
 
     def __init__(
         self, initial: float = INITIAL, maximum: float = MAX, *, forgotten: float | None = None

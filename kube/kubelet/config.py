@@ -58,9 +58,7 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     external_ip: str = ""
     """The address at which the API server reaches the kubelet, if it is not ``node_ip``."""
     runtime: str = ""
-    """The container runtime: a name from ``kube.cri.runtimes``, or an empty string for the cluster's
-    default.
-    """
+    """The container runtime: a name from ``kube.cri.runtimes``, or an empty string for the cluster's default."""
     pod_cidr: str = ""
     capacity: Mapping[str, str] = EMPTY_MAP
     """Resource amounts that add to or override DEFAULT_CAPACITY."""
@@ -84,9 +82,7 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     those that the kubelet would report.
     """
     port: int = 0
-    """The port of the kubelet's server. With 0 there is no server, and only this process can reach the
-    kubelet.
-    """
+    """The port of the kubelet's server. With 0 there is no server, and only this process can reach the kubelet."""
     cluster_dns: tuple[str, ...] = ()
     """The addresses of the cluster's DNS servers, for pods with real containers."""
     cluster_domain: str = "cluster.local"

@@ -1,6 +1,4 @@
-"""The kubelet's event reasons (pkg/kubelet/events), and helpers that refer to pods and containers in
-events.
-"""
+"""The kubelet's event reasons (pkg/kubelet/events), and helpers that refer to pods and containers in events."""
 
 from typing import Final
 

@@ -8,9 +8,7 @@ from kube.api.types.discovery_v1 import Endpoint as SliceEndpoint
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.proxy.service_port import MAX_PORT, of_family
 
-"""The API accepts any number as an EndpointSlice port. Endpoints with a port outside 1 to MAX_PORT are
-ignored.
-"""
+"""The API accepts any number as an EndpointSlice port. Endpoints with a port outside 1 to MAX_PORT are ignored."""
 
 Address = tuple[str, int]
 """An IP address and a port."""

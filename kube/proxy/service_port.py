@@ -90,9 +90,7 @@ def service_ports(service: Service, family: str) -> dict[ServicePortName, Servic
 
 
 def _can_be_served(port: ApiServicePort) -> bool:
-    """Returns whether the port is valid. One invalid port would make nftables reject the rules of all
-    Services.
-    """
+    """Returns whether the port is valid. One invalid port would make nftables reject the rules of all Services."""
     return (
         0 < port.port <= MAX_PORT
         and 0 <= port.node_port <= MAX_PORT

@@ -23,9 +23,7 @@ class Settings(msgspec.Struct, frozen=True):
     """Connections to unallocated addresses in these ranges are dropped."""
     node_ips: tuple[str, ...] = ()
     node_port_cidrs: tuple[str, ...] = ()
-    """Node ports are open on the node's addresses in these ranges, or on all addresses if there are no
-    ranges.
-    """
+    """Node ports are open on the node's addresses in these ranges, or on all addresses if there are no ranges."""
 
     @property
     def ip(self) -> str:

@@ -40,9 +40,7 @@ class Evaluation:
         only: Ints | None = None,
         narrowing: Sequence[str] = (),
     ) -> None:
-        """``only`` holds the rows, in ascending order, that the PreFilter plugins named in ``narrowing``
-        selected.
-        """
+        """``only`` holds the rows, in ascending order, that the PreFilter plugins named in ``narrowing`` selected."""
         self._framework = framework
         self._columns = columns
         self._structure = columns.structure

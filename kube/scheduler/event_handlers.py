@@ -56,9 +56,7 @@ class EventHandlers:
         """The (name, UID) of invalid objects that have already been logged."""
 
     def node_changed(self, old: Node | None, new: Node | None, now: float) -> None:
-        """Handles a node event. A node with invalid values is ignored, and its previous state stays in the
-        cache.
-        """
+        """Handles a node event. A node with invalid values is ignored, and its previous state stays in the cache."""
         try:
             if new is None:
                 assert old is not None
@@ -201,9 +199,7 @@ class EventHandlers:
             self._move_less_important(pod, now)
 
     def _move_less_important(self, pod: Pod, now: float) -> None:
-        """Requeues pods of equal or lower priority, because the resources reserved for this pod are free
-        again.
-        """
+        """Requeues pods of equal or lower priority, because the resources reserved for this pod are free again."""
         uid, most = pod.metadata.uid, pod.spec.priority or 0
 
         def was_blocked(other: Pod) -> bool:

@@ -154,9 +154,7 @@ class Extenders:
         return found
 
     async def bind(self, pod: Pod, node: str) -> bool:
-        """Binds the pod through an extender, and returns whether any extender did so. Raises
-        ExtenderError.
-        """
+        """Binds the pod through an extender, and returns whether any extender did so. Raises ExtenderError."""
         metadata = pod.metadata
         for extender in self.interested_in(pod):
             if extender.bind_verb:
@@ -171,9 +169,7 @@ class Extenders:
         return False
 
     async def _ask(self, extender: Extender, verb: str, body: bytes) -> dict[str, Any] | None:
-        """Calls an extender and returns its response, or None if an ignorable extender fails. Raises
-        ExtenderError.
-        """
+        """Calls an extender and returns its response, or None if an ignorable extender fails. Raises ExtenderError."""
         try:
             answer = _lowered(_decoded(await self._send(extender, verb, body), dict))
             if answer.get("error"):

@@ -179,9 +179,7 @@ class GangCycle:
         error: Exception | None,
         nodes: Mapping[str, str],
     ) -> Attempts:
-        """Marks every pod of the group as failed. ``nodes`` maps pod UIDs to the nodes nominated by
-        preemption.
-        """
+        """Marks every pod of the group as failed. ``nodes`` maps pod UIDs to the nodes nominated by preemption."""
         tried = {attempt.queued.pod.metadata.uid: attempt.result for attempt in found.of_pods}
         failures: list[Attempt] = []
         for queued in waiting:

@@ -50,9 +50,7 @@ class Failed(Struct, frozen=True):
     nominated: str | None = None
     """The new ``nominatedNodeName`` of the pod, or None if it does not change."""
     victims: tuple[Pod, ...] = ()
-    """The pods to delete from the nominated node. The actor calls ``preempted`` or ``preemption_failed``
-    afterwards.
-    """
+    """The pods to delete from the nominated node. The actor calls ``preempted`` or ``preemption_failed`` afterwards."""
     displaced: tuple[Pod, ...] = ()
     """The lower-priority pods that lose their nomination for the nominated node."""
     group: str = ""
@@ -77,9 +75,7 @@ Instruction = Decision | Consult
 
 
 def new_condition(pod: Pod, message: str, *, is_error: bool) -> PodCondition | None:
-    """Returns the PodScheduled=False condition, or None if the pod already has it. The caller fills in the
-    times.
-    """
+    """Returns the PodScheduled=False condition, or None if the pod already has it. The caller fills in the times."""
     reason = REASON_SCHEDULER_ERROR if is_error else REASON_UNSCHEDULABLE
     wanted = POD_SCHEDULED, "False", reason, message
     if any((each.type, each.status, each.reason, each.message) == wanted for each in pod.status.conditions):

@@ -40,9 +40,7 @@ class Placed(Struct, frozen=True):
 
 
 class Rejected(Struct, frozen=True):
-    """No node was chosen. The queueing hints of ``plugins`` may requeue the pod; the set is empty after an
-    error.
-    """
+    """No node was chosen. The queueing hints of ``plugins`` may requeue the pod; the set is empty after an error."""
 
     status: Status
     message: str
@@ -63,9 +61,7 @@ def failure(error: Exception, framework: Framework) -> Rejected:
 
 
 def late_rejection(status: Status) -> Rejected:
-    """Returns the result for a plugin that rejects the node after it was chosen. The message counts only that
-    node.
-    """
+    """Returns the result for a plugin that rejects the node after it was chosen. The message counts only that node."""
     if not status.is_rejected:
         return Rejected(status, status.message, frozenset(), nominated="")
     plugins = frozenset({status.plugin})
@@ -89,9 +85,7 @@ class SchedulingCycle:
         return frozenset(plugin.name for plugin in self.framework.filters)
 
     def run(self, pod: Pod, nominated: str = "") -> Placed | Rejected:
-        """Schedules one pod. If the pod fits on the ``nominated`` node, that node is chosen regardless of
-        scores.
-        """
+        """Schedules one pod. If the pod fits on the ``nominated`` node, that node is chosen regardless of scores."""
         info = PodInfo(pod, self.cache.facts.of(pod))
         columns = self.cache.columns
         if not columns.count:
@@ -129,9 +123,7 @@ class SchedulingCycle:
         return known
 
     def evaluate_anew(self, info: PodInfo, among: frozenset[str] | None = None) -> Evaluation | Rejected:
-        """Evaluates the pod without using cached results. ``among`` restricts the evaluation to these node
-        names.
-        """
+        """Evaluates the pod without using cached results. ``among`` restricts the evaluation to these node names."""
         state = CycleState()
         names, status, narrowing = self.framework.run_pre_filter(state, info)
         if not status.is_success:

@@ -277,9 +277,7 @@ class Client(ObjectClient):
         return error
 
     async def why(self, kind: Target[Any], name: str = "", *, namespace: str | None = None) -> str:
-        """Returns the output of ``kube why`` for a pod or a workload: ``why(pod)`` or
-        ``why("deployment/web")``.
-        """
+        """Returns the output of ``kube why`` for a pod or a workload: ``why(pod)`` or ``why("deployment/web")``."""
 
         def read_log(pod: Pod, container: str, is_previous: bool) -> Coroutine[Any, Any, str]:
             return self.logs(pod, container=container, previous=is_previous, tail_lines=5)

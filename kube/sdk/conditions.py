@@ -1,6 +1,4 @@
-"""Sets a status condition on an object of any kind, like apimachinery's ``SetStatusCondition``. Does no
-I/O.
-"""
+"""Sets a status condition on an object of any kind, like apimachinery's ``SetStatusCondition``. Does no I/O."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -11,9 +9,7 @@ from kube.apimachinery.time import from_seconds
 def status_patch(
     tree: Mapping[str, Any], condition: Mapping[str, Any], fields: Mapping[str, Any], now: float
 ) -> dict[str, Any] | None:
-    """Returns a merge patch that sets the condition and the status fields, or None if they are already
-    set.
-    """
+    """Returns a merge patch that sets the condition and the status fields, or None if they are already set."""
     status = tree.get("status") or {}
     conditions = {each.get("type"): each for each in status.get("conditions") or ()}
     old = conditions.get(condition["type"], {})

@@ -17,9 +17,7 @@ from kube.client.typed import TypedClient
 from kube.client.wait import Wait, has_condition
 
 _ESTABLISH_SECONDS: Final = 30
-"""Timeout for a CRD to become established. The same timeout then applies to its kind appearing in
-discovery.
-"""
+"""Timeout for a CRD to become established. The same timeout then applies to its kind appearing in discovery."""
 _POLL_SECONDS: Final = 0.05
 
 

@@ -24,9 +24,7 @@ async def apply(
     *,
     dry_run: bool,
 ) -> tuple[Any, ...]:
-    """Implements ``Client.apply``. ``patch`` is ``Client.patch`` with the server-side apply options already
-    bound.
-    """
+    """Implements ``Client.apply``. ``patch`` is ``Client.patch`` with the server-side apply options already bound."""
 
     async def write(item: Item, obj: Any, dry_run: bool) -> Any:
         if not obj.metadata.name:

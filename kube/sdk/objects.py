@@ -1,6 +1,4 @@
-"""Converts user-supplied objects (typed objects, dicts and manifests) and resolves their kinds for
-``TypedClient``.
-"""
+"""Converts user-supplied objects (typed objects, dicts and manifests) and resolves their kinds for ``TypedClient``."""
 
 import os
 from collections.abc import Callable, Iterable, Mapping
@@ -378,9 +376,7 @@ class ObjectClient(TypedClient):
     # Conversion of user input for TypedClient
 
     async def discover(self, kind: Kind[Any]) -> Resource:
-        """Returns the resource for a kind. An HTTP client runs API discovery if it does not know the kind
-        yet.
-        """
+        """Returns the resource for a kind. An HTTP client runs API discovery if it does not know the kind yet."""
         return await self._kinds.find(self.resource, kind)
 
     async def _target(self, given: Any, name: str, namespace: str | None) -> tuple[Resource, str, str]:

@@ -1,6 +1,4 @@
-"""Sets an object's controller owner reference, like controller-runtime's ``SetControllerReference``. Does no
-I/O.
-"""
+"""Sets an object's controller owner reference, like controller-runtime's ``SetControllerReference``. Does no I/O."""
 
 from collections.abc import Mapping
 from typing import Any

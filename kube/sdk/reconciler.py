@@ -12,9 +12,7 @@ from kube.controllers.framework.interface import Environment, Result, Watch, own
 from kube.sdk.client import Client
 
 Reconcile = Callable[[Any, Client], Awaitable[Span | None]]
-"""A reconcile function. It takes an object and a client, and may return a delay after which the object is
-requeued.
-"""
+"""A reconcile function. It takes an object and a client, and may return a delay after which the object is requeued."""
 Concerns = Callable[[Any, Any], object]
 """Takes an object of the controller's kind and a changed object of a watched kind. Returns whether to
 reconcile the first object.

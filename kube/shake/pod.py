@@ -51,9 +51,7 @@ class OperatorPod:
         await asyncio.Event().wait()
 
     async def program(self, command: Command, folder: Path, seconds: float) -> CommandProgram:
-        """Waits until the pod is ready and returns the operator's program. Raises ShakeSetupError on
-        failure.
-        """
+        """Waits until the pod is ready and returns the operator's program. Raises ShakeSetupError on failure."""
         deployed, client = self._deployed, self._cluster().client
         try:
             async with asyncio.timeout(seconds):  # asyncio.wait_for can swallow Ctrl-C on Python 3.11

@@ -29,9 +29,7 @@ from kube.shake.settings import Command, ShakeSetupError
 RESTARTED: Final = "-- started again --"
 _TAIL_BYTES: Final = 16 * 1024
 _TRACE_BYTES: Final = 512 * 1024
-"""How much of the log to read. It is large because a crashing Go program prints the stacks of all its
-goroutines.
-"""
+"""How much of the log to read. It is large because a crashing Go program prints the stacks of all its goroutines."""
 _CANCEL_SECONDS: Final = 5.0
 _WRITE_SECONDS: Final = 0.005
 """Simulated network latency for writes by async functions. Without it, an endless write loop would stop
@@ -54,9 +52,7 @@ class Program(Protocol):
         """Kills the program and waits for it to exit."""
 
     def ending(self) -> str | None:
-        """Returns None while the program runs, "" if it succeeded, and otherwise a description of its
-        failure.
-        """
+        """Returns None while the program runs, "" if it succeeded, and otherwise a description of its failure."""
 
     def is_busy(self) -> bool:
         """Returns whether the program is known to be running on or waiting for a CPU."""

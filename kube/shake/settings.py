@@ -23,9 +23,7 @@ runs depend on each other.
 
 
 class ShakeSetupError(Exception):
-    """The trials can't start or continue, because the manifests, the operator or the test fail even without
-    faults.
-    """
+    """The trials can't start or continue, because the manifests, the operator or the test fail even without faults."""
 
 
 class Settings(Struct, frozen=True, kw_only=True):

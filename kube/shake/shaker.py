@@ -1,6 +1,4 @@
-"""The steps of ``kube shake``: prepare a cluster, record baseline runs, inject faults, and evaluate the
-results.
-"""
+"""The steps of ``kube shake``: prepare a cluster, record baseline runs, inject faults, and evaluate the results."""
 
 import asyncio
 import re
@@ -53,9 +51,7 @@ _NO_STALE: Final = (
     "do so only if the API server has no streaming lists. To test that case, set KUBE_FEATURE_WatchListClient=false."
 )
 _LOST_LEASE: Final = re.compile(r"leader ?election lost")
-"""The message that controller-runtime and the Kubernetes controllers log when they exit after losing
-leadership.
-"""
+"""The message that controller-runtime and the Kubernetes controllers log when they exit after losing leadership."""
 
 
 class _LearnedTooEarlyError(Exception):
@@ -88,9 +84,7 @@ class Shaker:
 
     @property
     def expected_seconds(self) -> float:
-        """The estimated duration of the planned trials, assuming each takes as long as the latest baseline
-        run.
-        """
+        """The estimated duration of the planned trials, assuming each takes as long as the latest baseline run."""
         return self.result.planned * self._run_seconds / self._jobs
 
     async def plan(self) -> Sequence[Fault]:
@@ -439,9 +433,7 @@ class Shaker:
         return differences_after_fault(self._learned, run, self._masks)
 
     def _without_finding(self, run: Run) -> tuple[Verdict, str]:
-        """Returns "clean", or "not confirmed" if differences before the fault could have masked its
-        effect.
-        """
+        """Returns "clean", or "not confirmed" if differences before the fault could have masked its effect."""
         early = differences_before_fault(self._learned, run, self._masks)
         return ("not confirmed", f"before the fault: {early[0].what}") if early else ("clean", "")
 
@@ -477,9 +469,7 @@ def _not_reached(fault: Fault, run: Run) -> tuple[Verdict, str]:
 
 
 async def _together(works: Sequence[Coroutine[Any, Any, None]]) -> None:
-    """Runs the coroutines concurrently. The first error cancels the rest and is raised after they have
-    cleaned up.
-    """
+    """Runs the coroutines concurrently. The first error cancels the rest and is raised after they have cleaned up."""
     async with TaskOwner("shake", on_error=lambda *_: None) as tasks:
         started = [tasks.start(work, name="trials") for work in works]
         # Without the shield, the tasks would be cancelled twice, which would interrupt their cleanup.

@@ -38,9 +38,7 @@ T = TypeVar("T")
 OPERATOR: Final = UserInfo(username="shake:operator", groups=(MASTERS, ALL_AUTHENTICATED))
 TEST: Final = UserInfo(username="shake:test", groups=(MASTERS, ALL_AUTHENTICATED))
 CHECKPOINT: Final = "kube-shake-checkpoint"
-"""A test request for an object with this name blocks until a checkpoint is taken, as the test's deletions
-do.
-"""
+"""A test request for an object with this name blocks until a checkpoint is taken, as the test's deletions do."""
 _NAMES_VERSION: Final = re.compile(rb'"resourceVersion"\s*:\s*"\d')
 _WEBHOOK_RETRY_SECONDS: Final = 0.2
 
@@ -381,9 +379,7 @@ def _is_conditional(request: Request) -> bool:
 
 
 async def touch(cluster: Cluster, resource: Resource, namespace: str, name: str) -> None:
-    """Bumps an object's resourceVersion without changing its content. Does nothing if the object does not
-    exist.
-    """
+    """Bumps an object's resourceVersion without changing its content. Does nothing if the object does not exist."""
     patch = partial(cluster.reader.patch, resource, name, namespace=namespace, type="merge")
     with suppress(NotFoundError):
         for value in ("", None):

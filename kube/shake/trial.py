@@ -1,6 +1,4 @@
-"""Runs the operator and the test once on a dedicated cluster, by executing the commands of
-``TrialMachine``.
-"""
+"""Runs the operator and the test once on a dedicated cluster, by executing the commands of ``TrialMachine``."""
 
 import asyncio
 import secrets

@@ -12,13 +12,9 @@ import msgspec
 class AlarmType(IntEnum):
     NONE = 0
     NOSPACE = 1
-    """The keyspace exceeds its quota. Requests that would grow it are rejected until the alarm is
-    disarmed.
-    """
+    """The keyspace exceeds its quota. Requests that would grow it are rejected until the alarm is disarmed."""
     CORRUPT = 2
-    """The members' data has diverged. Writes are rejected until the alarm is disarmed; reads are still
-    served.
-    """
+    """The members' data has diverged. Writes are rejected until the alarm is disarmed; reads are still served."""
 
 
 class Alarm(msgspec.Struct, frozen=True, gc=False, order=True):

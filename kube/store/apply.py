@@ -57,9 +57,7 @@ Result: TypeAlias = OpResult | OptimisticResult | LeaseGrant | tuple[Alarm, ...]
 
 
 class StateSnapshot(msgspec.Struct, frozen=True):
-    """The complete state of a replica, stored as the payload of a Raft snapshot. Alarms and members are
-    sorted.
-    """
+    """The complete state of a replica, stored as the payload of a Raft snapshot. Alarms and members are sorted."""
 
     kv: KVSnapshot
     leases: tuple[LeaseSnapshot, ...]
@@ -242,9 +240,7 @@ class StateMachine:
         return all(map(holds, map(target, kvs), repeat(compare.operand)))
 
     def _check_plan(self, plan: _Plan) -> None:
-        """Validates all puts and then all ranges, so that the first error is the one that etcd would
-        report.
-        """
+        """Validates all puts and then all ranges, so that the first error is the one that etcd would report."""
         self._check_puts(plan, KeyRanges())
         self._check_ranges(plan)
 
@@ -338,9 +334,7 @@ class StateMachine:
         return disarmed
 
     def _arm(self, alarms: tuple[Alarm, ...]) -> None:
-        """Sets the active alarms and selects the request handlers that enforce them (like etcd's
-        applierV3Capped).
-        """
+        """Sets the active alarms and selects the request handlers that enforce them (like etcd's applierV3Capped)."""
         self.alarms = tuple(sorted(alarms))
         raised = {alarm.type for alarm in alarms}
         self._appliers = self._unarmed

@@ -33,9 +33,7 @@ class CodecError(ValueError):
 
 
 UNENCODABLE = (TypeError, ValueError, OverflowError, RecursionError)
-"""The exceptions that the encoder raises for unknown types, integers wider than 64 bits, and excessive
-nesting.
-"""
+"""The exceptions that the encoder raises for unknown types, integers wider than 64 bits, and excessive nesting."""
 
 
 class _ConfChange(msgspec.Struct, frozen=True, tag="ConfChange", array_like=True):
@@ -197,9 +195,7 @@ class SnapshotDecoder:
         self._key_values.append(key_values)
 
     def finish(self) -> Snapshot:
-        """Returns the snapshot. Raises CodecError if the number of key-value pairs does not match the
-        header.
-        """
+        """Returns the snapshot. Raises CodecError if the number of key-value pairs does not match the header."""
         head = self.head
         if head is None:
             raise CodecError("it is empty")

@@ -9,9 +9,7 @@ from kube.store.mvcc.hashing import KeySpaceHash
 from kube.store.mvcc.kvstore import KVStore
 
 SEVERAL = 0
-"""The member ID used in a CORRUPT alarm when no hash has a majority, so the corrupt members can't be
-identified.
-"""
+"""The member ID used in a CORRUPT alarm when no hash has a majority, so the corrupt members can't be identified."""
 
 
 async def find_corrupt(

@@ -47,17 +47,11 @@ if TYPE_CHECKING:
 SWEEP = 0.5
 """Seconds between sweeps for timed-out requests. No sweeps run while the store is idle."""
 PUMPED = 256
-"""The number of watches in a large watch group (see ``mvcc.watchable``) that are served per loop
-iteration.
-"""
+"""The number of watches in a large watch group (see ``mvcc.watchable``) that are served per loop iteration."""
 MAX_BYTES_IN_FLIGHT = 128 << 20
-"""New requests block while the uncommitted requests total this many bytes. This also bounds the leader's
-mailbox.
-"""
+"""New requests block while the uncommitted requests total this many bytes. This also bounds the leader's mailbox."""
 HASH_PAUSE = 0.02
-"""Seconds to pause between the steps of a hash comparison, which limits it to about 10% of the event loop's
-time.
-"""
+"""Seconds to pause between the steps of a hash comparison, which limits it to about 10% of the event loop's time."""
 
 
 def refuse(_: Input) -> bool:
@@ -189,9 +183,7 @@ class Front(Observer, ABC):
         return replica.member
 
     def member_stopped(self, member: Member) -> None:
-        """Records that the member has stopped. Its storage, including its votes and acknowledged entries, is
-        kept.
-        """
+        """Records that the member has stopped. Its storage, including its votes and acknowledged entries, is kept."""
         replica = self._replicas[member.id]
         if replica.member is not member:
             return
@@ -262,9 +254,7 @@ class Front(Observer, ABC):
             self._pumping = self._loop.call_soon(self._pump, member)
 
     def _pump(self, member: Member) -> None:
-        """Serves one batch of a large watch group, and schedules the next batch for the next loop
-        iteration.
-        """
+        """Serves one batch of a large watch group, and schedules the next batch for the next loop iteration."""
         self._pumping = None
         if member.machine.watches.pump(PUMPED):
             self.crowds_waiting(member)
@@ -275,9 +265,7 @@ class Front(Observer, ABC):
 
     @abstractmethod
     def _find_leader(self) -> None:
-        """Updates ``_leader`` and ``serving`` after a change, and wakes the callers that are waiting for a
-        leader.
-        """
+        """Updates ``_leader`` and ``serving`` after a change, and wakes the callers that are waiting for a leader."""
 
     # ---- proposals
 
@@ -485,9 +473,7 @@ class Front(Observer, ABC):
                 waiter.set_result(None)
 
     async def aclose(self) -> None:
-        """Fails all requests and watches with StoppedError. The caller is responsible for stopping the
-        members.
-        """
+        """Fails all requests and watches with StoppedError. The caller is responsible for stopping the members."""
         self._closed = True
         if self._pumping is not None:
             self._pumping.cancel()

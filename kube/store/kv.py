@@ -48,9 +48,7 @@ class KeyValue(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
     key: bytes
     content: bytes
-    """The value, possibly compressed (see ``mvcc.compression``). ``len`` returns the uncompressed length
-    either way.
-    """
+    """The value, possibly compressed (see ``mvcc.compression``). ``len`` returns the uncompressed length either way."""
     create_revision: int
     mod_revision: int
     version: int
@@ -448,9 +446,7 @@ class KV(Protocol):
     async def delete_range(
         self, key: bytes, range_end: bytes = b"", *, prev_kv: bool = False
     ) -> DeleteRangeResult:
-        """Deletes one key or the keys in [key, range_end). With ``prev_kv``, the result includes their last
-        values.
-        """
+        """Deletes one key or the keys in [key, range_end). With ``prev_kv``, the result includes their last values."""
         ...
 
     async def txn(self, txn: Txn) -> TxnResult:
@@ -482,9 +478,7 @@ class KV(Protocol):
         ...
 
     async def current_revision(self) -> int:
-        """Returns the store's revision, which is at least the revision of every write acknowledged before
-        this call.
-        """
+        """Returns the store's revision, which is at least the revision of every write acknowledged before this call."""
         ...
 
 

@@ -45,9 +45,7 @@ class Lease(Struct):
 
 
 class Lessor:
-    """Manages the leases of one replica. ``now`` returns monotonic time in seconds and is used only on the
-    leader.
-    """
+    """Manages the leases of one replica. ``now`` returns monotonic time in seconds and is used only on the leader."""
 
     def __init__(self, now: Callable[[], float], min_ttl: int = 1) -> None:
         self._now = now
@@ -86,9 +84,7 @@ class Lessor:
         return granted
 
     def revoke(self, lease: int) -> list[bytes]:
-        """Removes the lease and returns its sorted keys, which the caller must delete. Raises
-        LeaseNotFoundError.
-        """
+        """Removes the lease and returns its sorted keys, which the caller must delete. Raises LeaseNotFoundError."""
         keys = sorted(self.get(lease).keys)
         del self._leases[lease]
         return keys

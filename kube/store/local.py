@@ -341,7 +341,5 @@ class LocalStore(RangeReader):
         return self.front.leader
 
     async def aclose(self) -> None:
-        """Fails all requests and watches with StoppedError. The caller is responsible for stopping the
-        members.
-        """
+        """Fails all requests and watches with StoppedError. The caller is responsible for stopping the members."""
         await self.front.aclose()

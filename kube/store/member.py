@@ -55,9 +55,7 @@ ENTRY_BYTES = 64
 
 
 class Tick(msgspec.Struct, frozen=True):
-    """A Raft clock tick. ``counts`` says whether it advances the election timer; see
-    ``Front.tick_counts``.
-    """
+    """A Raft clock tick. ``counts`` says whether it advances the election timer; see ``Front.tick_counts``."""
 
     counts: bool = True
 
@@ -112,9 +110,7 @@ class Observer(Protocol):
         ...
 
     def proposals_dropped(self, proposals: Sequence[Proposal]) -> None:
-        """Called with proposals that the member could not accept, for example because it is not the
-        leader.
-        """
+        """Called with proposals that the member could not accept, for example because it is not the leader."""
         ...
 
     def crowds_waiting(self, member: "Member") -> None:
@@ -141,9 +137,7 @@ class Observer(Protocol):
 
 
 def _is_large(snapshot: Snapshot) -> bool:
-    """Returns whether the snapshot is so large that it must be restored incrementally, to let other tasks
-    run.
-    """
+    """Returns whether the snapshot is so large that it must be restored incrementally, to let other tasks run."""
     data = snapshot.data
     return isinstance(data, StateSnapshot) and len(data.kv.bases) + len(data.kv.changes) > RESTORED_AT_ONCE
 
@@ -261,9 +255,7 @@ class Member:
         self.unsettled = False
         """Whether ``settle`` must be awaited before the member can handle more inputs."""
         self._confirmed_reads: list[ReadState] = []
-        """ReadIndex requests that the leader has confirmed but whose index this member has not applied
-        yet.
-        """
+        """ReadIndex requests that the leader has confirmed but whose index this member has not applied yet."""
 
     def _restoring(self, snapshot: Snapshot) -> Generator[None, None, StateMachine]:
         now, min_ttl = self._clock.monotonic, self.config.min_lease_ttl
@@ -359,9 +351,7 @@ class Member:
         return None
 
     def _append_if_room(self, message: AppendEntries) -> None:
-        """Drops the message if the disk has no room for its entries. The leader treats this as message
-        loss.
-        """
+        """Drops the message if the disk has no room for its entries. The leader treats this as message loss."""
         assert self._disk is not None
         entries = message.entries
         if not entries or self._disk.has_room(sum(entry.size + ENTRY_BYTES for entry in entries)):

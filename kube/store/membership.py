@@ -25,9 +25,7 @@ from kube.store.raft.messages import NO_NODE, ConfChange, ConfChangeSingle, Conf
 MAX_LEARNERS = 1
 """etcd's default for --experimental-max-learners."""
 IN_SYNC = 0.9
-"""A learner can be promoted once it has replicated this fraction of the leader's log (etcd's
-readyPercent).
-"""
+"""A learner can be promoted once it has replicated this fraction of the leader's log (etcd's readyPercent)."""
 
 
 class MemberTable(msgspec.Struct, frozen=True):

@@ -51,9 +51,7 @@ class Proposals:
 
     def __init__(self, retry: Callable[[Proposal], None]) -> None:
         self.pending: dict[tuple[int, int], Proposal] = {}
-        """Proposals keyed by (term, index). The member that applies an entry removes and completes its
-        proposal.
-        """
+        """Proposals keyed by (term, index). The member that applies an entry removes and completes its proposal."""
         self._retry = retry
         self._term = 0
         """The newest term of an applied entry."""

@@ -13,9 +13,7 @@ from collections.abc import Callable
 from kube.base.clock import Cancellable, Timeline
 
 _RESOLUTION = 0.001
-"""A timer may fire this many seconds early. Rescheduling for such a small remainder would cause a busy
-loop.
-"""
+"""A timer may fire this many seconds early. Rescheduling for such a small remainder would cause a busy loop."""
 
 
 class Quiescence:

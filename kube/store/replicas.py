@@ -188,9 +188,7 @@ class Replicas(Front):
         return min(self._catch_up_in(leader), leader.machine.lessor.due_in())
 
     def _catch_up_in(self, leader: Member) -> float:
-        """Returns the seconds until ticks are needed to catch up the followers, or infinity if they are up to
-        date.
-        """
+        """Returns the seconds until ticks are needed to catch up the followers, or infinity if they are up to date."""
         applied, now = leader.applied_index, self._timeline.time()
         members = [replica.member for replica in self._replicas.values()]
         if not any(each and each.applied_index < applied for each in members):
@@ -209,9 +207,7 @@ class Replicas(Front):
         self._submit(proposal)
 
     def _submit(self, proposal: Proposal) -> None:
-        """Puts the proposal into the leader's mailbox. ``Member.handle`` then commits, applies and completes
-        it.
-        """
+        """Puts the proposal into the leader's mailbox. ``Member.handle`` then commits, applies and completes it."""
         leader = self._leader
         if self._closed:
             proposal.answer(StoppedError())

@@ -25,9 +25,7 @@ _OVERHEAD = 64
 
 
 PUT_GROWTH = 256
-"""The overhead in bytes that a put counts toward the quota, in addition to its key and value (etcd's
-kvOverhead).
-"""
+"""The overhead in bytes that a put counts toward the quota, in addition to its key and value (etcd's kvOverhead)."""
 _LEASE_GROWTH = 64
 """The bytes that a lease grant counts toward the quota (etcd's leaseOverhead)."""
 
@@ -127,9 +125,7 @@ def growth(request: Request) -> int:
 
 
 def frees_space(request: object) -> bool:
-    """Returns whether the request only removes data, in which case it is accepted even if the disk is
-    full.
-    """
+    """Returns whether the request only removes data, in which case it is accepted even if the disk is full."""
     if isinstance(request, Txn):
         return not growth(request)
     return isinstance(request, (DeleteRange, OptimisticDelete, Compact, LeaseRevokeRequest))

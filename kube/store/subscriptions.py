@@ -44,9 +44,7 @@ class Subscription:
         sink: WatchSink | None,
         patient: bool = False,
     ) -> None:
-        """``patient`` allows events to be delivered a few loop iterations later if many watches share the
-        range.
-        """
+        """``patient`` allows events to be delivered a few loop iterations later if many watches share the range."""
         self.key = key
         self.range_end = range_end
         self.next_revision = start_revision
@@ -230,9 +228,7 @@ class Subscriptions:
         return sum([not subscription.over for subscription in self._all])
 
     def add(self, subscription: Subscription) -> None:
-        """Registers a watch. If a member is serving, the caller must then call the subscription's
-        ``catch_up``.
-        """
+        """Registers a watch. If a member is serving, the caller must then call the subscription's ``catch_up``."""
         if len(self._all) > self._purge_at:
             self._all = {each: None for each in self._all if not each.over}
             self._purge_at = 2 * len(self._all)
@@ -264,9 +260,7 @@ class Subscriptions:
             subscription.catch_up()
 
     async def send_bookmarks(self, clock: Clock) -> None:
-        """Sends periodic bookmarks until cancelled. No timer is set unless a watch has requested
-        bookmarks.
-        """
+        """Sends periodic bookmarks until cancelled. No timer is set unless a watch has requested bookmarks."""
         while await self._bookmarks_wanted.wait():
             await clock.sleep(PROGRESS_SECONDS / 2)
             self.sweep(2)
@@ -274,9 +268,7 @@ class Subscriptions:
                 self._bookmarks_wanted.clear()
 
     def sweep(self, quiet_limit: int) -> None:
-        """Sends a bookmark to each watch that has been idle for ``quiet_limit`` sweeps, and removes closed
-        watches.
-        """
+        """Sends a bookmark to each watch that has been idle for ``quiet_limit`` sweeps, and removes closed watches."""
         for subscription in tuple(self._all):
             if subscription.over:
                 self._all.pop(subscription, None)

@@ -46,9 +46,7 @@ class LoopThread:
             self._thread.join()
 
     def call(self, function: Callable[..., Any], /, *arguments: Any, **keywords: Any) -> Any:
-        """Calls a function on the loop and blocks until it returns. An awaitable result is awaited on the
-        loop.
-        """
+        """Calls a function on the loop and blocks until it returns. An awaitable result is awaited on the loop."""
         __tracebackhide__ = True
 
         async def run() -> Any:
@@ -115,9 +113,7 @@ class BlockingContext(Blocking, Generic[T]):
 
 
 class BlockingStream(Blocking, Generic[T]):
-    """Wraps a watch or another async iterator for use in a plain ``for`` loop. Exiting a ``with`` block
-    closes it.
-    """
+    """Wraps a watch or another async iterator for use in a plain ``for`` loop. Exiting a ``with`` block closes it."""
 
     def __iter__(self) -> Self:
         return self
@@ -142,9 +138,7 @@ class BlockingStream(Blocking, Generic[T]):
 
 
 def _derived(method: Callable[..., Any]) -> Callable[..., Any]:
-    """Returns a blocking method for a ``Blocking`` subclass, with the signature and docstring of
-    ``method``.
-    """
+    """Returns a blocking method for a ``Blocking`` subclass, with the signature and docstring of ``method``."""
 
     @wraps(method)
     def call(self: Blocking, /, *arguments: Any, **keywords: Any) -> Any:

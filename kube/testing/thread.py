@@ -112,9 +112,7 @@ class KubeServer(Blocking):
     published: dict[str, int]
     requests: RequestLog
     kubeconfig: str
-    """The path of the admin kubeconfig. It is a string because the official Python client does not accept a
-    Path.
-    """
+    """The path of the admin kubeconfig. It is a string because the official Python client does not accept a Path."""
     url: str
 
     def __init__(self, **settings: Any) -> None:
@@ -147,9 +145,7 @@ class KubeServer(Blocking):
     stop_component = blocking(Cluster.stop_component)
 
     def report(self) -> str:
-        """Returns a one-screen report of the objects that are not ready, with their warnings and last log
-        lines.
-        """
+        """Returns a one-screen report of the objects that are not ready, with their warnings and last log lines."""
         from kube.why.report import not_ready  # noqa: PLC0415  # needed only when a test fails
 
         return str(self._thread.call(not_ready, self._target.client, self._target.client.logs))

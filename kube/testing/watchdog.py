@@ -1,6 +1,4 @@
-"""Breaks the deadlock that occurs when a test blocks its event loop while waiting for a server on the same
-loop.
-"""
+"""Breaks the deadlock that occurs when a test blocks its event loop while waiting for a server on the same loop."""
 
 import asyncio
 import selectors
@@ -15,9 +13,7 @@ from typing import Final, Self
 PERIOD: Final = 0.1
 """Seconds between checks."""
 MAX_BLOCKED_CHECKS: Final = 100
-"""The number of checks for which the loop may stay blocked with a request pending before the watchdog
-intervenes.
-"""
+"""The number of checks for which the loop may stay blocked with a request pending before the watchdog intervenes."""
 _DEBUGGERS: Final = ("bdb.py", "pydevd.py")
 """Debugger source files. One of them is on the stack if the loop is stopped at a breakpoint."""
 _FRAMES: Final = 12

@@ -50,9 +50,7 @@ def of_all_requests(endpoint: str) -> TracingOptions:
 
 
 def check(options: TracingOptions) -> None:
-    """Raises ConfigurationError if the options are invalid or the endpoint needs a package that is not
-    installed.
-    """
+    """Raises ConfigurationError if the options are invalid or the endpoint needs a package that is not installed."""
     if errors := _errors(options):
         raise ConfigurationError(aggregate(errors))
     if not is_http(options.endpoint) and find_spec("grpc") is None:

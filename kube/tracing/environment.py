@@ -69,9 +69,7 @@ def export_settings(environ: Mapping[str, str]) -> ExportSettings:
 
 
 def _pairs(given: Mapping[str, str], name: str, valid: re.Pattern[str]) -> dict[str, str]:
-    """Parses ``a=1,b=2`` with percent-encoded values. Entries are never logged, because headers may contain
-    secrets.
-    """
+    """Parses ``a=1,b=2`` with percent-encoded values. Entries are never logged, because headers may contain secrets."""
     found = {}
     for number, entry in enumerate(given.get(name, "").split(","), 1):
         key, equals, encoded = (part.strip() for part in entry.partition("="))

@@ -1,6 +1,4 @@
-"""Encodes spans as an OTLP ExportTraceServiceRequest. The field numbers are defined in
-opentelemetry-proto.
-"""
+"""Encodes spans as an OTLP ExportTraceServiceRequest. The field numbers are defined in opentelemetry-proto."""
 
 from collections.abc import Iterable, Mapping
 from struct import pack
@@ -12,18 +10,14 @@ from kube.tracing.context import SpanContext
 from kube.tracing.tracer import Span
 
 _SERVERS: Final = ("apiserver", "etcd")
-"""The services whose spans have kind SERVER, because they handle requests. All other services react to watch
-events.
-"""
+"""The services whose spans have kind SERVER, because they handle requests. All other services react to watch events."""
 _INTERNAL: Final = 1
 _SERVER: Final = 2
 _ERROR: Final = 2
 
 
 def export_request(spans: Iterable[Span], resource_attributes: Mapping[str, str]) -> bytes:
-    """Encodes the spans with one OTLP resource per service, so that trace viewers can distinguish the
-    services.
-    """
+    """Encodes the spans with one OTLP resource per service, so that trace viewers can distinguish the services."""
     services: dict[str, list[bytes]] = {}
     for span in spans:
         services.setdefault(span.service, []).append(bytes_field(2, _span(span)))
@@ -52,9 +46,7 @@ def _span(span: Span) -> bytes:
 
 
 def _string(field: int, text: str) -> bytes:
-    """Escapes lone surrogates (from a file name, for example), which would otherwise make the whole batch
-    fail.
-    """
+    """Escapes lone surrogates (from a file name, for example), which would otherwise make the whole batch fail."""
     return bytes_field(field, text.encode(errors="backslashreplace"))
 
 

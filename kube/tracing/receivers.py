@@ -163,9 +163,7 @@ def _retry_delay(status: Any) -> float:
 
 
 def _refusal(answer: bytes) -> str:
-    """Returns the error message of an ExportTracePartialSuccess. An unparsable response is treated as full
-    success.
-    """
+    """Returns the error message of an ExportTracePartialSuccess. An unparsable response is treated as full success."""
     try:
         partial = dict(fields(answer)).get(1)
         text = dict(fields(partial)).get(2) if isinstance(partial, bytes) else b""

@@ -16,9 +16,7 @@ from kube.base.clock import Clock
 from kube.tracing.context import SpanContext, from_headers, to_headers
 
 TRACE_SECONDS: Final = 300.0
-"""The maximum duration of a trace. Without a limit, periodic work such as probes would extend a trace
-forever.
-"""
+"""The maximum duration of a trace. Without a limit, periodic work such as probes would extend a trace forever."""
 
 
 class Span(Struct):

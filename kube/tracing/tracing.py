@@ -17,9 +17,7 @@ class Tracing:
     """Tracing for one cluster, which must create its causes with ``causes``."""
 
     def __init__(self, wanted: TracingOptions | str, clock: Clock, chance: Chance, metrics: Metrics) -> None:
-        """If ``wanted`` is a string, it is the endpoint and every request is traced. Raises
-        ConfigurationError.
-        """
+        """If ``wanted`` is a string, it is the endpoint and every request is traced. Raises ConfigurationError."""
         options = of_all_requests(wanted) if isinstance(wanted, str) else wanted
         check(options)
         settings = export_settings(os.environ)

@@ -175,9 +175,7 @@ def _difference(node: str, explanation: Explanation, version: str) -> Iterator[s
 
 
 def _plugins(name: str, configuration: "SchedulerConfiguration | None") -> tuple[_Plugins, list[str]]:
-    """Returns the profiles and plugin registry for the named scheduler, and notes on what can't be
-    replayed.
-    """
+    """Returns the profiles and plugin registry for the named scheduler, and notes on what can't be replayed."""
     if configuration is not None and name in {profile.scheduler_name for profile in configuration.profiles}:
         notes = ["The scheduler also calls extenders, which are not called here."]
         return (configuration.profiles, configuration.registry), notes if configuration.extenders else []

@@ -12,9 +12,7 @@ from kube.why.evidence import Evidence, Finding
 
 
 def failed(evidence: Evidence) -> Iterator[Finding]:
-    """Yields findings for disruptions such as eviction or preemption, and for the failed containers of a
-    failed pod.
-    """
+    """Yields findings for disruptions such as eviction or preemption, and for the failed containers of a failed pod."""
     pod = evidence.pod
     disruption = find_condition(pod.status.conditions, DISRUPTION_TARGET)
     if disruption is not None and disruption.status == "True":

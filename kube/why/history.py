@@ -27,9 +27,7 @@ class Unbound(Struct, frozen=True):
 
 
 async def before_binding(client: TypedClient, pod: Pod) -> Unbound | None:
-    """Returns the pod's last state before its binding, or None if that state has been compacted. Raises
-    ApiError.
-    """
+    """Returns the pod's last state before its binding, or None if that state has been compacted. Raises ApiError."""
     return await _before(client, pod, pod.metadata.resource_version, lambda at: bool(at.spec.node_name))
 
 

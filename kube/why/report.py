@@ -66,9 +66,7 @@ async def last_state(
 
 
 async def not_ready(client: TypedClient, logs: Logs) -> str:
-    """Describes the objects in all namespaces that are not ready, and the warnings about any other
-    objects.
-    """
+    """Describes the objects in all namespaces that are not ready, and the warnings about any other objects."""
     report = _Report(client, logs, "")
     async with report.reading():
         await report.begin()
@@ -116,9 +114,7 @@ class _Report:
         self.warnings = sorted(await self._list(Event, field_selector="type!=Normal"), key=last_seen)
 
     async def _list(self, kind: Any, **options: Any) -> Sequence[Any]:
-        """Returns an empty result on errors. Errors other than Forbidden and NotFound are added to the
-        report.
-        """
+        """Returns an empty result on errors. Errors other than Forbidden and NotFound are added to the report."""
         try:
             return (await self._client.list(kind, **{"namespace": self._namespace, **options})).items
         except ApiError as error:

@@ -1,6 +1,4 @@
-"""Reads the scheduler configuration from an API server's /configz, so that scheduling decisions can be
-replayed.
-"""
+"""Reads the scheduler configuration from an API server's /configz, so that scheduling decisions can be replayed."""
 
 from collections.abc import Awaitable, Callable
 

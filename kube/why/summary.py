@@ -1,6 +1,4 @@
-"""Summarizes a scheduling decision in a few lines regardless of cluster size, for ``kube why`` and the
-dashboard.
-"""
+"""Summarizes a scheduling decision in a few lines regardless of cluster size, for ``kube why`` and the dashboard."""
 
 from collections.abc import Iterator, Sequence
 from itertools import islice

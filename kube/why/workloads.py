@@ -130,9 +130,7 @@ def _selector(selector: Any) -> Selector:
 
 
 def _succeeded(job: Job, pods: Iterable[Pod]) -> int:
-    """Counts the Job's succeeded pods, including deleted pods and pods that the controller has not counted
-    yet.
-    """
+    """Counts the Job's succeeded pods, including deleted pods and pods that the controller has not counted yet."""
     return max(job.status.succeeded or 0, sum(pod.status.phase == "Succeeded" for pod in pods))
 
 

@@ -29,9 +29,7 @@ must see all results.
 """
 _POLL_SECONDS: Final = 0.001
 _ROUNDING: Final = 1e-6
-"""Seconds by which a jump overshoots a timer, so that the timer is due on all derived clocks despite
-rounding.
-"""
+"""Seconds by which a jump overshoots a timer, so that the timer is due on all derived clocks despite rounding."""
 
 
 def check(config: ClusterConfig, nodes: Mapping[str, KubeletNode], loopback: Loopback) -> None:

@@ -43,9 +43,7 @@ else:
 
 
 class ClusterApi:
-    """The cluster's API server and its keys. ``start`` sets ``authority``, ``signing_key`` and
-    ``stored_keys``.
-    """
+    """The cluster's API server and its keys. ``start`` sets ``authority``, ``signing_key`` and ``stored_keys``."""
 
     authority: CertificateAuthority
     signing_key: SigningKey

@@ -102,9 +102,7 @@ class Cluster:
         config = self.config = ClusterConfig(**inherit(settings))
         self.nodes: dict[str, KubeletNode] = {}
         self.published: dict[str, int] = {}
-        """Maps each port in ``publish`` to its port on 127.0.0.1 while the cluster runs: ``{"30080/tcp":
-        8080}``.
-        """
+        """Maps each port in ``publish`` to its port on 127.0.0.1 while the cluster runs: ``{"30080/tcp": 8080}``."""
         self._controllers = enabled(initializers(Settings(root_ca="")), config.controllers)
         self._api = ClusterApi(config, self._controllers)
         self.loopback = self._api.loopback
@@ -397,16 +395,12 @@ class Cluster:
 
     @property
     def reader(self) -> TypedClient:
-        """Like ``client``, but it returns objects that the caches share, without copying them. For reading
-        only.
-        """
+        """Like ``client``, but it returns objects that the caches share, without copying them. For reading only."""
         return self._api.reader
 
     @cached_property
     def faults(self) -> "Faults":
-        """Injects faults into requests and watches: ``with cluster.faults.fail(verb="update", status=409) as
-        rule``.
-        """
+        """Injects faults into requests and watches: ``with cluster.faults.fail(verb="update", status=409) as rule``."""
         from kube.apiserver.testbench.faults import Faults  # noqa: PLC0415  # only tests need it
 
         return Faults(self._interceptor(), self.loopback.resources, self._clock)

@@ -51,9 +51,7 @@ _IPV6_PODS: Final = "fd00:10:244::/48"
 
 File = str | os.PathLike[str]
 Configuration = File | Mapping[str, Any]
-"""The path of a configuration file, as passed to a ``kube up`` flag, or the file's content as Python
-values.
-"""
+"""The path of a configuration file, as passed to a ``kube up`` flag, or the file's content as Python values."""
 _FILES: Final = (
     "audit",
     "authentication",
@@ -82,9 +80,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """
 
     nodes: int | Mapping[str, int] | Sequence[KubeletConfig] = 1
-    """The number of nodes, the number per runtime (``{"simulated": 2, "oci": 1}``), or one configuration per
-    node.
-    """
+    """The number of nodes, the number per runtime (``{"simulated": 2, "oci": 1}``), or one configuration per node."""
     replicas: int = 1
     """The number of members of the store: 1, 3 or 5."""
     store: str | Etcd3Config | Store | None = None
@@ -199,9 +195,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     is the environment variable ``KUBE_IMAGE_DIR``, or else ``~/.local/share/kube-actors/images``.
     """
     plain_http: Sequence[str] = ()
-    """The registries to access without TLS, as ``HOST`` or ``HOST:PORT``. Loopback registries need not be
-    listed.
-    """
+    """The registries to access without TLS, as ``HOST`` or ``HOST:PORT``. Loopback registries need not be listed."""
     registry_mirrors: Mapping[str, str | Sequence[str]] = field(default_factory=dict)
     """The mirrors that real nodes try before a registry: ``{"docker.io": "https://mirror.example.com"}``."""
     dns_upstreams: Sequence[str] | None = None
@@ -240,9 +234,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     seed: int | None = None
     """Makes generated names, uids and random choices repeatable."""
     clock: Clock | None = None
-    """The cluster's clock. The default follows the system clock, and ``Cluster.advance`` can move it
-    forward.
-    """
+    """The cluster's clock. The default follows the system clock, and ``Cluster.advance`` can move it forward."""
     detect_mutations: bool = False
     """Whether to check that no component changes a cached object, which all of them share."""
     test_bench: bool | None = None

@@ -49,7 +49,5 @@ def clock_of_copy(given: Clock | None, taken: float) -> Clock:
 
 
 def _simulated(configs: Iterable[KubeletConfig]) -> tuple[KubeletConfig, ...]:
-    """Switches the nodes to the simulated runtime, because real containers and their files can't be
-    copied.
-    """
+    """Switches the nodes to the simulated runtime, because real containers and their files can't be copied."""
     return tuple(replace(each, runtime=RUNTIMES[0], port=0) for each in configs)

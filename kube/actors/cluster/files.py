@@ -98,9 +98,7 @@ def _audit(given: Given) -> AuditOptions:
 
 
 def _key_file(given: bytes | str | os.PathLike[str], reader: Callable[[bytes], T]) -> T:
-    """Reads a key from a file or a PEM string. Treating PEM as a file name would leak the key in the error
-    message.
-    """
+    """Reads a key from a file or a PEM string. Treating PEM as a file name would leak the key in the error message."""
     if isinstance(given, bytes) or (isinstance(given, str) and "-----BEGIN" in given):
         source, data = "the PEM text", given if isinstance(given, bytes) else given.encode()
     else:

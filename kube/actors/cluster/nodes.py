@@ -87,9 +87,7 @@ class ClusterNodes:
         )
         """The parts that all nodes share."""
         self._labels: Mapping[str, Mapping[str, str]] = {}
-        """The labels of the Nodes restored from a snapshot. Kubelet configurations created from a dump lack
-        them.
-        """
+        """The labels of the Nodes restored from a snapshot. Kubelet configurations created from a dump lack them."""
         self.cloud = self._make_cloud(chance) if config.autoscales else None
 
     def _make_cloud(self, chance: Chance) -> "Cloud":
@@ -171,9 +169,7 @@ class ClusterNodes:
         await node.kill()
 
     def killed(self, name: str) -> KubeletConfig | None:
-        """Returns the configuration of a node stopped by ``kill``, or None if it was not killed or is running
-        again.
-        """
+        """Returns the configuration of a node stopped by ``kill``, or None if it was not killed or is running again."""
         return self._killed[name].config if name in self._killed and name not in self._nodes else None
 
     def present(self) -> tuple[list[KubeletConfig], list[KubeletConfig]]:

@@ -1,6 +1,4 @@
-"""Moves the pods off a dead node immediately, as an administrator would (upstream's non-graceful node
-shutdown).
-"""
+"""Moves the pods off a dead node immediately, as an administrator would (upstream's non-graceful node shutdown)."""
 
 from contextlib import suppress
 

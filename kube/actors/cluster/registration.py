@@ -40,9 +40,7 @@ async def register(
 
 
 async def _read_node_numbers(store: Store) -> set[int]:
-    """Returns the numbers of the stored Nodes. Reads only keys, so that an undecodable Node does not block
-    startup.
-    """
+    """Returns the numbers of the stored Nodes. Reads only keys, so that an undecodable Node does not block startup."""
     found = await store.range(_NODES, prefix_end(_NODES), keys_only=True)
     names = [kv.key.removeprefix(_NODES).decode() for kv in found.kvs]
     return {number for name in names if (number := node_number(name)) is not None}

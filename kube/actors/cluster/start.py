@@ -59,9 +59,7 @@ class Steps:
             instance.local = obstacles.backend
 
     async def wait(self, work: Coroutine[Any, Any, None]) -> None:
-        """Waits until ``work`` finishes or the current step is blocked. Propagates exceptions from
-        ``work``.
-        """
+        """Waits until ``work`` finishes or the current step is blocked. Propagates exceptions from ``work``."""
         if not self.has_data:
             return await work
         task = self._tasks.start(work, name=self._subject)

@@ -173,9 +173,7 @@ class KubeProxy(Actor[Any]):
             self._is_syncing = False
 
     async def _sync_family(self, tracker: ChangeTracker) -> None:
-        """Syncs the proxier of one IP family. The IPv6 proxier is only created once a Service has an IPv6
-        address.
-        """
+        """Syncs the proxier of one IP family. The IPv6 proxier is only created once a Service has an IPv6 address."""
         family, changes = tracker.family, tracker.changes()
         if family not in self._proxiers:
             if family == IPV6 and not changes:

@@ -33,9 +33,7 @@ REAL_RANGE: Final = IPv4Network("127.30.0.0/16")
 SIMULATED_RANGE: Final = IPv4Network("198.18.0.0/16")
 """This range is reserved for benchmarks (RFC 2544), so it can't collide with a server on the internet."""
 ATTEMPTS: Final = 64
-"""The maximum number of addresses to try when a port is in use, for example by another cluster on this
-host.
-"""
+"""The maximum number of addresses to try when a port is in use, for example by another cluster on this host."""
 
 
 class LoadBalancers(Controller):
@@ -153,9 +151,7 @@ def _ips(service: Service) -> list[str]:
 
 
 def _targets(service: Service) -> dict[Port, Target]:
-    """Maps each Service port to its node port, or to the cluster IP if it has no node port. Raises
-    NotYetError.
-    """
+    """Maps each Service port to its node port, or to the cluster IP if it has no node port. Raises NotYetError."""
     found = {}
     for each in service_ports(service, IPV4).values():
         if each.protocol not in ("TCP", "UDP"):

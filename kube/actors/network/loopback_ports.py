@@ -79,9 +79,7 @@ def parse_published(texts: Iterable[str]) -> dict[NodePort, int]:
 
 
 class RealNodes:
-    """Gives access to the network of the nodes that ``running`` returns. Sockets are opened on the first
-    node.
-    """
+    """Gives access to the network of the nodes that ``running`` returns. Sockets are opened on the first node."""
 
     def __init__(self, running: Callable[[], Sequence["NodeRuntime"]]) -> None:
         self._running = running
@@ -136,9 +134,7 @@ class LoopbackPorts:
         return opened.number
 
     async def update(self, wanted: Mapping[Port, Target]) -> None:
-        """Opens and closes listeners to match ``wanted``. Established connections stay open. Raises
-        PortError.
-        """
+        """Opens and closes listeners to match ``wanted``. Established connections stay open. Raises PortError."""
         for port in self._listeners.keys() - wanted.keys():
             self._listeners.pop(port).close()
         self._targets = dict(wanted)

@@ -171,9 +171,7 @@ class NetworkPolicies(Actor[Any]):
             self._is_loading = False
 
     def _report(self, why: str) -> None:
-        """Reports a failure to load the rules. Schedules a retry if a policy exists or rules were loaded
-        before.
-        """
+        """Reports a failure to load the rules. Schedules a retry if a policy exists or rules were loaded before."""
         if why != self._last_error:
             self._last_error = why
             self.context.log.warning("NetworkPolicies are not enforced", node=self._node_name, error=why)

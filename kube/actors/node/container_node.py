@@ -63,9 +63,7 @@ _NFT: Final = """
 command -v nft >/dev/null || { echo "the program nft is missing: install the package nftables" >&2; exit 1; }
 errors=$(nft -f - 2>&1) || { echo "$errors" | head -n 1 >&2; exit 1; }
 """
-"""A shell script that loads nftables rules. On failure it prints only nft's first line, which has the
-reason.
-"""
+"""A shell script that loads nftables rules. On failure it prints only nft's first line, which has the reason."""
 _NUMBERED: Final = 2000
 """The first number assigned to nodes whose names are not of the form ``node-7``."""
 _OTHERS: Final = 2000
@@ -247,9 +245,7 @@ class ContainerNode(KubeletNode):
         )
 
     async def listen(self, api: KubeletApi) -> None:
-        """Serves the kubelet API on the node's IP, so that pods such as metrics-server can reach it. Raises
-        OSError.
-        """
+        """Serves the kubelet API on the node's IP, so that pods such as metrics-server can reach it. Raises OSError."""
         ip, port = self.config.node_ip, self.config.port
         listening = await self.machine.machine.open_socket(
             socket.AF_INET6 if ":" in ip else socket.AF_INET, socket.SOCK_STREAM

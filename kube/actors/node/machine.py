@@ -103,9 +103,7 @@ class KubeletNode(ABC):
         return self.ref
 
     def spawn(self, parent: ActorSystem | Context[Any], *, first_range: str = "") -> Ref[Any]:
-        """Starts the kubelet without waiting. See ``NodeState`` for ``first_range``. Raises
-        NameTakenError.
-        """
+        """Starts the kubelet without waiting. See ``NodeState`` for ``first_range``. Raises NameTakenError."""
         self.ref = parent.spawn(self._prepare(parent, first_range), name=f"kubelet-{self.config.node_name}")
         return self.ref
 
@@ -166,9 +164,7 @@ class KubeletNode(ABC):
         )
 
     async def kill(self) -> None:
-        """Simulates a power failure: heartbeats stop and containers are lost, and the API server is not
-        notified.
-        """
+        """Simulates a power failure: heartbeats stop and containers are lost, and the API server is not notified."""
         if self.ref is not None and self._system is not None:
             await self._system.stop_actor(self.ref)
         self.ref = self.server = self._system = None

@@ -40,9 +40,7 @@ class Reply(Generic[R]):
         self.future = future
         """The future that the caller of `ask` awaits, or None if the message was sent with `tell`."""
         self.asker = asker
-        """The reply to the message that the asking actor was handling, or None if the caller is not an
-        actor.
-        """
+        """The reply to the message that the asking actor was handling, or None if the caller is not an actor."""
         self.deferred = False
         self.deadline: asyncio.TimerHandle | None = None
 

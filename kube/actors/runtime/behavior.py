@@ -17,9 +17,7 @@ class Behavior(Generic[M]):
     """How this actor's children are supervised."""
 
     stop_timeout: ClassVar[float] = 1.0
-    """Seconds that the running handler, and then `on_stop`, each get during a stop before they are
-    cancelled.
-    """
+    """Seconds that the running handler, and then `on_stop`, each get during a stop before they are cancelled."""
 
     refusals: ClassVar[tuple[type[Exception], ...]] = ()
     """Expected exception types. If handling an ask raises one, it is passed to the caller and the actor keeps

@@ -110,9 +110,7 @@ class Cell:
     # Starting
 
     def begin(self, *, again: bool = False) -> None:
-        """Runs `on_start`, then starts handling messages. With `again`, it first creates a new actor
-        instance.
-        """
+        """Runs `on_start`, then starts handling messages. With `again`, it first creates a new actor instance."""
         self.state, self.failure = State.STARTING, None
         try:
             if again:
@@ -361,9 +359,7 @@ class Supervisor:
         await self._remove(cell, deadline)
 
     async def close(self, deadline: float | None) -> None:
-        """Stops all children in reverse start order. Recovery tasks were already cancelled with the parent's
-        tasks.
-        """
+        """Stops all children in reverse start order. Recovery tasks were already cancelled with the parent's tasks."""
         for cell in reversed(list(self.cells.values())):
             await cell.stop(deadline)
         self.cells.clear()

@@ -53,9 +53,7 @@ class Context(Generic[M]):
 
     @cached_property
     def chance(self) -> Chance:
-        """The actor's own random source. It is determined by the system's seed and the order in which actors
-        start.
-        """
+        """The actor's own random source. It is determined by the system's seed and the order in which actors start."""
         return self.system.chance.fork(f"{self.path}#{self._number}")
 
     @cached_property
@@ -90,9 +88,7 @@ class Context(Generic[M]):
         restart: Restart = Restart.ON_FAILURE,
         mailbox: MailboxSpec | None = None,
     ) -> Ref[C]:
-        """Like `spawn`, but waits until `on_start` is done. If that fails, removes the child and raises the
-        error.
-        """
+        """Like `spawn`, but waits until `on_start` is done. If that fails, removes the child and raises the error."""
         return await self._cell.children.start(factory, name=name, restart=restart, mailbox=mailbox)
 
     def stop(self) -> None:

@@ -123,9 +123,7 @@ class Mailbox:
         return lost
 
     def close(self) -> None:
-        """Closes the mailbox and drops queued messages. Pending asks and blocked senders get
-        ActorStoppedError.
-        """
+        """Closes the mailbox and drops queued messages. Pending asks and blocked senders get ActorStoppedError."""
         self.closed = True
         self._limit = 0
         while self.queue:

@@ -109,9 +109,7 @@ class ActorSystem:
         await self.stop()
 
     def describe(self) -> tuple[ActorInfo, ...]:
-        """Return a snapshot of all actors except the root, with parents before children and siblings in start
-        order.
-        """
+        """Return a snapshot of all actors except the root, with parents before children and siblings in start order."""
         return tuple(cell.describe() for cell in self._cells())
 
     def draw(self) -> str:

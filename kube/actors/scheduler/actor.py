@@ -55,9 +55,7 @@ ACTIONS: Final = {
 }
 """The ``action`` of an Event, by its reason."""
 EVENTS_QUEUED: Final = 100_000
-"""The capacity of the Event queue. It is large because pods are scheduled faster than their Events are
-written.
-"""
+"""The capacity of the Event queue. It is large because pods are scheduled faster than their Events are written."""
 
 
 class WaitSynced(Request[None]):
@@ -189,9 +187,7 @@ class SchedulerActor(Actor[Message]):
         return Extenders(self._extenders, self._extender_client.send)
 
     def _lister(self, kind: type[Any]) -> Lister[Any]:
-        """Returns the lister for a kind that a plugin reads. Raises LookupError if the API does not serve the
-        kind.
-        """
+        """Returns the lister for a kind that a plugin reads. Raises LookupError if the API does not serve the kind."""
         if kind not in self._kinds:
             self._listen(kind)
         return self.informers.lister(kind)

@@ -20,9 +20,7 @@ from kube.scheduler.scheduler import Scheduler
 
 BINDINGS: Final = 512
 _IDLE: Final = 128
-"""The maximum number of idle binding tasks to keep. Creating a task costs three times as much as waking
-one.
-"""
+"""The maximum number of idle binding tasks to keep. Creating a task costs three times as much as waking one."""
 _TERMINATING: Final = "because it is being terminated"
 """A fragment of the API server's error for a terminating namespace. It is matched as a string because plugins
 only pass on error messages.
@@ -50,9 +48,7 @@ class Bindings:
     ) -> None:
         self._context = context
         self._loop = asyncio.get_running_loop()
-        """Cached because it is needed for every pod, and before Python 3.12 looking up the loop takes a
-        system call.
-        """
+        """Cached because it is needed for every pod, and before Python 3.12 looking up the loop takes a system call."""
         self._client = client
         self._core = core
         self._nominate = nominate

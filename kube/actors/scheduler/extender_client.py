@@ -28,9 +28,7 @@ class ExtenderClient:
         self._session: aiohttp.ClientSession | None = None
 
     async def send(self, extender: Extender, verb: str, body: bytes) -> bytes:
-        """Posts a request and returns the response body. Raises ExtenderError on any failure, including a
-        timeout.
-        """
+        """Posts a request and returns the response body. Raises ExtenderError on any failure, including a timeout."""
         if self._session is None:
             self._session = aiohttp.ClientSession()
         url = f"{extender.url_prefix.rstrip('/')}/{verb}"
@@ -67,9 +65,7 @@ class ExtenderClient:
 
 
 def _tls(extender: Extender) -> ssl.SSLContext | bool:
-    """Returns the TLS settings for an extender. As upstream, ``enableHTTPS`` without a CA accepts any
-    certificate.
-    """
+    """Returns the TLS settings for an extender. As upstream, ``enableHTTPS`` without a CA accepts any certificate."""
     given = extender.tls_config or TLSConfig()
     if not extender.url_prefix.startswith("https:"):
         return True

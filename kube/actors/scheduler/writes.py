@@ -122,9 +122,7 @@ class SchedulerWrites:
     # Preemption
 
     async def preempt(self, failed: Failed) -> None:
-        """Deletes the preemption victims concurrently, except for the last one, which is deleted after the
-        others.
-        """
+        """Deletes the preemption victims concurrently, except for the last one, which is deleted after the others."""
         core, now = self._core, self._context.clock.monotonic
         began, outcome = now(), "success"
         for pod in failed.displaced:

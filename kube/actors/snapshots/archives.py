@@ -40,9 +40,7 @@ _MAX_RATIO: Final = 200
 
 
 class _Counted(io.RawIOBase):
-    """A stream that reports the number of bytes read and exposes its first bytes as ``head``, even for a
-    pipe.
-    """
+    """A stream that reports the number of bytes read and exposes its first bytes as ``head``, even for a pipe."""
 
     def __init__(
         self, stream: IO[bytes] | gzip.GzipFile, count: Callable[[int], None], head: bytes = b""
@@ -151,9 +149,7 @@ class _StrictInfo(tarfile.TarInfo):
 
 
 def _without_logs(stream: IO[bytes], encoding: str, name: str) -> bytes:
-    """Returns the content as UTF-8, with container logs replaced by empty lines. Logs can be huge and may be
-    binary.
-    """
+    """Returns the content as UTF-8, with container logs replaced by empty lines. Logs can be huge and may be binary."""
     lines = io.TextIOWrapper(stream, encoding, "surrogateescape" if encoding == "utf-8" else "strict")
     kept = bytearray()
     end = tail = ""

@@ -1,6 +1,4 @@
-"""The contents of a snapshot and its file format: a version line followed by gzipped JSON. This module does
-no I/O.
-"""
+"""The contents of a snapshot and its file format: a version line followed by gzipped JSON. This module does no I/O."""
 
 import gzip
 import io
@@ -55,9 +53,7 @@ class Settings(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Contents(Struct, frozen=True, kw_only=True):
-    """The data in a snapshot. New fields need a default, so that files from older releases remain
-    readable.
-    """
+    """The data in a snapshot. New fields need a default, so that files from older releases remain readable."""
 
     revision: int
     """A store revision greater than that of every key."""

@@ -38,9 +38,7 @@ from kube.store.kv import KeyValue
 from kube.store.lease import LeaseSnapshot
 
 _END_OF_LIST: Final = re.compile(r"^kind: List\n((?:metadata:.*\n)(?: .*\n)*)(?=apiVersion:)", re.MULTILINE)
-"""Matches the boundary between outputs appended with ``kubectl get >> FILE``, where kubectl writes no
-separator.
-"""
+"""Matches the boundary between outputs appended with ``kubectl get >> FILE``, where kubectl writes no separator."""
 _OF_CLUSTER_INFO: Final = re.compile(rb'kind"?: *"?ReplicationControllerList')
 _NOT_IN_CLUSTER_INFO: Final = "StatefulSets, Jobs, PodDisruptionBudgets, PersistentVolumes, PVCs, autoscalers"
 _GRADUATED: Final = {
@@ -156,9 +154,7 @@ def _serve_definitions(inventory: Inventory) -> None:
 
 
 def _disconnect(inventory: Inventory) -> None:
-    """Removes webhook configurations and aggregated APIServices, so that the copy doesn't call external
-    servers.
-    """
+    """Removes webhook configurations and aggregated APIServices, so that the copy doesn't call external servers."""
     for obj in inventory.all():
         is_webhook = isinstance(obj, MutatingWebhookConfiguration | ValidatingWebhookConfiguration)
         if is_webhook or (isinstance(obj, APIService) and obj.spec.service is not None):
@@ -169,9 +165,7 @@ def _disconnect(inventory: Inventory) -> None:
 
 
 def _forget_missing_owners(inventory: Inventory) -> None:
-    """Removes references to owners that the dump lacks, so that the garbage collector doesn't delete the
-    dependents.
-    """
+    """Removes references to owners that the dump lacks, so that the garbage collector doesn't delete the dependents."""
     uids = {obj.metadata.uid for obj in inventory.all()}
     for obj in inventory.all():
         owners = obj.metadata.owner_references

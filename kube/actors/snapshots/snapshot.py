@@ -27,9 +27,7 @@ class Snapshot:
     def __init__(
         self, contents: Contents, *, unsaved: Mapping[str, Any] = EMPTY_MAP, notes: Sequence[str] = ()
     ) -> None:
-        """``unsaved`` holds additional ``Cluster`` arguments that copies inherit but that are not written to
-        a file.
-        """
+        """``unsaved`` holds additional ``Cluster`` arguments that copies inherit but that are not written to a file."""
         if not isinstance(cast("object", contents), Contents):
             raise TypeError("a snapshot comes from await cluster.snapshot() or from Snapshot.load(path)")
         self.contents = contents

@@ -62,9 +62,7 @@ def add(inventory: Inventory) -> None:
 
 
 def identified(obj: Any, inventory: Inventory) -> Any:
-    """Returns the object with a generated UID and a creation time borrowed from another object in the
-    dump.
-    """
+    """Returns the object with a generated UID and a creation time borrowed from another object in the dump."""
     _, first = next(iter(inventory.stored.values()))
     uid = str(uuid5(NAMESPACE_URL, f"{obj.kind}/{name_of(obj)}"))
     return replace(

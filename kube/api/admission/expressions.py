@@ -94,8 +94,6 @@ class Compiler:
 
 
 def _name(kind: Type) -> str:
-    """Returns a type's runtime name, which differs from its name in compile errors: `null_type`, not
-    `null`.
-    """
+    """Returns a type's runtime name, which differs from its name in compile errors: `null_type`, not `null`."""
     inner = ", ".join(map(_name, kind.parameters))
     return f"{kind.name}({inner})" if inner else kind.name

@@ -77,9 +77,7 @@ class _Fields(Mapping[str, Field]):
 
 @cache
 def builtin_type(package: str, name: str) -> Type:
-    """Returns the CEL type of a built-in kind, given its Go package and name: ``("apps/v1",
-    "Deployment")``.
-    """
+    """Returns the CEL type of a built-in kind, given its Go package and name: ``("apps/v1", "Deployment")``."""
     return Type(Kind.OBJECT, name, fields=_Fields(package, name, name))
 
 

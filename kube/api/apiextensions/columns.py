@@ -59,15 +59,11 @@ _CELLS: Final[Mapping[str, Callable[[JsonTree, float], Any]]] = {
     "number": _number(float),
     "string": _text,
 }
-"""Maps each column type to a function that converts a JSON value and the current Unix time to a table
-cell.
-"""
+"""Maps each column type to a function that converts a JSON value and the current Unix time to a table cell."""
 
 
 def printer(version: CustomResourceDefinitionVersion) -> Printer:
-    """Returns a printer with the Name column and the CRD's additional columns, or Age if the CRD defines no
-    columns.
-    """
+    """Returns a printer with the Name column and the CRD's additional columns, or Age if the CRD defines no columns."""
     columns = version.additional_printer_columns or (_AGE,)
     headers = [NAME.definition]
     readers: list[tuple[JSONPath, Callable[[JsonTree, float], Any]]] = []

@@ -100,9 +100,7 @@ def is_being_cleaned_up(definition: CustomResourceDefinition) -> bool:
 def with_condition(
     status: CustomResourceDefinitionStatus, condition: Condition, now: float
 ) -> CustomResourceDefinitionStatus:
-    """Returns the status with the condition set, or the same object if nothing changes. ``now`` is Unix
-    time.
-    """
+    """Returns the status with the condition set, or the same object if nothing changes. ``now`` is Unix time."""
     conditions = set_condition(status.conditions, condition, from_seconds(now))
     return status if conditions is status.conditions else replace(status, conditions=conditions)
 
@@ -162,9 +160,7 @@ def with_structure(
 
 
 def conversion_ca_bundle(definition: CustomResourceDefinition) -> bytes:
-    """Returns the CA bundle that verifies the CRD's conversion webhook, or empty bytes if there is no
-    bundle.
-    """
+    """Returns the CA bundle that verifies the CRD's conversion webhook, or empty bytes if there is no bundle."""
     conversion = definition.spec.conversion
     webhook = None if conversion is None else conversion.webhook
     config = None if webhook is None else webhook.client_config
@@ -176,9 +172,7 @@ def _negotiate(
     accepted: CustomResourceDefinitionNames,
     taken: Iterable[CustomResourceDefinitionNames],
 ) -> tuple[CustomResourceDefinitionNames, Condition]:
-    """Returns the names that the CRD is granted, and a NamesAccepted condition that reports the last
-    conflict.
-    """
+    """Returns the names that the CRD is granted, and a NamesAccepted condition that reports the last conflict."""
     resources: set[str] = set()
     kinds: set[str] = set()
     for names in taken:

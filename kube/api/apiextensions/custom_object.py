@@ -53,9 +53,7 @@ add_hints((CustomObject,))
 
 
 def _attribute(name: str, position: int) -> str:
-    """Returns the Python attribute name for a field: its own name if usable, otherwise one based on its
-    position.
-    """
+    """Returns the Python attribute name for a field: its own name if usable, otherwise one based on its position."""
     usable = (
         name.isidentifier() and not iskeyword(name) and not name.startswith("_") and name != "api_version"
     )

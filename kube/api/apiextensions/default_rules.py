@@ -27,9 +27,7 @@ stands for a list element.
 def validate_defaults(
     schema: JSONSchemaProps, field: Field, steps: _Steps = (), *, is_root: bool = False
 ) -> None:
-    """Validates the schema's defaults recursively. As upstream, defaults under additionalProperties are not
-    checked.
-    """
+    """Validates the schema's defaults recursively. As upstream, defaults under additionalProperties are not checked."""
     is_object = is_root or schema.x_kubernetes_embedded_resource
     if is_object:
         steps = ()

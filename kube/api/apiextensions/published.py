@@ -17,9 +17,7 @@ _NOT_IN_V2: Final = ("allOf", "anyOf", "oneOf", "not", "default", "externalDocs"
 
 
 def published_schema(version: CustomResourceDefinitionVersion, builder: SchemaBuilder) -> Schema:
-    """Returns the OpenAPI schema of a CRD version. ``builder`` collects the OpenAPI definitions that it
-    references.
-    """
+    """Returns the OpenAPI schema of a CRD version. ``builder`` collects the OpenAPI definitions that it references."""
     source = None if version.schema is None else version.schema.open_api_v3_schema
     found: Schema = {"type": "object"}
     if source is not None and (builder.v3 or not source.x_kubernetes_preserve_unknown_fields):

@@ -107,9 +107,7 @@ class _Node:
 
     @cached_property
     def fields(self) -> Mapping[str, _Node]:
-        """The rule nodes of the schema's properties. As upstream, properties that have no CEL type are
-        skipped.
-        """
+        """The rule nodes of the schema's properties. As upstream, properties that have no CEL type are skipped."""
         known = self.declared.fields if self.declared else {}
         nodes = {}
         for name, part in self.schema.properties.items():

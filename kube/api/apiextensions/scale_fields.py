@@ -60,9 +60,7 @@ def _replicas_errors(tree: Mapping[str, JsonTree], path: str) -> Iterator[FieldE
 
 
 def _find(tree: JsonTree, path: str, absent: Any) -> tuple[Any, str]:
-    """Returns the value at ``path`` (or ``absent``) and an error message, which is empty unless a type is
-    wrong.
-    """
+    """Returns the value at ``path`` (or ``absent``) and an error message, which is empty unless a type is wrong."""
     steps = path.removeprefix(".").split(".")
     for index, step in enumerate(steps):
         if tree is None:

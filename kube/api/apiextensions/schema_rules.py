@@ -137,9 +137,7 @@ _INSIDE: Final = _Place()
 
 
 def _validate(schema: JSONSchemaProps, field: Field, faulty: set[int], place: _Place) -> None:
-    """Validates a schema recursively, adding the ``id()`` of each subschema that contains errors to
-    ``faulty``.
-    """
+    """Validates a schema recursively, adding the ``id()`` of each subschema that contains errors to ``faulty``."""
     before = len(field.errors)
     field.child("type").choice(schema.type or None, _TYPES, named=False)
     if place.why_no_default and schema.default is not NO_RAW:
@@ -177,9 +175,7 @@ def _validate(schema: JSONSchemaProps, field: Field, faulty: set[int], place: _P
 def _inner(
     schema: JSONSchemaProps, field: Field, place: _Place
 ) -> Iterator[tuple[JSONSchemaProps, Field, _Place]]:
-    """Yields the direct subschemas, including those under not, allOf, oneOf and anyOf, in upstream's
-    order.
-    """
+    """Yields the direct subschemas, including those under not, allOf, oneOf and anyOf, in upstream's order."""
     inside = _INSIDE if place.is_root else place
     if isinstance(schema.additional_properties, JSONSchemaProps):
         yield schema.additional_properties, field.child("additionalProperties"), place.entries()

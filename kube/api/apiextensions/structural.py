@@ -35,9 +35,7 @@ _NOT_WITHIN: Final = {
         "x_kubernetes_int_or_string",
     ),
 }
-"""The attributes forbidden inside allOf, anyOf, oneOf and not, keyed by the word used in the error
-message.
-"""
+"""The attributes forbidden inside allOf, anyOf, oneOf and not, keyed by the word used in the error message."""
 
 _CHECK: Final = 150
 """The cost of all CRD checks on one subschema, in `kube.base.cost` units."""

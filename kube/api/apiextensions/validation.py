@@ -67,9 +67,7 @@ class Errors(dict[str, field.FieldError]):
             self.setdefault(key, error)
 
     def merge_best(self, failures: Iterable[tuple[int, "Errors"]]) -> int:
-        """Adds the errors of the alternative that passed the most checks, and returns its number of passed
-        checks.
-        """
+        """Adds the errors of the alternative that passed the most checks, and returns its number of passed checks."""
         count, errors = max(failures, key=itemgetter(0))
         self.merge(errors)
         return count
@@ -155,9 +153,7 @@ def _check_text(value: str, schema: Schema, path: str, errors: Errors) -> int:
 
 
 def _mismatch(value: str, schema: Schema) -> str:
-    """Returns the pattern to show in the error if the value does not match, or an empty string if it
-    matches.
-    """
+    """Returns the pattern to show in the error if the value does not match, or an empty string if it matches."""
     pattern = schema.pattern
     if isinstance(pattern, str):
         return f"{schema.source.pattern}, but pattern is invalid: {pattern}"
@@ -203,9 +199,7 @@ def _is_out_of_range(value: float, schema: Schema) -> bool:
 
 
 def _is_multiple(value: float, factor: float) -> bool:
-    """Returns whether ``value`` is a multiple of ``factor``. As upstream, floats may have a relative error of
-    1e-9.
-    """
+    """Returns whether ``value`` is a multiple of ``factor``. As upstream, floats may have a relative error of 1e-9."""
     if isinstance(value, int):
         return value % factor == 0
     times = 1 / factor * value if factor < 1 else value / factor

@@ -212,6 +212,4 @@ _PARTS: Final[Mapping[str, tuple[str, str, Callable[[Version, Field, Versions], 
     ),
     "selectable_fields": ("selectableFields", "selectableFields", _validate_selectable_fields),
 }
-"""Maps each version attribute to its field name in a version, its field name in the spec, and its
-validator.
-"""
+"""Maps each version attribute to its field name in a version, its field name in the spec, and its validator."""

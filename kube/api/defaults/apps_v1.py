@@ -45,9 +45,7 @@ _SET_STRATEGY: Final = _strategy(apps_v1.RollingUpdateStatefulSetStrategy(), par
 
 
 def _stateful_set_strategy(strategy: apps_v1.StatefulSetUpdateStrategy) -> Any:
-    """Defaults a StatefulSet's update strategy. ``rollingUpdate`` is only created if the type was defaulted
-    too.
-    """
+    """Defaults a StatefulSet's update strategy. ``rollingUpdate`` is only created if the type was defaulted too."""
     return strategy if strategy.type and strategy.rolling_update is None else _SET_STRATEGY(strategy)
 
 
@@ -55,9 +53,7 @@ TEMPLATE_GENERATION: Final = "deprecated.daemonset.template.generation"
 
 
 def _template_generation(meta: ObjectMeta) -> ObjectMeta:
-    """Adds the template generation annotation, which replaces a field that old API versions always
-    encoded.
-    """
+    """Adds the template generation annotation, which replaces a field that old API versions always encoded."""
     if TEMPLATE_GENERATION in meta.annotations:
         return meta
     return replace(meta, annotations={**meta.annotations, TEMPLATE_GENERATION: "0"})

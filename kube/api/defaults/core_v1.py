@@ -46,9 +46,7 @@ def default_node(node: v1.Node) -> v1.Node:
 
 
 def default_secret(secret: v1.Secret) -> v1.Secret:
-    """Merges ``stringData`` into ``data``, overwriting entries with the same key, and defaults the type to
-    Opaque.
-    """
+    """Merges ``stringData`` into ``data``, overwriting entries with the same key, and defaults the type to Opaque."""
     if secret.string_data:
         data = {**secret.data, **{key: text.encode() for key, text in secret.string_data.items()}}
         secret = replace(secret, data=data, string_data=EMPTY_MAP)

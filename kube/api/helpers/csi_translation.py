@@ -101,9 +101,7 @@ _TRANSLATIONS: Final[Mapping[str, Callable[[Any, v1.PersistentVolume], _Fields]]
 
 
 def _csi_source(volume: Any, context: v1.PersistentVolume) -> v1.CSIPersistentVolumeSource | None:
-    """Returns the CSI source for a pod's volume or a PersistentVolume's spec, or None if it can't be
-    translated.
-    """
+    """Returns the CSI source for a pod's volume or a PersistentVolume's spec, or None if it can't be translated."""
     plugin = migrated_plugin(volume)
     if plugin is None:
         return None
@@ -116,9 +114,7 @@ def _csi_source(volume: Any, context: v1.PersistentVolume) -> v1.CSIPersistentVo
 
 
 def translated(volume: v1.PersistentVolume) -> v1.PersistentVolume:
-    """Returns the volume with its in-tree source replaced by a CSI source, or unchanged if it is not
-    migrated.
-    """
+    """Returns the volume with its in-tree source replaced by a CSI source, or unchanged if it is not migrated."""
     source = _csi_source(volume.spec, volume)
     if source is None:
         return volume

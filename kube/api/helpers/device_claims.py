@@ -1,6 +1,4 @@
-"""Helpers for the ResourceClaims of pods. The behavior follows
-k8s.io/dynamic-resource-allocation/resourceclaim.
-"""
+"""Helpers for the ResourceClaims of pods. The behavior follows k8s.io/dynamic-resource-allocation/resourceclaim."""
 
 from typing import Final
 

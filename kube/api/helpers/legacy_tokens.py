@@ -1,6 +1,4 @@
-"""Constants for legacy service account token Secrets, and for the ConfigMap that records when usage tracking
-began.
-"""
+"""Constants for legacy service account token Secrets, and for the ConfigMap that records when usage tracking began."""
 
 from typing import Final
 

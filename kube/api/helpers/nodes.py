@@ -37,9 +37,7 @@ def topology_labels(node: Node) -> dict[str, str]:
 
 
 def is_simulated(node: Node) -> bool:
-    """Returns whether the node uses this project's simulated runtime or KWOK, and so runs no real
-    containers.
-    """
+    """Returns whether the node uses this project's simulated runtime or KWOK, and so runs no real containers."""
     return node.status.node_info.container_runtime_version.startswith(("simulated://", "kwok"))
 
 

@@ -100,9 +100,7 @@ def is_static_pod(pod: v1.Pod) -> bool:
 
 
 def deletion_cost(annotations: Mapping[str, str]) -> int | None:
-    """Returns the pod deletion cost, which orders ReplicaSet scale-down (KEP-2255), or None if it is
-    malformed.
-    """
+    """Returns the pod deletion cost, which orders ReplicaSet scale-down (KEP-2255), or None if it is malformed."""
     text = annotations.get(DELETION_COST_ANNOTATION)
     if text is None:
         return 0

@@ -97,9 +97,7 @@ def secrets_of_volume(volume: PersistentVolume) -> Iterator[tuple[str, str]]:
 
 
 def reference_in(pod: Pod) -> str:
-    """Returns the type of an API object that the pod references, worded for an error message, or an empty
-    string.
-    """
+    """Returns the type of an API object that the pod references, worded for an error message, or an empty string."""
     spec = pod.spec
     if spec.service_account_name:
         return "serviceaccounts"

@@ -226,9 +226,7 @@ def _claimed(statuses: Iterable[v1.NodeAllocatableResourceClaimStatus]) -> Amoun
 
 
 def all_containers_have_limit(spec: v1.PodSpec, name: str) -> bool:
-    """Returns whether every container and init container, including sidecars, has a limit for the
-    resource.
-    """
+    """Returns whether every container and init container, including sidecars, has a limit for the resource."""
     return all(name in container.resources.limits for container in (*spec.containers, *spec.init_containers))
 
 

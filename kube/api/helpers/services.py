@@ -50,7 +50,5 @@ def lacks_load_balancer(service: Service) -> bool:
 
 
 def needs_health_check(service: Service) -> bool:
-    """Returns whether the Service needs a health check node port, which load balancers probe for local
-    endpoints.
-    """
+    """Returns whether the Service needs a health check node port, which load balancers probe for local endpoints."""
     return service.spec.type == LOAD_BALANCER and requests_only_local_traffic(service)

@@ -1,6 +1,4 @@
-"""Helpers for matching PersistentVolumes with PVCs. The behavior follows
-k8s.io/component-helpers/storage/volume.
-"""
+"""Helpers for matching PersistentVolumes with PVCs. The behavior follows k8s.io/component-helpers/storage/volume."""
 
 from collections.abc import Iterator
 from operator import attrgetter
@@ -22,9 +20,7 @@ SELECTED_NODE: Final = "volume.kubernetes.io/selected-node"
 STORAGE_PROVISIONER: Final = "volume.kubernetes.io/storage-provisioner"
 LEGACY_STORAGE_PROVISIONER: Final = "volume.beta.kubernetes.io/storage-provisioner"
 LOCAL_PATH: Final = "/var/local-path-provisioner"
-"""The parent directory in the paths of provisioned volumes, as in kind. Real nodes store the data
-elsewhere.
-"""
+"""The parent directory in the paths of provisioned volumes, as in kind. Real nodes store the data elsewhere."""
 PROVISIONED_BY: Final = "pv.kubernetes.io/provisioned-by"
 
 NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"
@@ -103,9 +99,7 @@ def _has_same_attributes(volume: PersistentVolume, claim: PersistentVolumeClaim)
 
 
 def mismatch(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str:
-    """Returns why the volume can't satisfy the PVC, or an empty string (upstream's
-    checkVolumeSatisfyClaim).
-    """
+    """Returns why the volume can't satisfy the PVC, or an empty string (upstream's checkVolumeSatisfyClaim)."""
     if volume.metadata.deletion_timestamp is not None:
         return f'the volume is marked for deletion "{volume.metadata.name}"'
     if capacity(volume) < request(claim):
@@ -122,9 +116,7 @@ def mismatch(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str:
 
 
 def is_candidate(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
-    """Returns whether an unbound PVC can be bound to this volume, which must be available or pre-bound to
-    it.
-    """
+    """Returns whether an unbound PVC can be bound to this volume, which must be available or pre-bound to it."""
     if is_bound_to(volume, claim):
         return (
             volume.metadata.deletion_timestamp is None

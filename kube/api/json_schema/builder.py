@@ -115,9 +115,7 @@ class SchemaBuilder:
         self._custom: dict[str, Schema] = {}
 
     def reference(self, key: TypeKey | str) -> Schema:
-        """Returns a ``$ref`` to a type in the field table or a special definition, and marks it for
-        inclusion.
-        """
+        """Returns a ``$ref`` to a type in the field table or a special definition, and marks it for inclusion."""
         if key not in self._seen:
             self._seen.add(key)
             self._pending.append(key)
@@ -206,9 +204,7 @@ class SchemaBuilder:
         return self._siblings(_described(body, texts.of(field.json)))
 
     def _typed(self, field: Field, kind: GoType, wrappers: tuple[str, ...]) -> Schema:
-        """Returns the schema of a Go type, processing its pointer, slice and map wrappers from the outside
-        in.
-        """
+        """Returns the schema of a Go type, processing its pointer, slice and map wrappers from the outside in."""
         if not wrappers:
             return self._named(field, kind)
         outer, rest = wrappers[0], wrappers[1:]
@@ -288,9 +284,7 @@ def _zero_default(kind: GoType, body: Schema) -> Schema:
 
 
 def _default(field: Field, body: Schema) -> Schema:
-    """Returns a ``default`` entry with the declared default, or with the zero value if Go always encodes the
-    field.
-    """
+    """Returns a ``default`` entry with the declared default, or with the zero value if Go always encodes the field."""
     if field.default and not field.default.startswith("ref("):
         return {"default": msgspec.json.decode(field.default)}
     if field.type.wrappers or not (field.type.is_struct or field.presence in _ZERO_DEFAULTS):

@@ -204,6 +204,4 @@ UNIONS: Final[dict[str, tuple[str, dict[str, str]]]] = {
     "scheduling/v1beta1.CompositePodGroupSchedulingPolicy": ("", {"basic": "Basic", "gang": "Gang"}),
     "scheduling/v1beta1.CompositeDisruptionMode": ("", {"all": "All", "single": "Single"}),
 }
-"""Maps each union type to its discriminator field (possibly empty) and the discriminator value of each
-member.
-"""
+"""Maps each union type to its discriminator field (possibly empty) and the discriminator value of each member."""

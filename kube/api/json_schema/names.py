@@ -25,9 +25,7 @@ def custom_definition_name(group: str, version: str, kind: str) -> str:
 
 
 def package_of(reference: str) -> str:
-    """Returns the field table package for a ``module:Name`` type reference, or an empty string for custom
-    resources.
-    """
+    """Returns the field table package for a ``module:Name`` type reference, or an empty string for custom resources."""
     module = reference.partition(":")[0]
     if not module.startswith(TYPES_MODULE):
         return ""
@@ -47,9 +45,7 @@ def upper_first(text: str) -> str:
 
 
 def operation_group(group: str, version: str) -> str:
-    """Returns the group version as it appears in operation IDs, such as ``CoreV1`` or
-    ``RbacAuthorizationV1``.
-    """
+    """Returns the group version as it appears in operation IDs, such as ``CoreV1`` or ``RbacAuthorizationV1``."""
     return "".join(map(upper_first, (*group_words(group), version)))
 
 

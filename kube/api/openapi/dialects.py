@@ -1,6 +1,4 @@
-"""Renders OpenAPI documents as v3 or as v2 (Swagger), which older kubectl uses for validation, explain and
-dry run.
-"""
+"""Renders OpenAPI documents as v3 or as v2 (Swagger), which older kubectl uses for validation, explain and dry run."""
 
 from collections.abc import Iterable
 from typing import Any, Final

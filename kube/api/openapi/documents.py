@@ -20,9 +20,7 @@ from kube.base.version import minor_version
 V2_PROTOBUF_ACCEPTED: Final = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 """The media type with which clients request the v2 document as protobuf."""
 V2_PROTOBUF: Final = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
-"""The content type of protobuf responses. It differs from the requested type, whose ``@`` clients can't
-parse.
-"""
+"""The content type of protobuf responses. It differs from the requested type, whose ``@`` clients can't parse."""
 
 _FORMAT: Final = b"4"
 """Increment this whenever the generated documents change for the same input, to invalidate client caches."""

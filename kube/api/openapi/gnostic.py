@@ -68,9 +68,7 @@ def _schemas_field(field: int, trees: Any) -> bytes:
 
 
 def _wrapped_schema(field: int, tree: Any) -> bytes:
-    """Encodes a schema as field 1 of a wrapper message, such as ``AdditionalPropertiesItem`` or
-    ``SchemaItem``.
-    """
+    """Encodes a schema as field 1 of a wrapper message, such as ``AdditionalPropertiesItem`` or ``SchemaItem``."""
     return bytes_field(field, _schema_field(1, tree))
 
 

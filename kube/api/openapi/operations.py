@@ -359,9 +359,7 @@ def group_version_path(group: str, version: str) -> PathItem:
 
 
 def group_path(group: GroupInfo) -> PathItem:
-    """Returns the OpenAPI path item for a group's discovery endpoint, which is ``/api/`` for the core
-    group.
-    """
+    """Returns the OpenAPI path item for a group's discovery endpoint, which is ``/api/`` for the core group."""
     if not group.name:
         return _get(
             "/api/", "getCoreAPIVersions", "core", "Get the core versions.", ("meta/v1", "APIVersions")

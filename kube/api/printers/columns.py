@@ -75,9 +75,7 @@ def column(
     format_: str = "",
     wide: bool = False,
 ) -> Column:
-    """Returns a column whose cells come from ``value``, a dotted attribute path or a function of the
-    object.
-    """
+    """Returns a column whose cells come from ``value``, a dotted attribute path or a function of the object."""
     read = attrgetter(value) if isinstance(value, str) else value
     described = definition(name, description, type_, format_=format_, wide=wide)
     return Column(described, lambda obj, _: read(obj))

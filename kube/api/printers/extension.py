@@ -27,9 +27,7 @@ from kube.apimachinery.meta.accessor import has_condition
 
 
 def _subjects(kind: str) -> Callable[[Any], str]:
-    """Returns a function that lists a binding's subjects of this kind. Service accounts include their
-    namespace.
-    """
+    """Returns a function that lists a binding's subjects of this kind. Service accounts include their namespace."""
 
     def value(obj: Any) -> str:
         return ", ".join(

@@ -89,9 +89,7 @@ _OF_CLASS: Final = (
 
 
 def _list_of_classes(classes: Iterable[Any]) -> Printer:
-    """Returns a printer that marks only the effective default StorageClass, even if several have the
-    annotation.
-    """
+    """Returns a printer that marks only the effective default StorageClass, even if several have the annotation."""
     default = default_class((each.metadata for each in classes), DEFAULT_STORAGE_CLASS)
 
     def name(obj: Any, _: float) -> str:

@@ -112,9 +112,7 @@ _METRIC_SOURCES: Final = {
     "Resource": ("resource", True, False),
     "ContainerResource": ("container_resource", True, False),
 }
-"""For each metric type: its attribute, whether it names a resource, and whether its target may be a total
-value.
-"""
+"""For each metric type: its attribute, whether it names a resource, and whether its target may be a total value."""
 
 
 def _quantity(value: Quantity | None) -> str:

@@ -24,9 +24,7 @@ _MAX_HELD: Final = 32 << 20
 
 
 class _Walk:
-    """The limits tracked while decoding one object: nesting depth, bytes held, and remaining number of
-    fields.
-    """
+    """The limits tracked while decoding one object: nesting depth, bytes held, and remaining number of fields."""
 
     __slots__ = ("depth", "held", "room")
 
@@ -42,9 +40,7 @@ _Store = Callable[[dict[str, Any], Value, _Walk], None]
 
 
 def to_json(data: bytes, max_fields: int = MAX_VALUES) -> bytes:
-    """Converts a protobuf object to JSON, including its kind and apiVersion. Raises DecodeError or ApiError
-    (413).
-    """
+    """Converts a protobuf object to JSON, including its kind and apiVersion. Raises DecodeError or ApiError (413)."""
     try:
         return msgspec.json.encode(_object(data, _Walk(max_fields)))
     except WireError as error:

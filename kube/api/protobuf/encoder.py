@@ -28,9 +28,7 @@ def envelope(api_version: str, kind: str, raw: bytes) -> bytes:
 
 
 def json_to_protobuf(data: bytes) -> bytes:
-    """Converts a JSON object with kind and apiVersion to protobuf, including the envelope. Raises
-    DecodeError.
-    """
+    """Converts a JSON object with kind and apiVersion to protobuf, including the envelope. Raises DecodeError."""
     return envelope(*_from_json(data))
 
 
@@ -48,9 +46,7 @@ def around_items(head: bytes, size: int) -> tuple[bytes, bytes]:
 
 
 def watch_event(type_: str, obj: bytes) -> bytes:
-    """Encodes a watch frame: a four-byte length followed by the event. ``obj`` must already be in its
-    envelope.
-    """
+    """Encodes a watch frame: a four-byte length followed by the event. ``obj`` must already be in its envelope."""
     start, inner = _event_start(type_), varint(len(obj))
     size = 1 + len(inner) + len(obj)
     outer = varint(size)

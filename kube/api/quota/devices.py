@@ -32,9 +32,7 @@ class Extended(Struct, frozen=True):
     """The usage already charged to the pod that the ResourceClaim was created for."""
 
     def names(self) -> set[str]:
-        """Returns the quota resource names (``requests.*``) under which devices count as extended
-        resources.
-        """
+        """Returns the quota resource names (``requests.*``) under which devices count as extended resources."""
         return {name for pair in self.resources.items() for name in _names(*pair)}
 
 
@@ -51,9 +49,7 @@ def extended_resources(classes: Iterable["DeviceClass"]) -> dict[str, str]:
 
 
 def device_usage(claim: "ResourceClaim", extended: Extended) -> Amounts:
-    """Returns the maximum number of devices that the ResourceClaim can be allocated, by quota resource
-    name.
-    """
+    """Returns the maximum number of devices that the ResourceClaim can be allocated, by quota resource name."""
     used: Amounts = {}
     for request in claim.spec.devices.requests:
         wanted = request.first_available or ((request.exactly,) if request.exactly is not None else ())
@@ -73,9 +69,7 @@ def device_usage(claim: "ResourceClaim", extended: Extended) -> Amounts:
 
 
 def maker_of(claim: "ResourceClaim") -> str:
-    """Returns the name of the pod whose extended resources this ResourceClaim was created for, or an empty
-    string.
-    """
+    """Returns the name of the pod whose extended resources this ResourceClaim was created for, or an empty string."""
     if claim.metadata.annotations.get(OF_EXTENDED_RESOURCE) != "true":
         return ""
     owner = controller_of(claim.metadata)

@@ -83,9 +83,7 @@ def pod_usage(pod: v1.Pod, now: float) -> Amounts:
 
 
 def overdue_at(pod: v1.Pod) -> float | None:
-    """Returns the time after which a terminating pod, such as one on a lost node, stops counting against
-    quota.
-    """
+    """Returns the time after which a terminating pod, such as one on a lost node, stops counting against quota."""
     deleted, grace = pod.metadata.deletion_timestamp, pod.metadata.deletion_grace_period_seconds
     return None if deleted is None or grace is None else to_seconds(deleted) + grace
 
@@ -138,9 +136,7 @@ def _service_usage(service: v1.Service) -> Amounts:
 
 
 def _claim_usage(claim: v1.PersistentVolumeClaim) -> Amounts:
-    """Returns a PVC's quota usage. During a resize, the larger of the requested and allocated sizes
-    counts.
-    """
+    """Returns a PVC's quota usage. During a resize, the larger of the requested and allocated sizes counts."""
     sizes = [
         -(-size // ONE) * ONE
         for held in (claim.spec.resources.requests, claim.status.allocated_resources)

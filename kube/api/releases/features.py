@@ -37,9 +37,7 @@ class Change(Struct, frozen=True):
         return self.history[KUBERNETES_VERSIONS.index(version)]
 
     def default(self, version: str) -> bool:
-        """Returns whether the feature is enabled by default in a version. A removed gate keeps its last
-        value.
-        """
+        """Returns whether the feature is enabled by default in a version. A removed gate keeps its last value."""
         known = self.history[: KUBERNETES_VERSIONS.index(version) + 1]
         return [each for each in known if each != "gone"][-1].startswith("on")
 

@@ -20,9 +20,7 @@ _RECURSIVE: Final = "JSONSchemaProps"
 
 
 class _Step(Struct, frozen=True):
-    """A node in a tree of field paths. A leaf is a field to look for; other nodes lead to leaves through
-    ``inner``.
-    """
+    """A node in a tree of field paths. A leaf is a field to look for; other nodes lead to leaves through ``inner``."""
 
     name: str
     attribute: str
@@ -119,9 +117,7 @@ def _without(obj: Any, steps: tuple[_Step, ...], names: Collection[str]) -> Any:
 
 
 def _without_image_volumes(spec: Any) -> Any:
-    """Removes image volumes and their mounts from a pod spec, as upstream does when the feature is
-    disabled.
-    """
+    """Removes image volumes and their mounts from a pod spec, as upstream does when the feature is disabled."""
     gone = {volume.name for volume in spec.volumes if volume.image is not None}
     containers = {
         attribute: tuple(

@@ -86,9 +86,7 @@ def _module(group: str, version: str) -> str:
 
 
 class _Sub(Struct, frozen=True, kw_only=True):
-    """A subresource template that is not yet attached to a resource. An empty ``kind`` means the parent's
-    kind.
-    """
+    """A subresource template that is not yet attached to a resource. An empty ``kind`` means the parent's kind."""
 
     name: str
     verbs: tuple[str, ...] = READ_WRITE

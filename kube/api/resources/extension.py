@@ -100,9 +100,7 @@ CUSTOM_METRICS: Final = tuple(
     _metric_values("custom.metrics.k8s.io", version, "kube.api.types.custom_metrics_v1beta2:MetricValue")
     for version in ("v1beta2", "v1beta1")
 )
-"""The versions of the custom metrics API, newest first. They differ only in fields that no component
-reads.
-"""
+"""The versions of the custom metrics API, newest first. They differ only in fields that no component reads."""
 EXTERNAL_METRICS: Final = _metric_values(
     "external.metrics.k8s.io", "v1beta1", "kube.api.types.external_metrics_v1beta1:ExternalMetricValue"
 )

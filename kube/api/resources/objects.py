@@ -70,9 +70,7 @@ class Objects:
         return isinstance(obj, self.type)
 
     def misfit(self, obj: Any) -> str:
-        """Returns why an object read from the store does not match this kind and version, or an empty
-        string.
-        """
+        """Returns why an object read from the store does not match this kind and version, or an empty string."""
         own = self.zero
         if obj.kind == own.kind and self._can_read(obj.api_version):
             return ""
@@ -133,9 +131,7 @@ class Objects:
         return merge_schema(*type_key(self.type))
 
     def with_fields_of(self, obj: Any, source: Any, names: Iterable[str]) -> Any:
-        """Returns ``obj`` with the named top-level fields copied from ``source``. ``names`` are JSON
-        names.
-        """
+        """Returns ``obj`` with the named top-level fields copied from ``source``. ``names`` are JSON names."""
         return with_fields_of(obj, source, names)
 
     def tree(self, obj: Any) -> JsonTree:
@@ -153,15 +149,11 @@ class Objects:
 
     @cached_property
     def replaced_values(self) -> Callable[[Any, Any], FieldSet | None]:
-        """A function that returns the fields changed between two objects, or None if any field was added or
-        removed.
-        """
+        """A function that returns the fields changed between two objects, or None if any field was added or removed."""
         return partial(replaced_values, self.merge_schema)
 
     def changes(self, old: Any, new: Any) -> bytes:
-        """Encodes the old and new values of the fields that differ as JSON. Identical changes give identical
-        bytes.
-        """
+        """Encodes the old and new values of the fields that differ as JSON. Identical changes give identical bytes."""
         pairs = zip(old.__struct_fields__, astuple(old), astuple(new), strict=True)
         return encode(
             {name: (left, right) for name, left, right in pairs if left is not right and left != right}

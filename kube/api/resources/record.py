@@ -193,9 +193,7 @@ class Resource(Struct, frozen=True, kw_only=True):
         return None
 
     def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:
-        """Returns the URL path of an object or collection. Without a namespace, it is the cluster-wide
-        path.
-        """
+        """Returns the URL path of an object or collection. Without a namespace, it is the cluster-wide path."""
         root = f"/apis/{self.group}/{self.version}" if self.group else f"/api/{self.version}"
         scope = f"/namespaces/{namespace}" if self.namespaced and namespace else ""
         parts = [root, scope, "/", self.plural]

@@ -96,9 +96,7 @@ class ResourceTable:
         return self._kinds.get((group, version, kind) if slash else ("", group, kind))
 
     def resolve(self, word: str) -> tuple[Resource, ...]:
-        """Returns the resources whose plural, singular, short name or kind matches ``word``, ignoring
-        case.
-        """
+        """Returns the resources whose plural, singular, short name or kind matches ``word``, ignoring case."""
         if self._words is None:
             words: dict[str, dict[tuple[str, str, str], Resource]] = {}
             for row in self._ordered():
@@ -224,16 +222,12 @@ def builtin_table(runtime_config: Mapping[str, bool] | None = None) -> ResourceT
 
 
 def complete_table(features: Features) -> ResourceTable:
-    """Returns a table of all resources that an API server with these features stores, including unserved
-    ones.
-    """
+    """Returns a table of all resources that an API server with these features stores, including unserved ones."""
     return builtin_table({GANG_VERSION: True} if "GenericWorkload" in features else None)
 
 
 def serving(features: Features, runtime_config: Mapping[str, bool]) -> Callable[[str], bool]:
-    """Returns the predicate for ``ResourceTable.hide``. The most specific entry in ``runtime_config``
-    wins.
-    """
+    """Returns the predicate for ``ResourceTable.hide``. The most specific entry in ``runtime_config`` wins."""
     absent = {name for change in features.lacking() for name in change.resources}
 
     def is_served(path: str) -> bool:

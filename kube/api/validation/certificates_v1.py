@@ -136,9 +136,7 @@ def _validate_update(
     approval: bool = False,
     certificate: bool = False,
 ) -> None:
-    """``approval`` allows changes to Approved and Denied; ``certificate`` allows setting the certificate
-    once.
-    """
+    """``approval`` allows changes to Approved and Denied; ``certificate`` allows setting the certificate once."""
     _validate(new, old, field)
     for kind in _FINAL:
         if len(_of_type(new, kind)) < len(_of_type(old, kind)):

@@ -43,9 +43,7 @@ def validate_local_descending_path(target: str, field: Field) -> None:
 
 
 def validate_local_non_reserved_path(target: str, field: Field) -> None:
-    """Requires a relative path that does not start with ``..``, a prefix that volumes reserve for internal
-    files.
-    """
+    """Requires a relative path that does not start with ``..``, a prefix that volumes reserve for internal files."""
     validate_local_descending_path(target, field)
     if target.startswith("..") and not target.startswith("../"):
         field.invalid(target, "must not start with '..'")
@@ -143,9 +141,7 @@ def cidr_complaints(text: str) -> tuple[str, ...]:
 
 
 def legacy_ip(field: Field) -> Callable[[str], tuple[str, ...]]:
-    """Returns the validator for legacy IP fields. Without the feature gate, any parsable address is
-    accepted.
-    """
+    """Returns the validator for legacy IP fields. Without the feature gate, any parsable address is accepted."""
     if "StrictIPCIDRValidation" in field.features:
         return ip_complaints
     return lambda text: () if parse_ip(text) else (_NOT_AN_IP,)

@@ -103,9 +103,7 @@ _GO_KINDS: Final = {str: "string", bool: "bool", int: "number", float: "number",
 
 
 def _json_object_fault(content: bytes) -> str:
-    """Returns the error that Go's encoding/json gives if the bytes are not a JSON object, or an empty
-    string.
-    """
+    """Returns the error that Go's encoding/json gives if the bytes are not a JSON object, or an empty string."""
     try:
         value = json.loads(content.decode(errors="replace"))
     except json.JSONDecodeError as error:

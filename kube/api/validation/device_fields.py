@@ -46,9 +46,7 @@ def validate_list(
     most: int,
     key: Callable[[T], Hashable] | None = None,
 ) -> None:
-    """Validates each element and checks that ``key`` is unique. If the list is too long, reports only that
-    error.
-    """
+    """Validates each element and checks that ``key`` is unique. If the list is too long, reports only that error."""
     if len(values) > most:
         field.too_many(len(values), most)
         return

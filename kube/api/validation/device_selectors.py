@@ -25,9 +25,7 @@ _MOST_ENTRIES: Final = 32
 
 
 class _AnyName(dict[str, Member]):
-    """A field table that returns the same type for any name, so that cost estimation can look up any map
-    key.
-    """
+    """A field table that returns the same type for any name, so that cost estimation can look up any map key."""
 
     def __init__(self, value: Type) -> None:
         super().__init__()

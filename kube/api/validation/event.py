@@ -29,9 +29,7 @@ def validate_event(event: Event, field: Field) -> None:
 
 
 def _validate_content(event: Event, reporter: str, field: Field) -> None:
-    """Runs the checks common to both Event APIs. ``reporter`` is the name of the reporting component's
-    field.
-    """
+    """Runs the checks common to both Event APIs. ``reporter`` is the name of the reporting component's field."""
     about, namespace = event.involved_object.namespace, event.metadata.namespace
     if event.event_time is None:
         matches = namespace == about or (not about and namespace in ("", "default"))

@@ -111,9 +111,7 @@ def _validate_service_account(account: flowcontrol_v1.ServiceAccountSubject, fie
 
 
 def _validate_list(values: Sequence[str], missing: str, others: str, field: Field) -> bool:
-    """Checks that the list is not empty and that ``*`` stands alone. Returns True if its items need
-    validation.
-    """
+    """Checks that the list is not empty and that ``*`` stands alone. Returns True if its items need validation."""
     if not values:
         field.required(missing)
         return False
@@ -229,9 +227,7 @@ def _validate_response(response: flowcontrol_v1.LimitResponse, field: Field) -> 
 
 
 def _validate_queuing(queuing: flowcontrol_v1.QueuingConfiguration, field: Field) -> None:
-    """Shuffle sharding picks a flow's queues from 60 bits of a hash, which limits ``queues`` and
-    ``handSize``.
-    """
+    """Shuffle sharding picks a flow's queues from 60 bits of a hash, which limits ``queues`` and ``handSize``."""
     queues, hand = queuing.queues, queuing.hand_size
     if queuing.queue_length_limit <= 0:
         field.child("queueLengthLimit").invalid(queuing.queue_length_limit, "must be positive")

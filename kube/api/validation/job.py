@@ -193,9 +193,7 @@ def _validate_completions(new: JobSpec, old: JobSpec, field: Field) -> None:
 
 
 def _allow_while_suspended(new: PodTemplateSpec, old: Job, features: Features) -> PodTemplateSpec:
-    """Returns the old template with the new values of the fields that may change while the Job is
-    suspended.
-    """
+    """Returns the old template with the new values of the fields that may change while the Job is suspended."""
     is_stopped = not old.status.active and (old.status.start_time is None or is_true(old.status, "Suspended"))
     template = old.spec.template
     if not old.spec.suspend:

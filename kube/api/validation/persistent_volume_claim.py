@@ -128,9 +128,7 @@ def _mask_storage_class(
     changed: v1.PersistentVolumeClaimSpec,
     field: Field,
 ) -> v1.PersistentVolumeClaimSpec:
-    """Masks the allowed storage class changes: setting it for the first time, or moving it from the beta
-    annotation.
-    """
+    """Masks the allowed storage class changes: setting it for the first time, or moving it from the beta annotation."""
     given, was = (
         new.metadata.annotations.get(STORAGE_CLASS),
         old.metadata.annotations.get(STORAGE_CLASS),

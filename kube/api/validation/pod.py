@@ -172,9 +172,7 @@ def _with_images_of(new: Sequence[v1.Container], old: Sequence[v1.Container]) ->
 
 
 def _mask_gated(masked: v1.PodSpec, old: v1.PodSpec, field: Field) -> v1.PodSpec:
-    """Validates and masks the node selector and node affinity, which may become stricter while a pod is
-    gated.
-    """
+    """Validates and masks the node selector and node affinity, which may become stricter while a pod is gated."""
     if masked.node_selector != old.node_selector:
         validate_node_selector_mutation(masked.node_selector, old.node_selector, field.child("nodeSelector"))
         masked = replace(masked, node_selector=old.node_selector)

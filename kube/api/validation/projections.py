@@ -81,9 +81,7 @@ def validate_projected(source: v1.ProjectedVolumeSource, field: Field) -> None:
 
 @memoize(256)
 def _is_sound(source: v1.ProjectedVolumeSource) -> bool:
-    """Returns whether a projected volume is valid. Cached, because nearly all pods have the same token
-    volume.
-    """
+    """Returns whether a projected volume is valid. Cached, because nearly all pods have the same token volume."""
     return is_sound(_validate_sources, source)
 
 

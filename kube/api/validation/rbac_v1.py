@@ -20,9 +20,7 @@ from kube.apimachinery import names
 
 GROUP: Final = "rbac.authorization.k8s.io"
 MAX_SUBJECTS: Final = 5_000
-"""Upstream has no such limit. The authorizer indexes a binding's subjects in one step, which blocks other
-requests.
-"""
+"""Upstream has no such limit. The authorizer indexes a binding's subjects in one step, which blocks other requests."""
 
 
 Binding = rbac_v1.RoleBinding | rbac_v1.ClusterRoleBinding

@@ -98,9 +98,7 @@ def validate_container_resources(
 
 @memoize(4096)
 def _are_sound(limits: tuple[tuple[str, Quantity], ...], requests: tuple[tuple[str, Quantity], ...]) -> bool:
-    """Returns whether the requests and limits are valid. Cached, because most containers share a few
-    combinations.
-    """
+    """Returns whether the requests and limits are valid. Cached, because most containers share a few combinations."""
     requirements = ResourceRequirements(limits=dict(limits), requests=dict(requests))
     return is_sound(_validate_requirements, requirements, validate_container_resource_name)
 

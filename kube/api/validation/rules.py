@@ -15,9 +15,7 @@ Update = Callable[[Any, Any, Field], None]
 
 
 def as_created(create: Create, *, any_finalizer: bool = False) -> Update:
-    """Returns an update validator that checks the metadata changes and then validates the object as on
-    create.
-    """
+    """Returns an update validator that checks the metadata changes and then validates the object as on create."""
 
     def update(new: Any, old: Any, field: Field) -> None:
         validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=any_finalizer)
@@ -27,9 +25,7 @@ def as_created(create: Create, *, any_finalizer: bool = False) -> Update:
 
 
 def revalidated(create: Create, update: Update) -> Update:
-    """Returns an update validator that runs ``create`` and then ``update``, as upstream does for some
-    kinds.
-    """
+    """Returns an update validator that runs ``create`` and then ``update``, as upstream does for some kinds."""
 
     def both(new: Any, old: Any, field: Field) -> None:
         create(new, field)

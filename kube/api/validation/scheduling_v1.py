@@ -37,9 +37,7 @@ def validate_priority_class(priority_class: PriorityClass, field: Field) -> None
 
 
 def _system_fault(priority_class: PriorityClass) -> str:
-    """Returns an error message if the class differs from the built-in one of that name, or an empty
-    string.
-    """
+    """Returns an error message if the class differs from the built-in one of that name, or an empty string."""
     name = priority_class.metadata.name
     value = SYSTEM_CLASSES.get(name)
     if value is None:

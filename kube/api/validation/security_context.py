@@ -91,9 +91,7 @@ def _dotted(name: str) -> str:
 
 
 def validate_security_context(context: v1.SecurityContext, host_users: bool, field: Field) -> None:
-    """Validates a container's security context. ``host_users`` is False if the pod has its own user
-    namespace.
-    """
+    """Validates a container's security context. ``host_users`` is False if the pod has its own user namespace."""
     if context.run_as_user is not None:
         field.child("runAsUser").check(context.run_as_user, names.user_id)
     if context.run_as_group is not None:

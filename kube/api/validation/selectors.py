@@ -35,9 +35,7 @@ def validate_requirement(
     *,
     any_operator: bool = False,
 ) -> None:
-    """Checks that the values suit the operator. ``any_operator`` accepts unknown operators from newer
-    clients.
-    """
+    """Checks that the values suit the operator. ``any_operator`` accepts unknown operators from newer clients."""
     match requirement.operator:
         case "In" | "NotIn":
             if not requirement.values:

@@ -51,9 +51,7 @@ def signer_of_bundle(name: str) -> str:
 
 
 def trust_bundle_name_complaints(name: str, signer: str) -> tuple[str, ...]:
-    """Returns the errors in a bundle's name, which must start with ``domain:signer:`` if the bundle has a
-    signer.
-    """
+    """Returns the errors in a bundle's name, which must start with ``domain:signer:`` if the bundle has a signer."""
     if not signer:
         if ":" in name:
             return ('ClusterTrustBundle without signer name must not have ":" in its name',)

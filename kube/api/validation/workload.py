@@ -42,9 +42,7 @@ def parsed(selector: LabelSelector | None) -> labels.Selector | None:
 
 
 def validate_template(template: PodTemplateSpec, accepted: PodTemplateSpec | None, field: Field) -> None:
-    """Skips validation if the template equals ``accepted``, the stored template that was validated
-    earlier.
-    """
+    """Skips validation if the template equals ``accepted``, the stored template that was validated earlier."""
     if accepted is None or (template is not accepted and template != accepted):
         validate_pod_template_spec(template, field)
 

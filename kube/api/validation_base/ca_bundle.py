@@ -6,9 +6,7 @@ from kube.base.wire.pem import BLOCK
 
 
 def ca_bundle_complaint(bundle: bytes) -> str:
-    """Returns an error message, or "" if the bundle has a valid certificate or is empty (meaning the system
-    CAs).
-    """
+    """Returns an error message, or "" if the bundle has a valid certificate or is empty (meaning the system CAs)."""
     if not bundle:
         return ""
     why, end = "", 0

@@ -97,9 +97,7 @@ class Field(Path, frozen=True, gc=False):
         self._report(field.forbidden, detail)
 
     def not_supported(self, value: object, supported: Iterable[str], *, named: bool = True) -> None:
-        """``named`` means that the value has a named string type in Go, as most enums do (see
-        ``NamedText``).
-        """
+        """``named`` means that the value has a named string type in Go, as most enums do (see ``NamedText``)."""
         shown_value = NamedText(value) if named and isinstance(value, str) else value
         self._report(field.not_supported, shown_value, supported)
 
@@ -119,9 +117,7 @@ class Field(Path, frozen=True, gc=False):
         self._report(field.internal_error, error)
 
     def check(self, value: T, complaints: Callable[[T], Iterable[str]]) -> None:
-        """Records each error that ``complaints``, a function such as ``names.label_key``, returns for the
-        value.
-        """
+        """Records each error that ``complaints``, a function such as ``names.label_key``, returns for the value."""
         if found := complaints(value):
             self.invalid(value, *found)
 
@@ -227,9 +223,7 @@ class _FaultError(Exception):
 
 
 class _Pathless(Field, frozen=True, gc=False):
-    """A single Field reused for a whole object to avoid allocations. It raises ``_FaultError`` at the first
-    error.
-    """
+    """A single Field reused for a whole object to avoid allocations. It raises ``_FaultError`` at the first error."""
 
     work: Work = msgspec.field(default_factory=current_work)
     """The current cost counter, kept here because that is faster than calling ``spend``."""

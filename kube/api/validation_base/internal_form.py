@@ -23,9 +23,7 @@ _TABLE: Final = Path(__file__).parent.parent / "types" / "internal.tsv"
 
 
 def shown(value: object) -> object:
-    """Prepares a value for an error message by converting API structs, also in lists and maps, to the
-    internal form.
-    """
+    """Prepares a value for an error message by converting API structs, also in lists and maps, to the internal form."""
     one = value
     if isinstance(value, (tuple, Mapping)):
         if not value:

@@ -37,9 +37,7 @@ def warn_of_key(expression: Any, field: Field) -> None:
 
 
 def warn_of_term(term: NodeSelectorTerm, field: Field, *, preferred: bool = False) -> None:
-    """Warns about deprecated labels, and about invalid label values in preferred terms, which validation
-    accepts.
-    """
+    """Warns about deprecated labels, and about invalid label values in preferred terms, which validation accepts."""
     for at, expression in field.child("matchExpressions").each(term.match_expressions):
         warn_of_key(expression, at)
         for value_field, value in at.child("values").each(expression.values if preferred else ()):

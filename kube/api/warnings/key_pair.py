@@ -1,6 +1,4 @@
-"""Checks that a certificate matches a private key, with the error messages of Go's crypto/tls
-(X509KeyPair).
-"""
+"""Checks that a certificate matches a private key, with the error messages of Go's crypto/tls (X509KeyPair)."""
 
 from __future__ import annotations
 

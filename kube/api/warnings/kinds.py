@@ -16,9 +16,7 @@ Check = Callable[..., None]
 
 
 class Warnings(Struct, frozen=True):
-    """The functions ``create(obj)``, ``update(new, old)`` and ``status(new, old)``, which return a kind's
-    warnings.
-    """
+    """The functions ``create(obj)``, ``update(new, old)`` and ``status(new, old)``, which return a kind's warnings."""
 
     create: Callable[[Any], Texts] | None = None
     update: Callable[[Any, Any], Texts] | None = None
@@ -26,9 +24,7 @@ class Warnings(Struct, frozen=True):
 
 
 def warns(create: Check | None = None, update: Check | None = None, status: Check | None = None) -> Warnings:
-    """Builds ``Warnings`` from the checks ``create(obj, field)``, ``update(new, old, field)`` and
-    ``status``.
-    """
+    """Builds ``Warnings`` from the checks ``create(obj, field)``, ``update(new, old, field)`` and ``status``."""
     return Warnings(*(check and partial(warnings_of, check) for check in (create, update, status)))
 
 

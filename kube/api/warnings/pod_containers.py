@@ -1,6 +1,4 @@
-"""Warnings for containers: duplicate environment variables and ports, fractional bytes and deprecated
-annotations.
-"""
+"""Warnings for containers: duplicate environment variables and ports, fractional bytes and deprecated annotations."""
 
 from __future__ import annotations
 

@@ -93,9 +93,7 @@ def _warn_of_annotations(spec: v1.PodSpec, annotations: Mapping[str, str], field
 
 
 def _warn_of_lists(spec: v1.PodSpec, field: Field) -> None:
-    """Warns about duplicate list keys, which kubectl apply merges, empty secret names and fractional
-    overhead.
-    """
+    """Warns about duplicate list keys, which kubectl apply merges, empty secret names and fractional overhead."""
     _warn_of_duplicates([each.ip for each in spec.host_aliases], "ip", field.child("hostAliases"))
     at = field.child("imagePullSecrets")
     _warn_of_duplicates([each.name for each in spec.image_pull_secrets], "name", at)

@@ -123,9 +123,7 @@ def _projected(source: v1.VolumeProjection) -> list[File]:
 
 
 def _overlaps(files: Iterable[File]) -> Iterator[str]:
-    """Yields a message for each pair of files where one path equals the other or is a parent directory of
-    it.
-    """
+    """Yields a message for each pair of files where one path equals the other or is a parent directory of it."""
     seen: list[File] = []
     root = _Folder([], {})
     for name, source in files:

@@ -22,14 +22,10 @@ MAX_BYTES: Final = 3 * 1024 * 1024
 """The maximum body size, as in Kubernetes."""
 
 MAX_VALUES: Final = 110_000
-"""The maximum number of fields and list items. The largest published objects, the Argo Workflows CRDs, have
-35,000.
-"""
+"""The maximum number of fields and list items. The largest published objects, the Argo Workflows CRDs, have 35,000."""
 
 MAX_OBJECTS: Final = 39_000
-"""The maximum number of JSON objects, which take more memory than other values. The Argo Workflows CRDs have
-13,000.
-"""
+"""The maximum number of JSON objects, which take more memory than other values. The Argo Workflows CRDs have 13,000."""
 
 MAX_OBJECTS_OF_PODS: Final = 15_000
 """The maximum number of JSON objects in a pod or pod template. It is lower because their lists are merged by
@@ -88,9 +84,7 @@ def check_growth(new: bytes, old: bytes, max_objects: int = MAX_OBJECTS) -> None
 
 
 def most_values(stored: bytes) -> int:
-    """Returns how many values a body that replaces ``stored`` may have before its conversion to JSON is
-    aborted.
-    """
+    """Returns how many values a body that replaces ``stored`` may have before its conversion to JSON is aborted."""
     return MAX_VALUES + _values(stored)
 
 
@@ -107,9 +101,7 @@ _METADATA: Final = msgspec.json.Decoder(_Metadata)
 
 
 def _metadata_of(data: bytes) -> tuple[bytes, bytes]:
-    """Returns the raw JSON of an object's metadata and of its managed fields, or empty bytes if there are
-    none.
-    """
+    """Returns the raw JSON of an object's metadata and of its managed fields, or empty bytes if there are none."""
     try:
         metadata = _OBJECT.decode(data).metadata
         return bytes(metadata), bytes(_METADATA.decode(metadata).managed_fields)
@@ -118,9 +110,7 @@ def _metadata_of(data: bytes) -> tuple[bytes, bytes]:
 
 
 class _Counts(NamedTuple):
-    """The numbers of values, objects and field names in a JSON document, ignoring punctuation inside
-    strings.
-    """
+    """The numbers of values, objects and field names in a JSON document, ignoring punctuation inside strings."""
 
     values: int
     objects: int
@@ -131,9 +121,7 @@ class _Counts(NamedTuple):
 
     @property
     def different_names(self) -> int:
-        """Counts ``name`` and ``f:name`` once, because an embedded object repeats its names in its managed
-        fields.
-        """
+        """Counts ``name`` and ``f:name`` once, because an embedded object repeats its names in its managed fields."""
         managed = sum(name.startswith(b"f:") for name in self.names)
         return max(managed, len(self.names) - managed)
 
@@ -193,9 +181,7 @@ def _values(text: bytes) -> int:
 
 
 def _too_deep(data: bytes) -> int:
-    """Counts the brackets beyond the depth limit. Managed fields start at depth 2 and may be nested 3 levels
-    deeper.
-    """
+    """Counts the brackets beyond the depth limit. Managed fields start at depth 2 and may be nested 3 levels deeper."""
     _, managed = _metadata_of(data)
     others = _brackets_beyond(data, MAX_DEPTH) - _brackets_beyond(managed, MAX_DEPTH - 2)
     return others + _brackets_beyond(managed, MAX_DEPTH + 3)

@@ -16,9 +16,7 @@ from kube.apimachinery.json.walk import BadValueError, Walk
 
 
 def clean(kind: type, data: bytes, walk: Walk) -> Any:
-    """Parses the body into a tree that msgspec accepts for ``kind``. Raises JsonSyntaxError or
-    BadValueError.
-    """
+    """Parses the body into a tree that msgspec accepts for ``kind``. Raises JsonSyntaxError or BadValueError."""
     tree = jsontext.parse_exact(data)
     return shape_of(kind).clean(Pairs() if tree is None else tree, walk)
 
@@ -31,9 +29,7 @@ def repeated_fields(data: bytes) -> tuple[str, ...]:
 
 
 def _report_repeated(value: Any, walk: Walk) -> None:
-    """Uses one stack frame per nesting level, so that the deepest allowed body does not overflow the
-    stack.
-    """
+    """Uses one stack frame per nesting level, so that the deepest allowed body does not overflow the stack."""
     is_object = isinstance(value, Pairs)
     members: Iterable[tuple[Any, Any]] = value if is_object else enumerate(value)
     seen: set[str] = set()

@@ -67,9 +67,7 @@ class IntShape(Shape):
         raise walk.mismatch(value, self.go, literal=True)
 
     def _wrapped(self, whole: int) -> int:
-        """Truncates to the low bits, as Go does. On amd64, an out-of-range float64 converts to the minimum
-        int64.
-        """
+        """Truncates to the low bits, as Go does. On amd64, an out-of-range float64 converts to the minimum int64."""
         bits = whole if is_int64(whole) else 1 << 63
         return (bits + self._limit) % (2 * self._limit) - self._limit
 
@@ -110,9 +108,7 @@ _BASE64: Final = re.compile(r"[A-Za-z0-9+/]*", re.ASCII)
 
 
 def _illegal_byte(text: str) -> int:
-    """Returns the offset that Go reports for invalid base64: a bad byte, bad padding, or an incomplete
-    group.
-    """
+    """Returns the offset that Go reports for invalid base64: a bad byte, bad padding, or an incomplete group."""
     end = len(_BASE64.match(text)[0])  # type: ignore[index]  # the pattern always matches
     padding = text[end : end + 2]
     if not padding:

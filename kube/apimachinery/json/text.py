@@ -43,9 +43,7 @@ def check_range(text: str) -> None:
 
 
 def _float(text: str) -> float:
-    """Parses a float, returning an int if it is whole, since Go encodes it that way. Raises
-    JsonSyntaxError.
-    """
+    """Parses a float, returning an int if it is whole, since Go encodes it that way. Raises JsonSyntaxError."""
     check_range(text)
     number = float(text)
     return int(number) if number.is_integer() and abs(number) < 1e21 else number
@@ -106,9 +104,7 @@ def parse_exact(data: bytes) -> JsonTree:
 
 
 def plain(tree: JsonTree, *, verbatim: bool = False) -> JsonTree:
-    """Converts a tree from ``parse_exact`` to plain dicts and numbers. ``verbatim`` keeps ``Number``
-    values.
-    """
+    """Converts a tree from ``parse_exact`` to plain dicts and numbers. ``verbatim`` keeps ``Number`` values."""
     if isinstance(tree, Pairs):
         return {key: plain(value, verbatim=verbatim) for key, value in tree}
     if isinstance(tree, list):
@@ -182,9 +178,7 @@ def _integer(text: str) -> int | Number:
 
 
 def _pairs(items: list[tuple[str, Any]]) -> Pairs:
-    """A Python function, unlike the class itself, lets other threads take the GIL while a long document is
-    parsed.
-    """
+    """A Python function, unlike the class itself, lets other threads take the GIL while a long document is parsed."""
     return Pairs(items)
 
 
@@ -275,9 +269,7 @@ def _in_gos_words(error: json.JSONDecodeError) -> str:
 
 
 def _bad_value(text: str, position: int) -> tuple[int, str]:
-    """Returns the position of the bad character in a literal or number, and Go's description of the
-    context.
-    """
+    """Returns the position of the bad character in a literal or number, and Go's description of the context."""
     literal = _LITERALS.get(text[position])
     if literal is not None:
         for offset, char in enumerate(literal):

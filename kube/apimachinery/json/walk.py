@@ -88,9 +88,7 @@ class Walk:
         self._fields: list[tuple[type[msgspec.Struct], str]] = []
 
     def report(self, what: str, name: str) -> None:
-        """Records that the field `name` of the current object is `unknown` or `duplicate`, as given by
-        `what`.
-        """
+        """Records that the field `name` of the current object is `unknown` or `duplicate`, as given by `what`."""
         if len(self.problems) < MAX_PROBLEMS:
             path = "".join((*self.path, f".{name}")).removeprefix(".")
             self.problems[f"{what} field {quote(path)}"] = None
@@ -135,9 +133,7 @@ def spelled(value: int | Number) -> str:
 
 
 def untyped(value: int | Number) -> int | float:
-    """Returns the number as upstream's unstructured objects store it: an int64 if it fits, otherwise a
-    float64.
-    """
+    """Returns the number as upstream's unstructured objects store it: an int64 if it fits, otherwise a float64."""
     return value if type(value) is int and is_int64(value) else float(spelled(value))
 
 

@@ -51,9 +51,7 @@ class _Comparing:
             self._visit_form(node, after, old, new, path)
 
     def _visit_form(self, node: Node, form: str, old: JsonTree, new: JsonTree, path: Path) -> None:
-        """Compares two unequal values as a map, list or scalar (``form``). A value of another form counts as
-        empty.
-        """
+        """Compares two unequal values as a map, list or scalar (``form``). A value of another form counts as empty."""
         if form == "map":
             kind = node.map
             old_map = old if isinstance(old, dict) else {}

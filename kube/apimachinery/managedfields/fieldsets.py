@@ -41,9 +41,7 @@ def value_element(value: Any) -> str:
 
 @memoize(_CACHE_SIZE)
 def _decoded(data: bytes) -> list[FieldSet]:  # noqa: ARG001  # the cache key
-    """Returns the cache slot for a ``fieldsV1``: a list that gets the field set when it is encoded or
-    decoded.
-    """
+    """Returns the cache slot for a ``fieldsV1``: a list that gets the field set when it is encoded or decoded."""
     return []
 
 
@@ -100,9 +98,7 @@ def _order(element: str) -> tuple[Any, ...]:
 
 
 def message_order(path: Path) -> list[tuple[Any, ...]]:
-    """Returns the sort key for paths in messages, which puts an object's direct members before nested
-    ones.
-    """
+    """Returns the sort key for paths in messages, which puts an object's direct members before nested ones."""
     return [(1, *_order(element)) for element in path[:-1]] + [(0, *_order(path[-1]))]
 
 

@@ -21,9 +21,7 @@ MAX_ANNOTATIONS: Final = 256 * 1024
 
 
 def allowed_conflicts(updater: Updater, live: JsonTree, api_version: str) -> FieldSet | None:
-    """Returns the fields that are unchanged since the last client-side apply, or None if the annotation is
-    unusable.
-    """
+    """Returns the fields that are unchanged since the last client-side apply, or None if the annotation is unusable."""
     text = _annotations(live).get(ANNOTATION)
     if not text:
         return None

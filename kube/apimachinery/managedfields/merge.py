@@ -122,9 +122,7 @@ class Selection:
 
 
 def remove(node: Node, tree: JsonTree, fields: Selection) -> JsonTree:
-    """Returns the tree without the given fields. A list or object that becomes empty turns into null, as
-    upstream.
-    """
+    """Returns the tree without the given fields. A list or object that becomes empty turns into null, as upstream."""
     if isinstance(tree, dict) and node.map is not None and not node.map.atomic:
         kept: dict[str, Any] = {}
         for key, value in tree.items():

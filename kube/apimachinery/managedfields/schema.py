@@ -24,18 +24,14 @@ class Node:
 
     @property
     def is_atomic(self) -> bool:
-        """Whether the value is owned as a whole. If both are allowed, the map schema takes precedence over
-        the list.
-        """
+        """Whether the value is owned as a whole. If both are allowed, the map schema takes precedence over the list."""
         if self.map is not None:
             return self.map.atomic
         return not self.scalar and self.list is not None and self.list.relation == "atomic"
 
 
 class Map:
-    """The schema of an object. ``element`` is the schema for undeclared keys, or None if they are not
-    allowed.
-    """
+    """The schema of an object. ``element`` is the schema for undeclared keys, or None if they are not allowed."""
 
     __slots__ = ("_declare", "atomic", "element", "fields")
 

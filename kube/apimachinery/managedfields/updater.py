@@ -141,9 +141,7 @@ class Updater:
         return self.keep if version == self._version else self._keep_elsewhere
 
     def _reconciled(self, owners: Owners) -> Owners:
-        """Adapts the owners' field sets to the current schema, and drops owners whose version is not
-        served.
-        """
+        """Adapts the owners' field sets to the current schema, and drops owners whose version is not served."""
         found: Owners = {}
         for manager, owned in owners.items():
             try:
@@ -239,9 +237,7 @@ def _taken(owners: Owners, changes: _Changes, manager: Manager, *, force: bool) 
 
 
 def _covers(new: Owned, last: Owned) -> bool:
-    """Returns whether the new apply includes all fields of the previous one, so that there is nothing to
-    prune.
-    """
+    """Returns whether the new apply includes all fields of the previous one, so that there is nothing to prune."""
     return new.api_version == last.api_version and last.fields <= new.fields
 
 

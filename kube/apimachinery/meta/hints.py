@@ -37,9 +37,7 @@ def _refuse_assignment(obj: ApiStruct, name: str, _: object) -> NoReturn:
 
 
 def add_hints(values: Iterable[Any]) -> None:
-    """Installs the hints on each API type in ``values``, because msgspec overrides an inherited
-    ``__setattr__``.
-    """
+    """Installs the hints on each API type in ``values``, because msgspec overrides an inherited ``__setattr__``."""
     for cls in values:
         if isinstance(cls, type) and issubclass(cls, ApiStruct) and cls is not ApiStruct:
             fields = cls.__struct_fields__

@@ -30,9 +30,7 @@ Int64 = Annotated[int, msgspec.Meta(ge=-(2**63), le=2**63 - 1)]
 IntOrString = Int32 | str
 
 NO_RAW = msgspec.Raw()
-"""Marks an optional ``Raw`` as absent, because msgspec does not support ``Raw | None``. Compare by
-identity.
-"""
+"""Marks an optional ``Raw`` as absent, because msgspec does not support ``Raw | None``. Compare by identity."""
 
 NULL_RAW = msgspec.Raw(b"null")
 """The zero value of a ``Raw`` field that is always encoded."""
@@ -58,9 +56,7 @@ NOT_GIVEN: Final = _NotGiven()
 
 
 class _EmptyMap(dict[Any, Any]):
-    """A read-only empty dict. Unlike a MappingProxyType, it can be copied and pickled, which gives an
-    ordinary dict.
-    """
+    """A read-only empty dict. Unlike a MappingProxyType, it can be copied and pickled, which gives an ordinary dict."""
 
     __slots__ = ()
 
@@ -135,7 +131,5 @@ def always(value: Any) -> Any:
 
 
 def shared(cls: type[ApiStruct]) -> Any:
-    """Returns the default for a non-pointer struct field: a shared zero instance, which is encoded as
-    ``{}``.
-    """
+    """Returns the default for a non-pointer struct field: a shared zero instance, which is encoded as ``{}``."""
     return msgspec.field(default_factory=repeat(cls()).__next__)

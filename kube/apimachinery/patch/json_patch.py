@@ -61,9 +61,7 @@ def apply(document: JsonTree, patch: JsonTree) -> JsonTree:
 
 
 def unknown_fields(patch: JsonTree) -> tuple[str, ...]:
-    """Returns a message for each unknown field in the patch. Raises PatchFormatError for a malformed
-    operation.
-    """
+    """Returns a message for each unknown field in the patch. Raises PatchFormatError for a malformed operation."""
     if not isinstance(patch, list | None):
         raise _not(patch, "[]handlers.jsonPatchOp")
     problems = []
@@ -180,9 +178,7 @@ class _Run:
         return copy
 
     def _read(self, tokens: list[str] | None) -> Any:
-        """Returns the value at the pointer, None for an absent member, or ``_NOWHERE`` if the parent does not
-        exist.
-        """
+        """Returns the value at the pointer, None for an absent member, or ``_NOWHERE`` if the parent does not exist."""
         container = self._container(tokens, change=False)
         if container is None or not tokens:
             return _NOWHERE

@@ -29,9 +29,7 @@ class PatchSchema(Protocol):
     """Describes how the fields of one type are patched."""
 
     def child(self, json_name: str) -> PatchSchema:
-        """Returns the schema of a field, or of its items if it is a list. Raises
-        patch.errors.UnknownFieldError.
-        """
+        """Returns the schema of a field, or of its items if it is a list. Raises patch.errors.UnknownFieldError."""
 
     def strategies(self, json_name: str) -> tuple[str, ...]:
         """Returns the field's patchStrategy values: `merge`, `replace` or `retainKeys`."""
@@ -250,9 +248,7 @@ def _key_of(item: Any, key: str) -> tuple[bool, Any]:
 
 
 def _apply_directives(held: list[Any], patch: list[Any], key: str) -> tuple[list[Any], list[Any]]:
-    """Applies `$patch: delete` and `$patch: replace` items, and returns the remaining live and patch
-    lists.
-    """
+    """Applies `$patch: delete` and `$patch: replace` items, and returns the remaining live and patch lists."""
     others = [item for item in patch if DIRECTIVE not in item]
     gone: set[tuple[bool, Any]] = set()
     replace = False
@@ -290,9 +286,7 @@ def _merge_elements(held: list[Any], patch: list[Any], key: str, schema: PatchSc
 
 
 def _merge_ordered(merged: Object, patch: Object, directive: str, schema: PatchSchema) -> None:
-    """Merges a list in the order given by `$setElementOrder`, and removes the list and the directive from the
-    patch.
-    """
+    """Merges a list in the order given by `$setElementOrder`, and removes the list and the directive from the patch."""
     order = _as_list(patch.pop(directive))
     name = _target(directive, SET_ORDER)
     held = _as_list(merged.get(name, []))
@@ -331,9 +325,7 @@ def _check_order(patch: list[Any], order: list[Any], key: str) -> None:
 
 
 def _ordered(merged: list[Any], order: list[Any], live_order: list[Any], key: str) -> list[Any]:
-    """Sorts the items by ``order``. Items not in ``order`` stay ahead of those that follow them in the live
-    list.
-    """
+    """Sorts the items by ``order``. Items not in ``order`` stay ahead of those that follow them in the live list."""
     wanted, live = _places(order, key), _places(live_order, key)
     keyed = [(_key_of(item, key), item) for item in merged]
     named = sorted((each for each in keyed if each[0] in wanted), key=lambda each: wanted[each[0]])

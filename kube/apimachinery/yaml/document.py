@@ -25,9 +25,7 @@ MAX_DEPTH: Final = 500
 """The maximum nesting depth of a document. Every JSON parser accepts this depth."""
 
 MAX_ALIASED_NODES: Final = 10_000
-"""The maximum number of nodes that aliases may add. The bytes they add are limited to the request body
-size.
-"""
+"""The maximum number of nodes that aliases may add. The bytes they add are limited to the request body size."""
 
 _EVENTS_OF_A_VALUE: Final = 3
 """The maximum number of parser events per value: its key, and the start and end of a collection."""
@@ -260,9 +258,7 @@ _DATE_OR_TIME: Final = re.compile(
 
 
 def is_string(text: str) -> bool:
-    """Returns whether all YAML parsers read this unquoted scalar as a string. If not, go-yaml quotes it on
-    output.
-    """
+    """Returns whether all YAML parsers read this unquoted scalar as a string. If not, go-yaml quotes it on output."""
     if text in _WORDS:
         return text == "<<"
     return text[0] not in _FIRST or (_resolved(text) is text and _DATE_OR_TIME.fullmatch(text) is None)

@@ -1,6 +1,4 @@
-"""Adds hints to YAML syntax errors for common mistakes, such as a tab, a typographic quote or a colon in a
-value.
-"""
+"""Adds hints to YAML syntax errors for common mistakes, such as a tab, a typographic quote or a colon in a value."""
 
 import re
 import unicodedata

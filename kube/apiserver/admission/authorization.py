@@ -12,9 +12,7 @@ from kube.cel.library.authorizer import Authorizer, Decision, Question, Resource
 def authorizer_values(
     authorizer: interface.Authorizer, user: UserInfo, attributes: Attributes
 ) -> dict[str, Any]:
-    """Returns the CEL authorizer variables. Their functions raise UndecidedError if a webhook must be called
-    first.
-    """
+    """Returns the CEL authorizer variables. Their functions raise UndecidedError if a webhook must be called first."""
 
     def decide(question: Question) -> Decision:
         who = user if question.service_account is None else service_account(*question.service_account)

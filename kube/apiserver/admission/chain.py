@@ -30,9 +30,7 @@ class _Plan(Struct, frozen=True):
 
 
 class Chain:
-    """The ordered admission plugins. A plugin can be both a mutator and a validator. ``stopwatch`` returns
-    seconds.
-    """
+    """The ordered admission plugins. A plugin can be both a mutator and a validator. ``stopwatch`` returns seconds."""
 
     def __init__(
         self,

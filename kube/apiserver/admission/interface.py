@@ -23,9 +23,7 @@ class Plugin(Protocol):
 
 class Mutator(Plugin, Protocol):
     def admit(self, ctx: AdmissionContext) -> Any:
-        """Returns the mutated object, or ``ctx.object`` if unchanged. Raises ApiError to reject the
-        request.
-        """
+        """Returns the mutated object, or ``ctx.object`` if unchanged. Raises ApiError to reject the request."""
         ...
 
 

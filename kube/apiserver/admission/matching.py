@@ -107,9 +107,7 @@ def _in_scope(scope: str | None, cluster_wide: bool) -> bool:
 
 
 def _names(text: str, plural: str, subresource: str) -> bool:
-    """Returns whether a pattern such as `pods`, `pods/status` or `*/scale` matches the resource and
-    subresource.
-    """
+    """Returns whether a pattern such as `pods`, `pods/status` or `*/scale` matches the resource and subresource."""
     resource, _, sub = text.partition("/")
     return resource in ("*", plural) and sub in ("*", subresource)
 

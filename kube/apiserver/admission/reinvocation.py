@@ -13,9 +13,7 @@ from kube.apiserver.admission.context import AdmissionContext, Reinvocation
 
 
 class Calls(Struct):
-    """The webhook or policy calls that one admission plugin has made for a request, tracked by unique
-    name.
-    """
+    """The webhook or policy calls that one admission plugin has made for a request, tracked by unique name."""
 
     reinvocation: Reinvocation
     last: Any = None
@@ -26,16 +24,12 @@ class Calls(Struct):
     """The webhooks or policies that must be reinvoked."""
 
     def begin(self, obj: Any) -> None:
-        """Starts a round. In the second round, a change made by a built-in plugin also triggers
-        reinvocation.
-        """
+        """Starts a round. In the second round, a change made by a built-in plugin also triggers reinvocation."""
         if self.reinvocation.is_second and not semantic_equal(self.last, obj):
             self.require()
 
     def is_due(self, name: str) -> bool:
-        """Returns whether to call this webhook or policy. The second round only repeats calls from the
-        first.
-        """
+        """Returns whether to call this webhook or policy. The second round only repeats calls from the first."""
         return not self.reinvocation.is_second or name in self.due
 
     def made(self, name: str, *, changed: bool, again: bool) -> None:

@@ -15,9 +15,7 @@ OWN_GROUP: Final = "apiregistration.k8s.io"
 
 
 def local_services(table: ResourceTable, remote: Collection[tuple[str, str]]) -> Iterator[APIService]:
-    """Yields an APIService for each local group version. `remote` lists the group versions of extension
-    servers.
-    """
+    """Yields an APIService for each local group version. `remote` lists the group versions of extension servers."""
     for group, version in table.group_versions():
         if group == OWN_GROUP or (group, version) in remote:
             continue

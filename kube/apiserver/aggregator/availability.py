@@ -1,6 +1,4 @@
-"""Checks the availability of an APIService's extension server: its Service, endpoints and discovery
-document.
-"""
+"""Checks the availability of an APIService's extension server: its Service, endpoints and discovery document."""
 
 from collections.abc import Awaitable, Callable
 from functools import partial

@@ -1,6 +1,4 @@
-"""Watches APIServices, creates those for local API groups, and discovers the resources of extension
-servers.
-"""
+"""Watches APIServices, creates those for local API groups, and discovers the resources of extension servers."""
 
 from __future__ import annotations
 
@@ -46,9 +44,7 @@ _BACKOFF: Final = Backoff(initial=0.05, cap=2.0)
 
 
 class Aggregator:
-    """The API aggregator. `services` stores APIServices, and `definitions` stores CRDs, which add and remove
-    groups.
-    """
+    """The API aggregator. `services` stores APIServices, and `definitions` stores CRDs, which add and remove groups."""
 
     def __init__(
         self,
@@ -203,9 +199,7 @@ class Aggregator:
                     self._table.add(each.resource, group_priority=SUBSTITUTE_PRIORITY)
 
     def _withdraw_substitutes(self, remote_groups: Collection[str]) -> None:
-        """Removes every version of the group. Otherwise clients could prefer a newer one to the extension
-        server's.
-        """
+        """Removes every version of the group. Otherwise clients could prefer a newer one to the extension server's."""
         for group_version, substitutes in self._substitutes.items():
             if group_version[0] in remote_groups and group_version in self._substituted:
                 self._substituted.remove(group_version)
@@ -235,9 +229,7 @@ class Aggregator:
             await self._clock.sleep(_BACKOFF.delay(attempt) if attempt else CHECK_SECONDS)
 
     def _serve(self, group_version: GroupVersion, found: APIResourceList | None) -> None:
-        """Makes discovery list exactly the resources in `found` for this group version. None removes them
-        all.
-        """
+        """Makes discovery list exactly the resources in `found` for this group version. None removes them all."""
         table = self._table
         rows = (
             {}

@@ -1,6 +1,4 @@
-"""Lets in-process components list and delete objects on extension servers. HTTP requests are proxied
-instead.
-"""
+"""Lets in-process components list and delete objects on extension servers. HTTP requests are proxied instead."""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final

@@ -126,9 +126,7 @@ class DefinitionController:
         return status
 
     def _check_group(self, group: str) -> None:
-        """Rechecks every CRD in the group, because changing one CRD can free a name that another is waiting
-        for.
-        """
+        """Rechecks every CRD in the group, because changing one CRD can free a name that another is waiting for."""
         for definition in self._group(group):
             name = definition.metadata.name
             if self._status(definition) is not definition.status:
@@ -207,9 +205,7 @@ class DefinitionController:
     async def _delete_objects(
         self, definition: CustomResourceDefinition
     ) -> CustomResourceDefinitionCondition:
-        """Returns the Terminating condition, which is true while objects still wait for finalizers. Raises
-        ApiError.
-        """
+        """Returns the Terminating condition, which is true while objects still wait for finalizers. Raises ApiError."""
         store = self._serving().store(definition.metadata.name)
         if store is None:
             return (

@@ -46,9 +46,7 @@ class Converter(Protocol):
 
 
 async def convert_nothing(objects: Sequence[CustomObject], wanted: CustomObjects) -> list[CustomObject]:
-    """Implements the `None` conversion strategy: sets apiVersion and prunes fields missing from the target
-    schema.
-    """
+    """Implements the `None` conversion strategy: sets apiVersion and prunes fields missing from the target schema."""
     return [wanted.convert(obj) for obj in objects]
 
 
@@ -149,9 +147,7 @@ class VersionStorage:
         return replace(found, entries=await self._to_own(found.entries))
 
     def _late_filter(self, selection: Selection) -> Filter | None:
-        """Returns a filter to apply after webhook conversion, or None if the storage can apply the selector
-        itself.
-        """
+        """Returns a filter to apply after webhook conversion, or None if the storage can apply the selector itself."""
         return selection.matches if self._own.is_converted_by_webhook else None
 
     def begin_update(self, key: bytes, **options: Any) -> Update:

@@ -33,9 +33,7 @@ _QUERY: Final = "?timeout=30s"
 _WORK: Final = 200
 """The cost of encoding one object, in `kube.base.cost` units."""
 _PAGE_BYTES: Final = 256 * 1024
-"""The maximum batch size, unless a single object is larger. This keeps responses within the body size
-limit.
-"""
+"""The maximum batch size, unless a single object is larger. This keeps responses within the body size limit."""
 _GROUP: Final = "apiextensions.k8s.io"
 _HEADERS: Final = (("Content-Type", "application/json"), ("Accept", "application/json"))
 

@@ -1,6 +1,4 @@
-"""Prepares request and response bodies for audit events. They are kept as JSON so that numbers keep their
-precision.
-"""
+"""Prepares request and response bodies for audit events. They are kept as JSON so that numbers keep their precision."""
 
 from contextlib import suppress
 from typing import Any, Final

@@ -258,9 +258,7 @@ def _is_long_running(attributes: Attributes) -> bool:
 
 
 def _source_ips(request: HttpRequest) -> list[str]:
-    """Returns the addresses from proxy headers, which clients can forge, followed by the connection's
-    address.
-    """
+    """Returns the addresses from proxy headers, which clients can forge, followed by the connection's address."""
     found = _addresses(request.header("X-Forwarded-For").split(",", _MOST_PROXIES)[:_MOST_PROXIES])
     found += [each for each in _addresses([request.header("X-Real-Ip")]) if each not in found]
     return found + [each for each in _addresses([request.remote.partition("%")[0]]) if [each] != found[-1:]]
@@ -273,9 +271,7 @@ def _addresses(texts: list[str]) -> list[str]:
 
 
 def _add_request(record: Record) -> None:
-    """Adds the request body to the event, and fills objectRef from its metadata if the URL has no name or
-    namespace.
-    """
+    """Adds the request body to the event, and fills objectRef from its metadata if the URL has no name or namespace."""
     event, is_shown = record.event, record.rule.level in (REQUEST, RESPONSE)
     if record.sent is None or (record.is_patch and not is_shown):
         return

@@ -22,9 +22,7 @@ def open_log(
     clock: Clock,
     metrics: Metrics,
 ) -> Auditor:
-    """``client`` returns the HTTP client for the audit webhook. Raises OSError if the log file cannot be
-    opened.
-    """
+    """``client`` returns the HTTP client for the audit webhook. Raises OSError if the log file cannot be opened."""
     backends: list[Backend] = []
     if options.log is not None:
         backends.append(LogFile(options.log, clock))

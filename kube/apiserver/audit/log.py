@@ -15,9 +15,7 @@ _DAY: Final = 86400.0
 
 
 class LogOptions(Struct, frozen=True, kw_only=True):
-    """``path`` is a file, or ``-`` for standard output. Sizes are in MB and ages in days; 0 means no
-    limit.
-    """
+    """``path`` is a file, or ``-`` for standard output. Sizes are in MB and ages in days; 0 means no limit."""
 
     path: str
     max_size: int = 100

@@ -11,9 +11,7 @@ if TYPE_CHECKING:
 
 
 class WebhookOptions(Struct, frozen=True, kw_only=True):
-    """Audit webhook settings. ``max_wait`` is the maximum time in seconds that an event waits for its batch
-    to fill.
-    """
+    """Audit webhook settings. ``max_wait`` is the maximum time in seconds that an event waits for its batch to fill."""
 
     target: "Target"
     max_wait: float = 30.0

@@ -22,9 +22,7 @@ _GROUP: Final = re.compile(r"system:bootstrappers:[a-z0-9:-]{0,255}[a-z0-9]")
 
 
 class BootstrapTokens:
-    """Authenticates bootstrap tokens. ``find`` reads from a cache, so guessed tokens put no load on the
-    store.
-    """
+    """Authenticates bootstrap tokens. ``find`` reads from a cache, so guessed tokens put no load on the store."""
 
     def __init__(self, find: Find, clock: Clock) -> None:
         self._find = find

@@ -25,9 +25,7 @@ class Issuer(_Settings, frozen=True):
 
 
 class Mapped(_Settings, frozen=True):
-    """Where a username, UID or group list comes from: a JWT claim with an optional prefix, or a CEL
-    expression.
-    """
+    """Where a username, UID or group list comes from: a JWT claim with an optional prefix, or a CEL expression."""
 
     claim: str = ""
     prefix: str | None = None
@@ -67,9 +65,7 @@ class AnonymousCondition(_Settings, frozen=True):
 
 
 class Anonymous(_Settings, frozen=True):
-    """Anonymous access settings. If enabled without conditions, anonymous requests are accepted for every
-    path.
-    """
+    """Anonymous access settings. If enabled without conditions, anonymous requests are accepted for every path."""
 
     enabled: bool = False
     conditions: tuple[AnonymousCondition, ...] = ()

@@ -1,6 +1,4 @@
-"""Reads and validates an AuthenticationConfiguration. Error messages match upstream's
-pkg/apis/apiserver/validation.
-"""
+"""Reads and validates an AuthenticationConfiguration. Error messages match upstream's pkg/apis/apiserver/validation."""
 
 from functools import partial
 from typing import Any, Final

@@ -39,9 +39,7 @@ NODE_NAME: Final = "authentication.kubernetes.io/node-name"
 
 
 class Credentials(Struct, frozen=True):
-    """The credentials of one request. `certificate` is the already verified client certificate, in DER
-    format.
-    """
+    """The credentials of one request. `certificate` is the already verified client certificate, in DER format."""
 
     certificate: bytes | None = None
     authorization: str = ""

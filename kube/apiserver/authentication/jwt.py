@@ -107,9 +107,7 @@ class VerifyingKey:
 
 
 def keys_of(documents: Iterable[Mapping[str, Any]]) -> Iterator[VerifyingKey]:
-    """Yields the RSA and EC signing keys of a JSON Web Key Set and skips all other keys. Raises
-    ValueError.
-    """
+    """Yields the RSA and EC signing keys of a JSON Web Key Set and skips all other keys. Raises ValueError."""
     for document in documents:
         if document.get("use") == "enc":
             continue

@@ -52,9 +52,7 @@ def legacy_token(key: SigningKey, account: ServiceAccount, secret: str) -> str:
 
 
 class LegacyTokens:
-    """Authenticates Secret-based service account tokens. ``note_use`` labels a Secret with the date of its
-    last use.
-    """
+    """Authenticates Secret-based service account tokens. ``note_use`` labels a Secret with the date of its last use."""
 
     def __init__(
         self,

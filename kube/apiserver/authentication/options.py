@@ -22,9 +22,7 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
     """Additional CAs, in PEM format, whose client certificates the API server accepts."""
     service_account_issuer: str = DEFAULT_ISSUER
     signing_key: SigningKey | None = None
-    """The key that signs service account tokens. By default the cluster generates one and keeps it in its
-    store.
-    """
+    """The key that signs service account tokens. By default the cluster generates one and keeps it in its store."""
     other_keys: tuple[VerifyingKey, ...] = ()
     """Additional keys for verifying service account tokens, such as the previous key after a rotation."""
     max_token_seconds: int = 0

@@ -1,6 +1,4 @@
-"""Authenticates requests to a component's own HTTP server by delegating bearer token checks to the API
-server.
-"""
+"""Authenticates requests to a component's own HTTP server by delegating bearer token checks to the API server."""
 
 from collections.abc import Awaitable, Callable
 
@@ -10,9 +8,7 @@ from kube.apiserver.authentication.interface import Credentials, InvalidCredenti
 
 class ReviewedTokens:
     def __init__(self, review: Callable[[str], Awaitable[UserInfo | None]]) -> None:
-        """``review`` sends a TokenReview to the API server and returns the user, or None if the token is
-        invalid.
-        """
+        """``review`` sends a TokenReview to the API server and returns the user, or None if the token is invalid."""
         self._review = review
 
     async def authenticate(self, credentials: Credentials) -> UserInfo | None:

@@ -14,9 +14,7 @@ from kube.apiserver.authentication.jwt import SigningKey, VerifyingKey
 DEFAULT_ISSUER: Final = "https://kubernetes.default.svc.cluster.local"
 """The default issuer that kubeadm configures."""
 POD_SECONDS: Final = 3607
-"""The lifetime of the projected tokens that admission mounts into pods. This exact value identifies those
-tokens.
-"""
+"""The lifetime of the projected tokens that admission mounts into pods. This exact value identifies those tokens."""
 
 
 class Reference(Struct, frozen=True, omit_defaults=True):
@@ -29,9 +27,7 @@ class Reference(Struct, frozen=True, omit_defaults=True):
 
 
 class Binding(Struct, frozen=True, omit_defaults=True, kw_only=True):
-    """The private ``kubernetes.io`` claims: the service account and the objects that the token is bound
-    to.
-    """
+    """The private ``kubernetes.io`` claims: the service account and the objects that the token is bound to."""
 
     namespace: str = ""
     serviceaccount: Reference = Reference()

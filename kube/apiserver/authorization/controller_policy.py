@@ -16,9 +16,7 @@ _WORKLOAD_PODS: Final = rule("list watch create delete patch", "core", "pods")
 
 
 def _owner(groups: str, resource: str, verbs: str = f"{READ} update") -> tuple[PolicyRule, ...]:
-    """Returns the rules a controller needs for its own resource, including the status and finalizers
-    subresources.
-    """
+    """Returns the rules a controller needs for its own resource, including the status and finalizers subresources."""
     return (
         rule(verbs, groups, resource),
         rule("update", groups, f"{resource}/status"),

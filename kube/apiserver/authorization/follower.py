@@ -49,9 +49,7 @@ class PolicyFollower:
 
 
 class _Sink:
-    """Applies one watch's events to the policy. Objects missing from the initial state are treated as
-    deleted.
-    """
+    """Applies one watch's events to the policy. Objects missing from the initial state are treated as deleted."""
 
     def __init__(self, policy: Policy, ended: Callable[[], None]) -> None:
         self._policy = policy

@@ -63,9 +63,7 @@ ALLOWED: Final = Verdict(Decision.ALLOW)
 
 
 class UndecidedError(Exception):
-    """An authorizer must call its webhook before it can decide. Await ``ask``, then retry the
-    authorization.
-    """
+    """An authorizer must call its webhook before it can decide. Await ``ask``, then retry the authorization."""
 
     def __init__(self, ask: Callable[[], Awaitable[None]]) -> None:
         super().__init__("the authorization webhook has not been asked yet")
@@ -81,9 +79,7 @@ class Authorizer(Protocol):
 
 
 async def settled(decide: Callable[[], T]) -> T:
-    """Calls ``decide`` and returns its result, awaiting the webhook and retrying whenever it raises
-    UndecidedError.
-    """
+    """Calls ``decide`` and returns its result, awaiting the webhook and retrying whenever it raises UndecidedError."""
     while True:
         try:
             return decide()

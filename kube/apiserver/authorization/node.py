@@ -238,9 +238,7 @@ class NodeAuthorizer:
 
 @memoize(256)
 def _by_rules(verb: str, group: str, resource: str, subresource: str) -> Verdict:
-    """Authorizes requests that do not depend on a specific object, mostly for Events, using the static node
-    rules.
-    """
+    """Authorizes requests that do not depend on a specific object, mostly for Events, using the static node rules."""
     wanted = Attributes(
         user=UserInfo(), verb=verb, api_group=group, resource=resource, subresource=subresource
     )
@@ -297,9 +295,7 @@ def _selects(attributes: Attributes, field: str, value: str) -> bool:
 
 
 def _selected(attributes: Attributes, field: str) -> str | None:
-    """Returns the value that the field selector requires for `field`, or None if it requires no exact
-    value.
-    """
+    """Returns the value that the field selector requires for `field`, or None if it requires no exact value."""
     if not attributes.field_selector:
         return None
     try:

@@ -93,9 +93,7 @@ class Policy:
         self._grants: dict[tuple[str, str, str], dict[tuple[str, str], tuple[_Grant, ...]]] = {}
         """Maps (namespace, subject kind, subject name) to the subject's grants, keyed by binding."""
         self._known: LruCache[tuple[object, ...], Verdict] = LruCache(_MAX_KNOWN)
-        """Caches "allowed" verdicts that do not depend on the object's name. Cleared when the policy
-        changes.
-        """
+        """Caches "allowed" verdicts that do not depend on the object's name. Cleared when the policy changes."""
         for obj in objects:
             self.set(obj)
 
@@ -197,9 +195,7 @@ class Policy:
         return ResourceRules(tuple(resources), tuple(paths), _aggregate(errors))
 
     def _grants_of(self, user: UserInfo, namespace: str) -> Iterator[_Grant]:
-        """Yields the grants of the user and its groups: cluster-wide grants first, then those in the
-        namespace.
-        """
+        """Yields the grants of the user and its groups: cluster-wide grants first, then those in the namespace."""
         for scope in ("", namespace) if namespace else ("",):
             for kind, names in (("User", (user.username,)), ("Group", user.groups)):
                 for name in names:

@@ -24,9 +24,7 @@ if TYPE_CHECKING:
 
 _CACHE_SIZE: Final = 8192
 _AT_LEAST: Final = 1.0
-"""The minimum time in seconds that a response is cached, so that the waiting request finds it when it
-retries.
-"""
+"""The minimum time in seconds that a response is cached, so that the waiting request finds it when it retries."""
 
 
 class WebhookAuthorizer:

@@ -30,9 +30,7 @@ class Change(Struct, frozen=True, kw_only=True):
 
     @abstractmethod
     def applied_to(self, stored: Entry | None, ctx: Context) -> Awaitable[Any]:
-        """Returns the new object in the storage version, with defaults and managed fields. Raises
-        ApiError.
-        """
+        """Returns the new object in the storage version, with defaults and managed fields. Raises ApiError."""
 
 
 class _Replacement(Change, frozen=True):

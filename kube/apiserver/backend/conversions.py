@@ -36,9 +36,7 @@ class Conversions:
         self._known: dict[Key, JsonTree] = {}
 
     def convert(self, tree: JsonTree, api_version: str) -> JsonTree:
-        """Returns a conversion result, or aborts the caller so that `run` can fetch it. Only valid inside
-        `run`.
-        """
+        """Returns a conversion result, or aborts the caller so that `run` can fetch it. Only valid inside `run`."""
         key = (api_version, tree["apiVersion"], encode(tree))
         found = self._known.get(key)
         if found is None:
@@ -46,9 +44,7 @@ class Conversions:
         return found
 
     async def run(self, ctx: Context, work: Callable[[], T]) -> T:
-        """Calls `work`, retrying it after each conversion that it needs. Raises ApiError if the webhook
-        fails.
-        """
+        """Calls `work`, retrying it after each conversion that it needs. Raises ApiError if the webhook fails."""
         added: list[Key] = []
         try:
             while True:

@@ -54,9 +54,7 @@ class _Versions:
         self._objects: dict[str, Objects] = {body.api_version: body.objects}
 
     def of(self, api_version: str) -> Objects:
-        """Returns the codec and schema for an API version. Raises MissingVersionError or
-        RemovedVersionError.
-        """
+        """Returns the codec and schema for an API version. Raises MissingVersionError or RemovedVersionError."""
         found = self._objects.get(api_version)
         if found is None:
             row = self._table.by_api_version(api_version, self._kind)
@@ -330,9 +328,7 @@ def _make_null(tree: JsonTree, path: ListPath) -> None:
 
 
 def with_valid_managers(admitted: Any, before: Any, ctx: Context) -> Any:
-    """Returns the admitted object, restoring the managedFields of ``before`` if a mutating webhook corrupted
-    them.
-    """
+    """Returns the admitted object, restoring the managedFields of ``before`` if a mutating webhook corrupted them."""
     entries, held = admitted.metadata.managed_fields, before.metadata.managed_fields
     if entries is held or entries == held:
         return admitted

@@ -78,9 +78,7 @@ class Patcher:
         return strategic.merge(document, self._patch, schema)
 
     def apply(self, current: Entry, ctx: Context) -> Any:
-        """Returns the patched object. Removed fields are not defaulted here. Raises ApiError (400, 413,
-        422).
-        """
+        """Returns the patched object. Removed fields are not defaulted here. Raises ApiError (400, 413, 422)."""
         document, patch = current.encoded, self._patch
         if self._type != JSON_PATCH and len(document) + self._size <= UNCOUNTED and has_excerpt(patch):
             with suppress(errors.ApiError):  # raised again below, with the whole object in the message
@@ -141,9 +139,7 @@ class Patcher:
         return other_kind(obj, own.kind, own.api_version)
 
     def _refusal(self, data: bytes, why: str) -> errors.ApiError:
-        """Returns a 422 error that quotes the patched object, or the patch itself for a strategic merge
-        patch.
-        """
+        """Returns a 422 error that quotes the patched object, or the patch itself for a strategic merge patch."""
         if self._type == STRATEGIC_MERGE_PATCH:
             shown = plain(self._patch)
         else:

@@ -1,6 +1,4 @@
-"""Resolves the handler for a resource or subresource, and converts between its served and storage
-versions.
-"""
+"""Resolves the handler for a resource or subresource, and converts between its served and storage versions."""
 
 from collections.abc import Awaitable, Callable
 from functools import partial

@@ -38,17 +38,13 @@ else:
     wording = OnDemand("kube.api.releases.wording")
 
 MIN_WATCH_SECONDS: Final = 1800.0
-"""A watch without timeoutSeconds lasts between one and two times this long (upstream's
---min-request-timeout).
-"""
+"""A watch without timeoutSeconds lasts between one and two times this long (upstream's --min-request-timeout)."""
 _NAMED: Final = frozenset(("get", "update", "patch", "delete"))
 _VERBS: Final = _NAMED | {"list", "create", "deletecollection"}
 
 
 class Verbs:
-    """Implements ``backend.interface.DirectBackend``. ``chance`` is the random source for UIDs and generated
-    names.
-    """
+    """Implements ``backend.interface.DirectBackend``. ``chance`` is the random source for UIDs and generated names."""
 
     def __init__(
         self,

@@ -206,9 +206,7 @@ async def _prepared_new(store: Store, ctx: Context, new: Any, undo: Undo) -> Any
 
 
 async def _prepared_change(store: Store, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
-    """Prepares and validates an object that replaces ``old``. Raises ApiError (409) if its resourceVersion is
-    stale.
-    """
+    """Prepares and validates an object that replaces ``old``. Raises ApiError (409) if its resourceVersion is stale."""
     new = store.with_checked_version(ctx, new, old)
     new = await store.strategy.allocate(ctx, new, old, undo)
     return await offload(store.checked_change, ctx, new, old)

@@ -46,9 +46,7 @@ def service(service_ip: str, port: int) -> Service:
 
 
 def merged_service(existing: Service, wanted: Service) -> Service | None:
-    """Returns the existing Service updated to the server's current port, or None if it is already up to
-    date.
-    """
+    """Returns the existing Service updated to the server's current port, or None if it is already up to date."""
     ports = tuple(
         replace(port, node_port=old.node_port)
         for port, old in zip(wanted.spec.ports, existing.spec.ports or (ServicePort(),), strict=False)
@@ -75,9 +73,7 @@ def endpoints(addresses: Iterable[Address]) -> Endpoints:
 
 
 def slices(addresses: Iterable[Address]) -> tuple[EndpointSlice, ...]:
-    """Builds one EndpointSlice per port and address family, named ``kubernetes``, ``kubernetes-2`` and so
-    on.
-    """
+    """Builds one EndpointSlice per port and address family, named ``kubernetes``, ``kubernetes-2`` and so on."""
 
     def kind(address: Address) -> tuple[int, str]:
         return address.port, "IPv6" if ":" in address.ip else "IPv4"

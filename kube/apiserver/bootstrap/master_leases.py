@@ -65,9 +65,7 @@ def _key(address: Address) -> bytes:
 
 
 def _addresses(value: bytes) -> list[Address]:
-    """Decodes the addresses in a lease value. Returns an empty list if the value is in another program's
-    format.
-    """
+    """Decodes the addresses in a lease value. Returns an empty list if the value is in another program's format."""
     try:
         found = msgspec.json.decode(value, type=prepared(Endpoints))
     except msgspec.DecodeError:

@@ -56,9 +56,7 @@ _RESTORED: Final = (
     *((kind, kubernetes.NAMESPACE, kubernetes.NAME) for kind in (Service, Endpoints)),
     (EndpointSlice, kubernetes.NAMESPACE, ""),
 )
-"""The kind, namespace and name of each object that is restored while the server runs. "" matches any
-value.
-"""
+"""The kind, namespace and name of each object that is restored while the server runs. "" matches any value."""
 
 _FLOW_CONTROL: Final = "api-priority-and-fairness-config-producer-v1"
 _ATTEMPTS: Final = 5
@@ -89,9 +87,7 @@ class Alarm(asyncio.Event):
 
 class Bootstrap:
     def __init__(self, client: TypedClient, add: Add | None = None) -> None:
-        """`client` is the loopback client. `add` is a faster way to store default objects, skipping
-        validation.
-        """
+        """`client` is the loopback client. `add` is a faster way to store default objects, skipping validation."""
         self._client = client
         self._add = add or client.create
 
@@ -101,9 +97,7 @@ class Bootstrap:
 
     @asynccontextmanager
     async def watching(self) -> AsyncIterator[Alarm]:
-        """Yields an event that is set whenever one of the objects that the server restores may have
-        changed.
-        """
+        """Yields an event that is set whenever one of the objects that the server restores may have changed."""
         alarm = Alarm()
         with ExitStack() as watches:
             try:
@@ -210,9 +204,7 @@ class Bootstrap:
         return found
 
     async def _ensure_one(self, wanted: Any, existing: Any, merge: Merge, add: Add | None = None) -> None:
-        """Creates or updates one object. Raises ApiError, such as a conflict if other writers keep changing
-        it.
-        """
+        """Creates or updates one object. Raises ApiError, such as a conflict if other writers keep changing it."""
         refused: ApiError | None = None
         for _ in range(_ATTEMPTS):
             try:

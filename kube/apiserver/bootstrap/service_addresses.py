@@ -46,9 +46,7 @@ from kube.store.errors import StoreError
 _SOURCE: Final = "ipallocator-repair-controller"
 _CHANGES: Final = WatchOptions(send_initial_events=False)
 _UP_TO_DATE: Final = ListOptions(selection=Selection(namespace="-", name="-"))
-"""List options that match nothing. The list returns once the cache has reached the store's latest
-revision.
-"""
+"""List options that match nothing. The list returns once the cache has reached the store's latest revision."""
 _BATCH: Final = 500
 """The number of Services repaired concurrently."""
 GRACE_SECONDS: Final = 60.0
@@ -107,16 +105,12 @@ class ServiceAddresses:
         self._due: dict[tuple[str, str], None] = {}
         """The (namespace, name) of Services that may be missing an IPAddress."""
         self._doubtful: dict[str, float] = {}
-        """Maps each IPAddress that has no stored Service to the Unix time since which it has been
-        orphaned.
-        """
+        """Maps each IPAddress that has no stored Service to the Unix time since which it has been orphaned."""
         self._worker: asyncio.Task[None] | None = None
         self._later: Timer | None = None
 
     async def try_start(self) -> None:
-        """Like ``start``, but retries in the background instead of raising if stored objects cannot be
-        read.
-        """
+        """Like ``start``, but retries in the background instead of raising if stored objects cannot be read."""
         try:
             await self.start()
         except (ApiError, StorageError):

@@ -1,6 +1,4 @@
-"""Creates the objects that every cluster has when the API server starts, and recreates them if they are
-deleted.
-"""
+"""Creates the objects that every cluster has when the API server starts, and recreates them if they are deleted."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -73,9 +71,7 @@ class SystemObjects:
             self._alive = alive
 
     async def keep(self) -> None:
-        """Runs until cancelled, restoring the system objects at the end of each period in which any of them
-        changed.
-        """
+        """Runs until cancelled, restoring the system objects at the end of each period in which any of them changed."""
         began = self._clock.monotonic()
         repairs = (self._bootstrap.namespaces, self.authentication, self._service_again, self.endpoints)
         await self._clock.sleep(PERIOD)

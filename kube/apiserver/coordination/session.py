@@ -47,9 +47,7 @@ class Session:
             await self._store.delete_range(key)
 
     async def aclose(self) -> None:
-        """Revokes the lease, which deletes its keys. If the store does not respond, the lease is left to
-        expire.
-        """
+        """Revokes the lease, which deletes its keys. If the store does not respond, the lease is left to expire."""
         await self._tasks.aclose()
         if self._lease:
             try:

@@ -18,9 +18,7 @@ from kube.store.errors import CorruptError
 from kube.store.kv import KV, KeyValue
 
 KEYS: Final = {CLUSTER: b"/kube-actors/pki/ca", FRONT_PROXY: b"/kube-actors/pki/front-proxy-ca"}
-"""Maps each CA's common name to its store key. The keys are outside ``/registry`` because they are not API
-objects.
-"""
+"""Maps each CA's common name to its store key. The keys are outside ``/registry`` because they are not API objects."""
 KEY: Final = KEYS[CLUSTER]
 TOKEN_KEY: Final = b"/kube-actors/pki/sa"
 """The store key of the service account signing key, named after kubeadm's ``pki/sa.key``."""

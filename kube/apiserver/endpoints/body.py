@@ -112,9 +112,7 @@ class BodyReader:
     async def _to_json(
         self, data: bytes, content_type: str, kind: str, max_objects: int = MAX_OBJECTS, stored: bytes = b""
     ) -> tuple[bytes, list[str]]:
-        """Returns the body as JSON, and any errors about duplicate YAML keys. Raises ApiError 400, 413 or
-        415.
-        """
+        """Returns the body as JSON, and any errors about duplicate YAML keys. Raises ApiError 400, 413 or 415."""
         media = body_media(content_type)
         repeated: list[str] = []
         try:

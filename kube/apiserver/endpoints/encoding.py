@@ -86,9 +86,7 @@ async def audited_document(
     include: str = "",
     now: float = 0.0,
 ) -> Status | msgspec.Raw | None:
-    """Returns the response body for an audit event. It is always JSON, whichever format the client
-    receives.
-    """
+    """Returns the response body for an audit event. It is always JSON, whichever format the client receives."""
     if isinstance(result, StatusResult):
         return result.status
     if not record.shows_answer:
@@ -309,9 +307,7 @@ def _in_pieces(parts: Iterable[bytes]) -> Iterator[bytes]:
 
 
 def type_prefix(resource: Resource) -> bytes:
-    """Returns the kind and apiVersion prefix of an object's JSON. List items omit it, except for the opening
-    brace.
-    """
+    """Returns the kind and apiVersion prefix of an object's JSON. List items omit it, except for the opening brace."""
     return b'{"kind":%b,"apiVersion":%b,' % (encode(resource.kind), encode(resource.api_version))
 
 

@@ -66,13 +66,9 @@ REQUEST_TIMEOUT: Final = 60.0
 _AUDIT_ID: Final = "Audit-ID"
 _MAX_AUDIT_ID: Final = 64
 _BOUNDED: Final = frozenset({"get", "list", "watch"})
-"""Read verbs, which are limited by the store's deadline or the watch timeout instead of the request
-timeout.
-"""
+"""Read verbs, which are limited by the store's deadline or the watch timeout instead of the request timeout."""
 _LONG_RUNNING: Final = frozenset({"attach", "exec", "log", "portforward", "proxy"})
-"""Subresources that are exempt from priority and fairness, because their requests can stay open
-indefinitely.
-"""
+"""Subresources that are exempt from priority and fairness, because their requests can stay open indefinitely."""
 _PANIC: Final = "This request caused apiserver to panic. Look in the logs for details."
 _LOOPBACK: Final = ("127.0.0.1", "::1")
 _NO_CREDENTIAL: Final = StatusCause(
@@ -329,9 +325,7 @@ class FilterChain:
         return text(TOO_MANY, "Too many requests, please try again later.\n")
 
     async def _authorize(self, inner: Inner, exchange: Exchange) -> Answer:
-        """Authorizes before routing and reading the body, so that a denied request reveals nothing and costs
-        little.
-        """
+        """Authorizes before routing and reading the body, so that a denied request reveals nothing and costs little."""
         if exchange.request.audit is not None:
             exchange.request.audit.is_decided = True
         asked = attributes_of(exchange.user, exchange.info)
@@ -424,9 +418,7 @@ def attributes_of(user: UserInfo, info: RequestInfo) -> Attributes:
 
 
 def _time_allowed(request: HttpRequest, limit: float) -> float:
-    """Returns the request timeout in seconds. The `timeout` query parameter can shorten it. Raises ApiError
-    400.
-    """
+    """Returns the request timeout in seconds. The `timeout` query parameter can shorten it. Raises ApiError 400."""
     asked = first(request.query, "timeout")
     if not asked:
         return limit

@@ -63,9 +63,7 @@ class HealthChecks:
         return found
 
     def metrics(self) -> bytes:
-        """Renders `/metrics/slis`, which reports the results of the health checks that clients triggered
-        (KEP-3466).
-        """
+        """Renders `/metrics/slis`, which reports the results of the health checks that clients triggered (KEP-3466)."""
         return self._metrics.render()
 
     async def is_ready(self) -> bool:

@@ -37,9 +37,7 @@ def has_impersonation(headers: CIMultiDict[str]) -> bool:
 class Impersonated(Struct, frozen=True):
     user: UserInfo
     constraint: str
-    """The verb that authorized the impersonation, for the audit log. Empty for the legacy `impersonate`
-    verb.
-    """
+    """The verb that authorized the impersonation, for the audit log. Empty for the legacy `impersonate` verb."""
 
 
 class _Mode(Struct, frozen=True):
@@ -77,9 +75,7 @@ _MODES: Final = (
     ),
     _Mode("", lambda *_: True),
 )
-"""The impersonation modes in upstream's order. The mode that allows the request determines the user's
-groups.
-"""
+"""The impersonation modes in upstream's order. The mode that allows the request determines the user's groups."""
 
 
 _CACHE_SIZE: Final = 10_000
@@ -128,9 +124,7 @@ class Impersonator:
 
 
 async def _as(wanted: UserInfo, mode: _Mode, request: Attributes, authorizer: Authorizer) -> UserInfo:
-    """Authorizes the impersonation in one mode, and returns the user with its implied groups. Raises
-    ApiError.
-    """
+    """Authorizes the impersonation in one mode, and returns the user with its implied groups. Raises ApiError."""
     caller = request.user
     if mode.name == "associated-node":  # all pods of the service account must get the same decision
         caller = replace(caller, extra={_ASSOCIATED: tuple(sorted(caller.extra))})

@@ -48,9 +48,7 @@ _BROWSERS: Final = ("curl", "Wget", "Mozilla/5.0")
 
 
 class Representation(Struct, frozen=True):
-    """A response format. `transform` is the meta.k8s.io kind to return instead of the object, such as Table,
-    or "".
-    """
+    """A response format. `transform` is the meta.k8s.io kind to return instead of the object, such as Table, or ""."""
 
     media: Media = "json"
     transform: str = ""
@@ -110,9 +108,7 @@ def _unavailable(offered: Sequence[str]) -> ApiError:
 
 
 def negotiate_error(accept: str) -> Representation:
-    """Returns the format for an error response, falling back to JSON if the client accepts no supported
-    format.
-    """
+    """Returns the format for an error response, falling back to JSON if the client accepts no supported format."""
     found = _negotiate(accept, MEDIA_TYPES, False) if accept else PLAIN
     return PLAIN if found is None else found
 
@@ -176,9 +172,7 @@ def _quality(text: str) -> float:
 
 
 def wants_pretty(query: Query, user_agent: str) -> bool:
-    """Returns whether to indent JSON: if the `pretty` parameter is set, or by default for browsers, curl and
-    Wget.
-    """
+    """Returns whether to indent JSON: if the `pretty` parameter is set, or by default for browsers, curl and Wget."""
     asked = query.get("pretty")
     if asked and asked[0]:
         return asked[0] in ("1", "t", "T", "true", "TRUE", "True")
@@ -193,9 +187,7 @@ def with_pretty(form: Representation, query: Query, user_agent: str) -> Represen
 
 
 def body_media(content_type: str) -> Media:
-    """Returns the format of a request body, defaulting to JSON if there is no Content-Type. Raises ApiError
-    415.
-    """
+    """Returns the format of a request body, defaulting to JSON if there is no Content-Type. Raises ApiError 415."""
     media_type = media_type_of(content_type)
     if not media_type:
         return "json"

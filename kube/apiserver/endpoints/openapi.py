@@ -38,9 +38,7 @@ class OpenAPIHandler:
         self._extensions = extensions
         self._making_v2 = asyncio.Lock()
         self._making_v3 = asyncio.Lock()
-        """A separate lock, so that v3 documents (milliseconds to build) don't wait for the v2 document
-        (seconds).
-        """
+        """A separate lock, so that v3 documents (milliseconds to build) don't wait for the v2 document (seconds)."""
 
     def serve(self, request: HttpRequest) -> HttpResponse | Later | None:
         """Returns the response, or None if the path is not an OpenAPI path. Raises ApiError 406."""

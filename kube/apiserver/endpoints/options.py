@@ -43,9 +43,7 @@ _INT64: Final = range(-(2**63), 2**63)
 
 
 def parse_options(verb: str, query: Query, features: Features = LATEST) -> Options:
-    """Parses the query into the verb's options. A DELETE body may override them later. Raises ApiError 400 or
-    422.
-    """
+    """Parses the query into the verb's options. A DELETE body may override them later. Raises ApiError 400 or 422."""
     if not query:
         return NO_OPTIONS
     return _listing(verb, features)(query) if verb == "watch" else _PARSERS[verb](query)

@@ -44,9 +44,7 @@ class RequestInfo(Struct, frozen=True, kw_only=True):
     subresource: str = ""
     name: str = ""
     selected_name: str = ""
-    """The name that a list or watch selects with `metadata.name=`. RBAC resourceNames are matched against
-    it.
-    """
+    """The name that a list or watch selects with `metadata.name=`. RBAC resourceNames are matched against it."""
     label_selector: str = ""
     field_selector: str = ""
     """The field selector of a list, watch or deletecollection. Authorization may depend on both selectors."""
@@ -186,18 +184,14 @@ def _scope_fits(info: RequestInfo, resource: Resource) -> bool:
 
 
 def _has_path(info: RequestInfo, resource: Resource) -> bool:
-    """Returns whether any verb is served at this path. For example, reviews have no path for a single
-    object.
-    """
+    """Returns whether any verb is served at this path. For example, reviews have no path for a single object."""
     if info.name:
         return not _NAMED.isdisjoint(resource.verbs)
     return bool(info.namespace) or not resource.namespaced or "list" in resource.verbs
 
 
 def _names_fit(info: RequestInfo, resource: Resource) -> bool:
-    """Returns whether the path includes an object name when the verb requires one, and omits it for
-    create.
-    """
+    """Returns whether the path includes an object name when the verb requires one, and omits it for create."""
     if info.method == "HEAD":
         return resource.is_custom
     if info.verb == "create":

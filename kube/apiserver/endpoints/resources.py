@@ -36,9 +36,7 @@ from kube.client.interface import NO_OPTIONS, Options, Request
 
 _BODIES: Final = frozenset({"create", "update"})
 _SENT_AS_EVENT: Final = frozenset({410, 500, 504})
-"""Status codes that are sent as a watch's only event: expired or future resource versions, and store
-errors.
-"""
+"""Status codes that are sent as a watch's only event: expired or future resource versions, and store errors."""
 
 
 _WITHOUT_TABLE_OF_STATUS: Final = frozenset(
@@ -48,9 +46,7 @@ _WITHOUT_TABLE_OF_STATUS: Final = frozenset(
         "resourceclaims.resource.k8s.io",
     )
 )
-"""The status subresources of these resources have no Table form, so clients that also accept JSON get
-JSON.
-"""
+"""The status subresources of these resources have no Table form, so clients that also accept JSON get JSON."""
 
 
 class ResourceHandler:
@@ -219,9 +215,7 @@ class ResourceHandler:
         return replace(options, delete=delete, dry_run=bool(delete.dry_run))
 
     def _form(self, request: HttpRequest, route: Route) -> Representation:
-        """Negotiates the response format. Create-only resources, such as reviews and bindings, have no Table
-        form.
-        """
+        """Negotiates the response format. Create-only resources, such as reviews and bindings, have no Table form."""
         verbs = (route.subresource or route.resource).verbs
         tables = verbs != ("create",) and (
             route.subresource is None or route.resource.group_resource not in _WITHOUT_TABLE_OF_STATUS

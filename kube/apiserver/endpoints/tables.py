@@ -94,9 +94,7 @@ def printer_of_list(printer: Printer, entries: Iterable[Entry]) -> Printer:
 
 
 async def in_order_of_rows(printer: Printer, result: ListResult) -> ListResult:
-    """Sorts a list into the printer's row order. A long list is processed over several event loop
-    iterations.
-    """
+    """Sorts a list into the printer's row order. A long list is processed over several event loop iterations."""
     order = printer.order
     if order is None:
         return result

@@ -248,9 +248,7 @@ class Flusher:
             self._scheduled = False
 
     def next_write(self, frames: Frames, events: list[StoredEvent]) -> _Write:
-        """Returns the next write for these events. Consecutive streams with the same format and events share
-        it.
-        """
+        """Returns the next write for these events. Consecutive streams with the same format and events share it."""
         key = frames.shared
         if key is None:
             return frames.write_of(events)
@@ -289,9 +287,7 @@ class WatchStream:
         return len(self._pending)
 
     def started(self, handle: WatchHandle) -> None:
-        """Called once the initial state has been delivered. Only later events count toward the queue
-        limit.
-        """
+        """Called once the initial state has been delivered. Only later events count toward the queue limit."""
         self._live = True
         self._initial = len(self._pending)
         if not self._ended:
@@ -336,9 +332,7 @@ class WatchStream:
             self._handle = None
 
     def _overrun(self) -> None:
-        """Disconnects a client that has fallen too far behind. It will resume from its last
-        resourceVersion.
-        """
+        """Disconnects a client that has fallen too far behind. It will resume from its last resourceVersion."""
         self._pending.clear()
         self._ended = True
         self._handle = None

@@ -45,9 +45,7 @@ class ZPages:
         self._started = clock.now()
 
     def serve(self, request: HttpRequest, paths: Iterable[str]) -> HttpResponse:
-        """Serves one of the pages in ``KINDS``. ``paths`` lists all of the server's paths. Raises ApiError
-        406.
-        """
+        """Serves one of the pages in ``KINDS``. ``paths`` lists all of the server's paths. Raises ApiError 406."""
         name, kind = request.path[1:], KINDS[request.path]
         wanted = _negotiate(request.header("Accept"), kind)
         fields, lines = self._status(paths) if kind == "Statusz" else self._settings()

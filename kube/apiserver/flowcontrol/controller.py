@@ -32,15 +32,11 @@ from kube.client.typed import TypedClient
 T = TypeVar("T")
 
 STEPS_PER_TURN: Final = 64
-"""The maximum work per priority level in one event loop iteration: requests started plus response chunks
-sent.
-"""
+"""The maximum work per priority level in one event loop iteration: requests started plus response chunks sent."""
 WAIT_SECONDS: Final = 15.0
 """The maximum time a request may wait in a queue: a quarter of the request timeout."""
 OVERLOAD_WAIT_SECONDS: Final = 0.5
-"""The maximum queue wait during overload. It is short so that little backlog remains when the overload
-ends.
-"""
+"""The maximum queue wait during overload. It is short so that little backlog remains when the overload ends."""
 BURST_SECONDS: Final = 2.0
 """A level is overloaded if its requests are still being queued after this much CPU time. Waiting for a slow
 webhook uses almost no CPU time.
@@ -66,9 +62,7 @@ class Flow:
             ("X-Kubernetes-PF-FlowSchema-UID", schema.metadata.uid),
             ("X-Kubernetes-PF-PriorityLevel-UID", level.uid),
         )
-        """Headers added to every response. They carry UIDs, because names could reveal a client's
-        priority.
-        """
+        """Headers added to every response. They carry UIDs, because names could reveal a client's priority."""
 
 
 class RejectedError(Exception):
@@ -130,9 +124,7 @@ class FlowController:
             self._tasks.start(self._write(changed), name="flow schema conditions")
 
     async def _write(self, schemas: Sequence[FlowSchema]) -> None:
-        """Writes the updated FlowSchema conditions. After a conflict, the changed schema triggers another
-        reload.
-        """
+        """Writes the updated FlowSchema conditions. After a conflict, the changed schema triggers another reload."""
         for schema in schemas:
             try:
                 await self._client.update_status(schema, field_manager=_MANAGER)

@@ -20,9 +20,7 @@ class _Queue:
     def __init__(self, service: float) -> None:
         self.requests: deque[Waiter] = deque()
         self.service = service
-        """The service time received so far, in seconds. A new queue starts from the value of the last queue
-        served.
-        """
+        """The service time received so far, in seconds. A new queue starts from the value of the last queue served."""
 
 
 class Waiter:

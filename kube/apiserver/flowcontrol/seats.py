@@ -65,9 +65,7 @@ class Level:
 
 
 class Seats:
-    """Allocates seats to priority levels. Each level is guaranteed its lower limit and may borrow unused
-    seats.
-    """
+    """Allocates seats to priority levels. Each level is guaranteed its lower limit and may borrow unused seats."""
 
     def __init__(self, steps_per_turn: float = math.inf, seats: int = SERVER_SEATS) -> None:
         """After `steps_per_turn` steps, a level's requests wait for ``next_turn`` even if seats are free."""
@@ -104,9 +102,7 @@ class Seats:
         return {name: self._levels[name] for name in found}
 
     def take(self, level: Level) -> bool:
-        """Takes a seat if one is free and no request of this level is queued. Returns whether it
-        succeeded.
-        """
+        """Takes a seat if one is free and no request of this level is queued. Returns whether it succeeded."""
         if level.queue.waiting or not self._has_room(level):
             return False
         self._occupy(level)

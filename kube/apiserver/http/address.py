@@ -34,9 +34,7 @@ def advertised(host: str) -> str:
 
 
 class Entrance(Struct, frozen=True):
-    """Listening sockets in another network, and the IP address at which that network's clients reach the
-    server.
-    """
+    """Listening sockets in another network, and the IP address at which that network's clients reach the server."""
 
     sockets: tuple[socket.socket, ...]
     ip: str

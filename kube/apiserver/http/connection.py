@@ -37,9 +37,7 @@ from kube.base.offload import offload
 from kube.base.tasks import TaskOwner
 
 IDLE_SECONDS: Final = 90.0
-"""A connection is closed after this long without data, unless a request is being handled (upstream's
-IdleTimeout).
-"""
+"""A connection is closed after this long without data, unless a request is being handled (upstream's IdleTimeout)."""
 HEAD_SECONDS: Final = 32.0
 """The timeout for receiving the rest of a request's headers (upstream's ReadHeaderTimeout)."""
 _MAX_HEAD: Final = 1024 * 1024 + 4096
@@ -50,9 +48,7 @@ write. A limit of 32 KB slows down bursts to 1,000 watchers.
 """
 _ASCII: Final = bytes(range(128))
 _LINGER_SECONDS: Final = 0.5
-"""How long to keep reading after the last response. Closing a socket with unread data would discard that
-response.
-"""
+"""How long to keep reading after the last response. Closing a socket with unread data would discard that response."""
 
 
 class Shared:
@@ -67,9 +63,7 @@ class Shared:
 
 
 class Connection(asyncio.Protocol):
-    """The asyncio protocol for one HTTP connection. It also acts as the StreamWriter for streaming
-    responses.
-    """
+    """The asyncio protocol for one HTTP connection. It also acts as the StreamWriter for streaming responses."""
 
     def __init__(self, shared: Shared, loop: asyncio.AbstractEventLoop) -> None:
         self.shared = shared
@@ -518,9 +512,7 @@ class Connection(asyncio.Protocol):
             self._transport.close()
 
     def finish(self) -> None:
-        """Closes the current stream, and closes the connection once the requests already received have been
-        handled.
-        """
+        """Closes the current stream, and closes the connection once the requests already received have been handled."""
         self.end_stream()
         self._read_no_more()
 

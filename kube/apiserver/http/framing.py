@@ -67,9 +67,7 @@ def request_head(request: HttpRequest, *, without: str) -> bytes:
 
 
 def forwarded_head(request: HttpRequest, target: str, fields: Iterable[tuple[str, str]]) -> bytes:
-    """Encodes a request with a new target and headers. Non-UTF-8 values from the client keep their original
-    bytes.
-    """
+    """Encodes a request with a new target and headers. Non-UTF-8 values from the client keep their original bytes."""
     lines = [
         b"%b: %b\r\n" % (name.encode(), request.originals.get((name, value)) or value.encode())
         for name, value in fields

@@ -35,9 +35,7 @@ Query = Mapping[str, Sequence[str]]
 NO_QUERY: Final[Query] = {}
 
 Piece = bytes | Callable[[], bytes]
-"""A chunk of a long body, or a function that produces it. The function may be called twice (see
-`offload`).
-"""
+"""A chunk of a long body, or a function that produces it. The function may be called twice (see `offload`)."""
 
 JSON: Final = "application/json"
 TEXT: Final = "text/plain; charset=utf-8"
@@ -69,9 +67,7 @@ def first(query: Query, key: str) -> str:
 
 
 class ConnectionDroppedError(ConnectionFailedError):
-    """Makes the server close the connection without responding. In-process callers receive the exception
-    itself.
-    """
+    """Makes the server close the connection without responding. In-process callers receive the exception itself."""
 
 
 class HttpRequest:
@@ -165,9 +161,7 @@ class HttpRequest:
             self._waiter.set_result(None)
 
     async def body(self) -> bytes:
-        """Waits for and returns the whole body. Raises ApiError 413 if it is too large, or 400 if it was
-        truncated.
-        """
+        """Waits for and returns the whole body. Raises ApiError 413 if it is too large, or 400 if it was truncated."""
         if not self.complete and self._size <= MAX_BYTES:
             if self._invite is not None:
                 self._invite()
@@ -224,9 +218,7 @@ class StreamWriter(Protocol):
 
     @property
     def congested(self) -> bool:
-        """Whether earlier frames are still waiting to be sent. `Stream.resumed` is called once they have
-        drained.
-        """
+        """Whether earlier frames are still waiting to be sent. `Stream.resumed` is called once they have drained."""
         ...
 
     def abort(self) -> None:
@@ -271,9 +263,7 @@ class HttpStream:
 
 
 class Upgradable(Protocol):
-    """The subset of ``connection.Connection`` that upgraded protocols use. See that class for the method
-    docs.
-    """
+    """The subset of ``connection.Connection`` that upgraded protocols use. See that class for the method docs."""
 
     tasks: TaskOwner
 

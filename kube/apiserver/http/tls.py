@@ -12,9 +12,7 @@ if TYPE_CHECKING:
     from kube.apiserver.pki import KeyPair
 
 CHECK_SECONDS: Final = 10.0
-"""How often the server checks its certificate. A single long sleep would miss clock changes and host
-suspends.
-"""
+"""How often the server checks its certificate. A single long sleep would miss clock changes and host suspends."""
 _NO_CHECK_TIME: Final = 0x200000
 """OpenSSL's X509_V_FLAG_NO_CHECK_TIME, which Python's ssl module does not expose."""
 

@@ -85,9 +85,7 @@ async def accept_channels(
 
 
 async def accept_raw(connection: Upgradable, head: bytes, serve: Callable[[Pipe], Awaitable[None]]) -> None:
-    """Writes the response headers, then runs ``serve`` on the raw connection. Returns when the connection is
-    closed.
-    """
+    """Writes the response headers, then runs ``serve`` on the raw connection. Returns when the connection is closed."""
 
     async def run(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:

@@ -12,9 +12,7 @@ from kube.base.chance import Chance
 from kube.client.interface import NO_OPTIONS, Options
 
 Undo = list[Callable[[], Awaitable[None]]]
-"""Rollback callbacks that release what a write attempt reserved, such as quota or a cluster IP. They must not
-raise.
-"""
+"""Rollback callbacks that release what a write attempt reserved, such as quota or a cluster IP. They must not raise."""
 
 
 class Observation(Struct):

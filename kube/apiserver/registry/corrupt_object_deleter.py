@@ -20,16 +20,12 @@ UNSAFE_DELETE: Final = "unsafe-delete-ignore-read-errors"
 
 
 class CorruptObjectDeleter(Deleter):
-    """Deletes an undecodable stored value, unless it has changed in the meantime. ``object`` is always
-    None.
-    """
+    """Deletes an undecodable stored value, unless it has changed in the meantime. ``object`` is always None."""
 
     _revision = 0
 
     async def plan(self) -> bool:
-        """Raises ApiError 409 if the object is readable, 422 for conflicting options, or 404 if it does not
-        exist.
-        """
+        """Raises ApiError 409 if the object is readable, 422 for conflicting options, or 404 if it does not exist."""
         if self.outcome is not None:
             return False
         check_delete_options(self._options)

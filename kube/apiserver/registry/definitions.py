@@ -21,9 +21,7 @@ _WHOLE_FLOAT: Final = re.compile(rb'":-?\d+\.0[,}]')
 
 
 def _with_integers(value: Any) -> Any:
-    """Converts whole floats to integers recursively, because Go encodes them as ``minimum: 1``, not
-    ``1.0``.
-    """
+    """Converts whole floats to integers recursively, because Go encodes them as ``minimum: 1``, not ``1.0``."""
     if isinstance(value, float):
         return int(value) if value.is_integer() and abs(value) < 2**53 else value
     if isinstance(value, ApiStruct):

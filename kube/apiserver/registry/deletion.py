@@ -67,9 +67,7 @@ def check_delete_options(options: DeleteOptions) -> None:
 
 
 def _check_preconditions(strategy: Strategy, meta: ObjectMeta, options: DeleteOptions) -> None:
-    """Raises ApiError (409) if a precondition fails. Storage checks them again, but with less helpful
-    messages.
-    """
+    """Raises ApiError (409) if a precondition fails. Storage checks them again, but with less helpful messages."""
     wanted = options.preconditions
     if wanted is None:
         return
@@ -161,9 +159,7 @@ def deletion_finalizers(strategy: Strategy, meta: ObjectMeta, options: DeleteOpt
 
 
 def is_deleted_by_update(new: ObjectMeta, old: ObjectMeta) -> bool:
-    """Returns whether an update completes a pending deletion, because no finalizers and no grace period
-    remain.
-    """
+    """Returns whether an update completes a pending deletion, because no finalizers and no grace period remain."""
     if new.finalizers or old.deletion_timestamp is None:
         return False
     return not old.deletion_grace_period_seconds

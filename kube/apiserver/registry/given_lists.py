@@ -30,9 +30,7 @@ ALWAYS_PRESENT: Final[Mapping[tuple[str, str], tuple[ListPath, ...]]] = {
     ("storage.k8s.io/v1", "CSINode"): (("spec", "drivers"),),
     ("v1", "LimitRange"): (("spec", "limits"),),
 }
-"""The lists that are serialized even when empty and are not inside an atomic list, keyed by apiVersion and
-kind.
-"""
+"""The lists that are serialized even when empty and are not inside an atomic list, keyed by apiVersion and kind."""
 _CLAIM_STATUSES: Final = ("status", "resourceClaimStatuses")
 
 
@@ -43,9 +41,7 @@ class _GivenEmpty(tuple[Any, ...]):
 
 
 GIVEN_EMPTY: Final = _GivenEmpty()
-"""Marks a list that the client sent as empty, until field ownership has been computed. It compares equal to
-``()``.
-"""
+"""Marks a list that the client sent as empty, until field ownership has been computed. It compares equal to ``()``."""
 
 _EMPTY: Final = re.compile(
     rb'"(?:managedFields|resourceClaimStatuses|%s)"\s*:\s*\[\s*\]'
@@ -54,9 +50,7 @@ _EMPTY: Final = re.compile(
 
 
 def as_given(obj: Any, data: bytes) -> Any:
-    """Returns ``obj``, decoded from ``data``, with its explicitly empty lists replaced by RESET or
-    GIVEN_EMPTY.
-    """
+    """Returns ``obj``, decoded from ``data``, with its explicitly empty lists replaced by RESET or GIVEN_EMPTY."""
     if _EMPTY.search(data) is None:
         return obj
     tree = parse(data)

@@ -46,9 +46,7 @@ def check_name(obj: Any, name: str) -> None:
 
 
 def names_revision(version: str) -> bool:
-    """Returns whether a new object's resourceVersion is a plausible store revision. Other values are
-    ignored.
-    """
+    """Returns whether a new object's resourceVersion is a plausible store revision. Other values are ignored."""
     return version.isascii() and version.isdecimal() and len(version) <= 20 and 0 < int(version) < 2**64
 
 

@@ -43,9 +43,7 @@ class NamespaceStrategy(Strategy):
         return replace(obj, metadata=replace(meta, labels={**meta.labels, NAMESPACE_NAME_LABEL: meta.name}))
 
     def keeps(self, obj: Namespace) -> bool:
-        """The first DELETE only marks a namespace. A later DELETE removes it once ``spec.finalizers`` is
-        empty.
-        """
+        """The first DELETE only marks a namespace. A later DELETE removes it once ``spec.finalizers`` is empty."""
         return obj.metadata.deletion_timestamp is None or bool(obj.spec.finalizers)
 
     def mark_as_deleting(self, obj: Namespace, now: float) -> Namespace:

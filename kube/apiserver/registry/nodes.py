@@ -1,7 +1,5 @@
 # ruff: noqa: ARG002  # hooks share signatures, whether or not they read every argument
-"""The Node strategy. Kubelets may set a Node's status when they create it
-(pkg/registry/core/node/strategy.go).
-"""
+"""The Node strategy. Kubelets may set a Node's status when they create it (pkg/registry/core/node/strategy.go)."""
 
 from msgspec.structs import replace
 

@@ -72,9 +72,7 @@ class Action:
     """Serves a kind that is created but not stored: a binding, an eviction, a review, a token request."""
 
     async def checked(self, ctx: Context, body: Any) -> Any:  # noqa: ARG002  # used by overrides
-        """Validates the body and returns it as validating admission should see it. Raises ApiError if it is
-        invalid.
-        """
+        """Validates the body and returns it as validating admission should see it. Raises ApiError if it is invalid."""
         return body
 
     def asks_for_dry_run(self, body: Any) -> bool:  # noqa: ARG002  # used by overrides

@@ -76,9 +76,7 @@ _WORK: Final = 7
 
 
 class Selectors:
-    """Compiles and caches the selectors for one served resource. ``stored`` is the resource's storage
-    version.
-    """
+    """Compiles and caches the selectors for one served resource. ``stored`` is the resource's storage version."""
 
     def __init__(self, resource: Resource, stored: Resource) -> None:
         self._resource = resource
@@ -145,9 +143,7 @@ class Selectors:
     def _narrow(
         self, namespace: str, terms: tuple[fields.FieldRequirement, ...]
     ) -> tuple[str, str, tuple[fields.FieldRequirement, ...]]:
-        """Extracts the exact namespace and name that the terms require, and returns them with the remaining
-        terms.
-        """
+        """Extracts the exact namespace and name that the terms require, and returns them with the remaining terms."""
         if self._resource.namespaced and not namespace:
             asked = _exact(terms, _NAMESPACE)
             if asked is not None and not dns1123_label(asked):

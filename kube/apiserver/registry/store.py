@@ -186,9 +186,7 @@ class Store:
             raise errors.already_exists(self.resource.group_resource, meta.name) from None
 
     async def _exists(self, ctx: Context, key: bytes, meta: ObjectMeta) -> ApiError:
-        """Returns the 409 AlreadyExists error. The message says so if the existing object is being
-        deleted.
-        """
+        """Returns the 409 AlreadyExists error. The message says so if the existing object is being deleted."""
         resource = ctx.resource.group_resource
         if meta.generate_name:
             error = errors.generate_name_conflict(resource, meta.name, 1)
@@ -205,9 +203,7 @@ class Store:
     # -- update
 
     def begin_update(self, ctx: Context, preconditions: Preconditions | None, *, may_create: bool) -> Update:
-        """With ``may_create``, a missing object is created even if its kind does not allow
-        create-on-update.
-        """
+        """With ``may_create``, a missing object is created even if its kind does not allow create-on-update."""
         return self.storage.begin_update(
             self.key(ctx.namespace, ctx.name),
             may_create=(may_create or self.resource.created_by_update) and not ctx.subresource,

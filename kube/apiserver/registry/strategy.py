@@ -61,9 +61,7 @@ def _taken(faults: list[FieldError], fault: FieldError) -> bool:
 
 
 def differs_outside_status(new: Any, old: Any) -> bool:
-    """Returns whether the objects differ outside metadata and status. Such a change increments the
-    generation.
-    """
+    """Returns whether the objects differ outside metadata and status. Such a change increments the generation."""
     if hasattr(old, "status"):
         return not semantic_equal(replace(new, metadata=old.metadata, status=old.status), old)
     return not semantic_equal(replace(new, metadata=old.metadata), old)
@@ -108,9 +106,7 @@ class Strategy:
         return with_generation(obj, 1) if self.resource.generation else obj
 
     def validate(self, ctx: Context, obj: Any) -> list[FieldError]:
-        """Returns the validation errors of a new object. If the kind has no rules, only its metadata is
-        checked.
-        """
+        """Returns the validation errors of a new object. If the kind has no rules, only its metadata is checked."""
         rules = validation.rules(obj.__class__)
         if rules is not None:
             return validation.errors_of(rules.create, obj, features=ctx.features)
@@ -215,24 +211,18 @@ class Strategy:
         return ()
 
     def check_graceful_delete(self, ctx: Context, obj: Any, options: DeleteOptions) -> int | None:
-        """Returns the grace period in seconds for the first DELETE, or None if the kind has no graceful
-        deletion.
-        """
+        """Returns the grace period in seconds for the first DELETE, or None if the kind has no graceful deletion."""
         return None
 
     def keeps(self, obj: Any) -> bool:
-        """Returns whether a deleted object must stay in storage for a reason other than
-        metadata.finalizers.
-        """
+        """Returns whether a deleted object must stay in storage for a reason other than metadata.finalizers."""
         return False
 
     async def after_delete(self, ctx: Context, obj: Any) -> None:
         """Cleans up resources that belonged to the deleted object. Must not raise."""
 
     def mark_as_deleting(self, obj: Any, now: float) -> Any:
-        """Marks an object that is waiting for finalizers: sets deletionTimestamp to now and the grace period
-        to 0.
-        """
+        """Marks an object that is waiting for finalizers: sets deletionTimestamp to now and the grace period to 0."""
         meta: ObjectMeta = obj.metadata
         generation, when = meta.generation, meta.deletion_timestamp
         if when is None and generation > 0:

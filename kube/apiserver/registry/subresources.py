@@ -55,9 +55,7 @@ class ScaleRest:
         return ObjectResult(self.read(ctx, found.object))
 
     def begin_update(self, ctx: Context, _: Preconditions | None, **__: bool) -> Update:
-        """Starts an update that never creates the object. The UID precondition is checked later, in
-        ``scaled``.
-        """
+        """Starts an update that never creates the object. The UID precondition is checked later, in ``scaled``."""
         return self.store.begin_update(ctx, None, may_create=False)
 
     def entry(self, ctx: Context, stored: Entry) -> Entry:
@@ -96,9 +94,7 @@ def identity_of(meta: ObjectMeta) -> ObjectMeta:
 
 
 def scale_of(obj: Any) -> Scale:
-    """Builds a Scale from ``spec.replicas``, ``status.replicas`` and ``spec.selector``. Raises
-    SelectorError.
-    """
+    """Builds a Scale from ``spec.replicas``, ``status.replicas`` and ``spec.selector``. Raises SelectorError."""
     meta: ObjectMeta = obj.metadata
     selector: LabelSelector | Mapping[str, str] | None = obj.spec.selector
     if isinstance(selector, Mapping):

@@ -91,9 +91,7 @@ STRATEGIES: Final[Mapping[Name, type[Strategy]]] = {
     ("scheduling.k8s.io", "workloads"): traits.WorkloadStrategy,
     ("storage.k8s.io", "csidrivers"): traits.CSIDriverStrategy,
 }
-"""Strategies that are constructed from the resource alone. ``install`` builds those with further
-dependencies.
-"""
+"""Strategies that are constructed from the resource alone. ``install`` builds those with further dependencies."""
 
 PARTS: Final[Mapping[tuple[str, str, str], type[StatusStrategy]]] = {
     ("", "namespaces", "finalize"): FinalizeStrategy,

@@ -50,9 +50,7 @@ class ServiceAccountStrategy(Strategy):
 
 
 def _with_names_of_secrets(account: ServiceAccount) -> ServiceAccount:
-    """Reduces each Secret reference to its name, because the Secrets are always in the ServiceAccount's
-    namespace.
-    """
+    """Reduces each Secret reference to its name, because the Secrets are always in the ServiceAccount's namespace."""
     if not account.secrets:
         return account
     return replace(account, secrets=tuple(ObjectReference(name=secret.name) for secret in account.secrets))

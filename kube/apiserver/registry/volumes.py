@@ -53,9 +53,7 @@ class ClaimStrategy(Strategy):
 def _without_unknown_sources(
     ctx: Context, claim: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim | None
 ) -> v1.PersistentVolumeClaim:
-    """Drops the data sources that upstream ignores: cross-namespace references, and unknown kinds in
-    dataSource.
-    """
+    """Drops the data sources that upstream ignores: cross-namespace references, and unknown kinds in dataSource."""
     spec, before = claim.spec, old.spec if old is not None else v1.PersistentVolumeClaimSpec()
     reference = spec.data_source_ref
     if (

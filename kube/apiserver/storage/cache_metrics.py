@@ -1,6 +1,4 @@
-"""Upstream's watch cache and list metrics (k8s.io/apiserver/pkg/storage, cacher/metrics and
-etcd3/metrics).
-"""
+"""Upstream's watch cache and list metrics (k8s.io/apiserver/pkg/storage, cacher/metrics and etcd3/metrics)."""
 
 from collections.abc import Callable, Mapping
 from typing import Final, Protocol
@@ -21,15 +19,11 @@ class CacheCounts(Struct, frozen=True, kw_only=True):
     """The total number of objects that were loaded to initialize the cache."""
     changes: int
     lists: Mapping[str, tuple[int, int]]
-    """Maps each index to the number of lists served from the cache and the number of objects examined for
-    them.
-    """
+    """Maps each index to the number of lists served from the cache and the number of objects examined for them."""
     returned: int
     """The number of objects returned by lists that were served from the cache."""
     stored_lists: int
-    """The number of lists that were read from the store. The next two fields count the objects in those
-    lists.
-    """
+    """The number of lists that were read from the store. The next two fields count the objects in those lists."""
     stored_fetched: int
     stored_returned: int
 

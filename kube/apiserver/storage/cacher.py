@@ -103,9 +103,7 @@ class Cacher:
         self._watchers.dispatch(changes)
 
     def _entry_of(self, event: Event) -> Entry:
-        """Returns the writer's entry if this process made the write, and otherwise decodes the stored
-        value.
-        """
+        """Returns the writer's entry if this process made the write, and otherwise decodes the stored value."""
         note = event.note
         if type(note) is Entry and note.key == event.kv.key:
             note.seal(event.kv.mod_revision, event.kv)
@@ -121,9 +119,7 @@ class Cacher:
 
     @property
     def holds_state(self) -> bool:
-        """Whether ``peek`` returns the current state, or the last state before a corrupt value stopped the
-        cache.
-        """
+        """Whether ``peek`` returns the current state, or the last state before a corrupt value stopped the cache."""
         return self._follower.holds_state
 
     @property
@@ -144,9 +140,7 @@ class Cacher:
         return found
 
     def peek_path(self, path: str) -> Entry | None:
-        """Returns the cached entry for ``namespace/name``, or for ``name`` if the resource is
-        cluster-scoped.
-        """
+        """Returns the cached entry for ``namespace/name``, or for ``name`` if the resource is cluster-scoped."""
         return self._cache.get(self._cache.prefix + path.encode())
 
     @property
@@ -275,9 +269,7 @@ class Cacher:
         return events
 
     async def _select(self, selection: Selection, *, is_list: bool = False) -> Sequence[Entry]:
-        """Returns the cached entries that match the selection. Yields to the event loop while filtering a
-        large set.
-        """
+        """Returns the cached entries that match the selection. Yields to the event loop while filtering a large set."""
         found, matches = self._cache.candidates(selection)
         if is_list:
             index = f"f:{selection.index[0]}" if selection.index is not None else ""
@@ -324,18 +316,14 @@ class Cacher:
         return changes
 
     def _bookmark(self, initial_events_end_at: int = 0) -> StoredEvent:
-        """Returns a bookmark for the current revision, or the bookmark that marks the end of the initial
-        events.
-        """
+        """Returns a bookmark for the current revision, or the bookmark that marks the end of the initial events."""
         at = initial_events_end_at or self._cache.revision
         annotations = {INITIAL_EVENTS_END: "true"} if initial_events_end_at else {}
         meta = ObjectMeta(resource_version=str(at), annotations=annotations)
         return StoredEvent("BOOKMARK", Entry(b"", at, replace(self._zero, metadata=meta)))
 
     def forget_old_events(self) -> None:
-        """Drops expired history. Call this periodically, or a burst of events stays in memory until the next
-        change.
-        """
+        """Drops expired history. Call this periodically, or a burst of events stays in memory until the next change."""
         self._cache.forget(self._clock.monotonic())
 
     def send_bookmarks(self) -> None:

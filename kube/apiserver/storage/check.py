@@ -10,9 +10,7 @@ from kube.store.errors import StoreError
 from kube.store.kv import Store
 
 FRESH_SECONDS: Final = 1.0
-"""How long a result is cached, so that anonymous requests to the health endpoints cannot overload the
-store.
-"""
+"""How long a result is cached, so that anonymous requests to the health endpoints cannot overload the store."""
 TIMEOUT_SECONDS: Final = 2.0
 """Upstream's --etcd-healthcheck-timeout."""
 
@@ -29,9 +27,7 @@ class StoreCheck:
         ).child("etcd-0")
 
     async def check(self) -> str:
-        """Returns an error message, or "" if the store responds and has a leader. Also updates the size
-        metric.
-        """
+        """Returns an error message, or "" if the store responds and has a leader. Also updates the size metric."""
         async with self._lock:
             if self._clock.monotonic() - self._checked_at >= FRESH_SECONDS:
                 self._problem = await self._ask_store()

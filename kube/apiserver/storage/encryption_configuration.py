@@ -58,9 +58,7 @@ class _Configuration(Struct, rename="camel"):
 
 
 class Encryption:
-    """The encryption keys for each resource pattern, such as `secrets`, `deployments.apps`, `*.apps`, `*.` or
-    `*.*`.
-    """
+    """The encryption keys for each resource pattern, such as `secrets`, `deployments.apps`, `*.apps`, `*.` or `*.*`."""
 
     def __init__(self, keys: dict[str, tuple[Key, ...]]) -> None:
         self._keys = keys

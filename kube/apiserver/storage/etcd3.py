@@ -83,9 +83,7 @@ class Etcd3Storage:
     # -- single objects
 
     def entry(self, kv: KeyValue) -> Entry:
-        """Decodes a stored value, or reuses the cached entry if it has the same revision. Raises
-        CorruptObjectError.
-        """
+        """Decodes a stored value, or reuses the cached entry if it has the same revision. Raises CorruptObjectError."""
         found = self.peek(kv.key)
         if found is not None and found.revision == kv.mod_revision:
             return found
@@ -290,9 +288,7 @@ class Etcd3Storage:
         return await self._kv.watch(self.prefix, self.end, revision, sink=sink)
 
     async def history(self, first: int, last: int) -> AsyncIterator[Event]:
-        """Yields the changes from revision ``first`` to ``last``, with previous values. Raises
-        CompactedError.
-        """
+        """Yields the changes from revision ``first`` to ``last``, with previous values. Raises CompactedError."""
         stream = await self._kv.watch(self.prefix, self.end, first, prev_kv=True)
         try:
             stream.request_progress()
@@ -352,8 +348,6 @@ class _Update(Struct):
 
 
 def _refuse(corrupt: list[CorruptObjectError]) -> None:
-    """Raises CorruptListError if any object was corrupt, because omitting it would make the list
-    incorrect.
-    """
+    """Raises CorruptListError if any object was corrupt, because omitting it would make the list incorrect."""
     if corrupt:
         raise CorruptListError(corrupt)

@@ -76,9 +76,7 @@ class StorageFactory:
         return ((name, len(cacher)) for name, cacher in self._named.items() if cacher.holds_state)
 
     def remove(self, resource: Resource) -> None:
-        """Closes the storage of a custom resource that is no longer served. The stored objects are not
-        deleted.
-        """
+        """Closes the storage of a custom resource that is no longer served. The stored objects are not deleted."""
         cacher = self._cachers.pop(resource.prefix().encode(), None)
         if cacher is not None:
             del self._named[resource.storage_group, resource.plural]

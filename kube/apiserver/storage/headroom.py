@@ -24,9 +24,7 @@ SURELY_FITS: Final = MAX_REQUEST_BYTES - 2 * AFTER_CREATION
 
 
 async def check_headroom(store: Store, entry: Entry, stored: bytes, current: Entry | None) -> None:
-    """Raises RequestTooLargeError if writing ``entry`` as the bytes ``stored`` would leave too little
-    headroom.
-    """
+    """Raises RequestTooLargeError if writing ``entry`` as the bytes ``stored`` would leave too little headroom."""
     limit = (await store.status()).max_request_bytes
     needed = len(entry.key) + len(stored) + _headroom(entry.object, entry.size, current)
     if limit and needed > limit:

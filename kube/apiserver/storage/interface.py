@@ -33,9 +33,7 @@ _UP_TO_UID: Final = re.compile(
     rb'\{"kind":%b,"apiVersion":%b,"metadata":\{"name":%b,(?:"generateName":%b,)?(?:"namespace":%b,)?"uid":%b,'
     % ((rb'"[^"\\]*"',) * 6)
 )
-"""Matches this server's encoding of an object up to the uid. Upstream's JSON has the resourceVersion right
-after it.
-"""
+"""Matches this server's encoding of an object up to the uid. Upstream's JSON has the resourceVersion right after it."""
 
 
 def with_resource_version(obj: Any, revision: int) -> Any:
@@ -49,9 +47,7 @@ class Viewed(msgspec.Struct, eq=False, kw_only=True):
     _views: dict[Hashable, Any] | None = None
 
     def view(self, key: Hashable, make: Callable[[Self], T]) -> T:
-        """Returns ``make(self)``, cached under ``key`` (such as an API version, a representation or a
-        frame).
-        """
+        """Returns ``make(self)``, cached under ``key`` (such as an API version, a representation or a frame)."""
         if self._views is None:
             self._views = {}
         try:
@@ -171,9 +167,7 @@ class EventSink(Protocol):
         """
 
     def closed(self, error: ApiError | None) -> None:
-        """Called when the watch ends, with the error that ended it or ``None``. It is not called after
-        ``cancel``.
-        """
+        """Called when the watch ends, with the error that ended it or ``None``. It is not called after ``cancel``."""
 
 
 class Selection(msgspec.Struct, frozen=True, kw_only=True):
@@ -214,9 +208,7 @@ class ListOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class WatchOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """A ``resource_version`` of "" or "0" first sends the current state, unless ``send_initial_events`` is
-    False.
-    """
+    """A ``resource_version`` of "" or "0" first sends the current state, unless ``send_initial_events`` is False."""
 
     selection: Selection = EVERYTHING
     resource_version: str = ""
@@ -230,9 +222,7 @@ class WatchOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ListResult(msgspec.Struct, frozen=True, kw_only=True):
-    """A list of entries, sorted by key. ``remaining`` is upstream's remainingItemCount, or None if
-    unknown.
-    """
+    """A list of entries, sorted by key. ``remaining`` is upstream's remainingItemCount, or None if unknown."""
 
     entries: Sequence[Entry]
     resource_version: str
@@ -314,9 +304,7 @@ class Storage(Protocol):
 
     @property
     def memo(self) -> dict[Any, Any]:
-        """Memoized results that readers derived from the watch cache. It is cleared whenever the cache
-        changes.
-        """
+        """Memoized results that readers derived from the watch cache. It is cleared whenever the cache changes."""
         ...
 
     @property
@@ -324,9 +312,7 @@ class Storage(Protocol):
 
     @property
     def holds_state(self) -> bool:
-        """Whether ``peek`` returns the current state, or the last state before a corrupt value stopped the
-        cache.
-        """
+        """Whether ``peek`` returns the current state, or the last state before a corrupt value stopped the cache."""
         ...
 
     async def start(self) -> None:

@@ -21,9 +21,7 @@ log = get_logger(__name__)
 REUSE_SECONDS: Final = 60
 REUSE_SHARE: Final = 0.05
 MAX_OBJECTS: Final = 1000
-"""The maximum number of objects per lease, so that an expiry does not delete too many keys at the same
-time.
-"""
+"""The maximum number of objects per lease, so that an expiry does not delete too many keys at the same time."""
 MAX_EXPIRING: Final = 50_000
 """The maximum number of objects with a TTL that one API server keeps. Each uses a little over a kilobyte."""
 

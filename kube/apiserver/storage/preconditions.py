@@ -12,9 +12,7 @@ def check_preconditions(key: bytes, preconditions: Preconditions | None, entry: 
 
 
 def unmet(preconditions: Preconditions, entry: Entry | None) -> str:
-    """Returns a message for the failed precondition, or "". A missing object has an empty uid and
-    resourceVersion.
-    """
+    """Returns a message for the failed precondition, or "". A missing object has an empty uid and resourceVersion."""
     meta = None if entry is None else entry.object.metadata
     uid = "" if meta is None else meta.uid
     if preconditions.uid is not None and preconditions.uid != uid:

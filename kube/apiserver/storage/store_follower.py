@@ -62,9 +62,7 @@ class StoreFollower:
         """Errors that ended the watch while it was starting."""
         self._stale = True
         self._corrupt: CorruptObjectError | None = None
-        """The corrupt value that stops the cache from syncing. While this is set, lists are read from the
-        store.
-        """
+        """The corrupt value that stops the cache from syncing. While this is set, lists are read from the store."""
         self._starting: asyncio.Task[None] | None = None
         self._waiting: dict[asyncio.Future[None], int] = {}
         self._retry = BackoffState(_RETRY)

@@ -16,9 +16,7 @@ MIN_HISTORY: Final = 100
 MAX_HISTORY: Final = 10_000
 """The maximum number of events in the history. A watch that starts earlier reads the store's history."""
 MAX_HISTORY_BYTES: Final = 16 * 1024 * 1024
-"""The limit on the stored size of the history's objects. The decoded objects use at least as much memory
-again.
-"""
+"""The limit on the stored size of the history's objects. The decoded objects use at least as much memory again."""
 FRESH_SECONDS: Final = 75.0
 """Events older than this are dropped (upstream's eventFreshDuration), down to a minimum history size."""
 MIN_HISTORY_BYTES: Final = 256 * 1024
@@ -89,9 +87,7 @@ class Views(Struct, eq=False):
     _deleted: StoredEvent | None = None
 
     def seen(self, was: bool, now: bool) -> StoredEvent | None:
-        """Returns the event for a watcher, given whether the object matched before (``was``) and matches
-        ``now``.
-        """
+        """Returns the event for a watcher, given whether the object matched before (``was``) and matches ``now``."""
         entry, prev = self.change.entry, self.change.prev
         if now and entry is not None:
             if was:
@@ -270,9 +266,7 @@ class WatchCache:
         return found
 
     def candidates(self, selection: Selection) -> tuple[list[Entry], Filter | None]:
-        """Returns the entries that an index lookup finds, sorted by key, and the filter that must still be
-        applied.
-        """
+        """Returns the entries that an index lookup finds, sorted by key, and the filter that must still be applied."""
         namespace = selection.namespace.encode()
         if selection.name:
             key = self.prefix + (namespace + b"/" if namespace else b"") + selection.name.encode()

@@ -19,13 +19,9 @@ log = get_logger(__name__)
 Filter = Callable[[Any], bool]
 
 Place = bytes | tuple[str, str]
-"""What a watcher is indexed by: an object key, a namespace, a (field, value) pair, or ``ANY`` for all
-objects.
-"""
+"""What a watcher is indexed by: an object key, a namespace, a (field, value) pair, or ``ANY`` for all objects."""
 ANY: Final = ("", "")
-"""The index key for watchers of all objects. It is an empty field name, because clients may send any
-namespace name.
-"""
+"""The index key for watchers of all objects. It is an empty field name, because clients may send any namespace name."""
 
 _Change = tuple[Views, bool, bool]
 """A change, and whether its object matched a ``Place`` before and after the change."""

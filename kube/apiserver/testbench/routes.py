@@ -27,9 +27,7 @@ def table(
     advance: Callable[[str], Awaitable[datetime]],
     snapshot: Callable[[], Awaitable[bytes]],
 ) -> dict[tuple[str, str], Route]:
-    """Returns the routes, keyed by HTTP method and name. ``snapshot`` returns the contents of a snapshot
-    file.
-    """
+    """Returns the routes, keyed by HTTP method and name. ``snapshot`` returns the contents of a snapshot file."""
     log = interceptor.requests
 
     def rules(query: dict[str, str]) -> list[Rule]:
@@ -132,9 +130,7 @@ def _shown(rule: Rule) -> dict[str, Any]:
 async def serve(
     routes: Mapping[tuple[str, str], Route], authorizer: Authorizer, inner: Inner, exchange: Exchange
 ) -> Answer:
-    """An HTTP filter that serves the test bench routes. The user must be allowed all verbs on all
-    resources.
-    """
+    """An HTTP filter that serves the test bench routes. The user must be allowed all verbs on all resources."""
     request, user = exchange.request, exchange.user
     if not request.path.startswith(PREFIX):
         return await inner(exchange)

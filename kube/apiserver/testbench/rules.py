@@ -145,9 +145,7 @@ def checked(fields: dict[str, Any], table: ResourceTable) -> RuleSpec:
 
 
 def _resource(rule: RuleSpec, table: ResourceTable) -> str:
-    """Returns the full resource name, such as ``deployments.apps/status`` for ``deploy/status``. Raises
-    ValueError.
-    """
+    """Returns the full resource name, such as ``deployments.apps/status`` for ``deploy/status``. Raises ValueError."""
     name, _, part = rule.resource.partition("/")
     if part and not table.resolve(name) and table.resolve(part):
         raise ValueError(f'the group comes after the resource: did you mean "{part}.{name}"?')

@@ -1,6 +1,4 @@
-"""Parses the durations that tests pass in: seconds, a timedelta, or a string such as 500ms, 1h30m or 2
-days.
-"""
+"""Parses the durations that tests pass in: seconds, a timedelta, or a string such as 500ms, 1h30m or 2 days."""
 
 from datetime import timedelta
 from typing import Final
@@ -13,9 +11,7 @@ _LONGEST: Final = 1e9
 
 
 def seconds_of(given: object, what: str, *, is_jump: bool = False) -> float:
-    """Converts a duration to a positive number of seconds. Zero is allowed only for a clock jump. Raises
-    ValueError.
-    """
+    """Converts a duration to a positive number of seconds. Zero is allowed only for a clock jump. Raises ValueError."""
     seconds = _seconds(given)
     if is_jump and seconds is not None and seconds < 0:
         raise ValueError(f"time does not go back: give a positive duration, not {given!r}")

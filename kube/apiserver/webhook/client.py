@@ -178,9 +178,7 @@ class WebhookClient:
         return response
 
     async def _route(self, target: Target) -> tuple[str, str, str]:
-        """Returns the URL to connect to, the Host header, and the name expected in the server's
-        certificate.
-        """
+        """Returns the URL to connect to, the Host header, and the name expected in the server's certificate."""
         service = target.service
         if service is None:
             parts = urlsplit(target.url)
@@ -198,9 +196,7 @@ class WebhookClient:
 
     @contextmanager
     def _explained(self, target: Target, method: str, path: str) -> Iterator[None]:
-        """Tracks the request, and converts any failure to an OutgoingError that starts with the method and
-        URL.
-        """
+        """Tracks the request, and converts any failure to an OutgoingError that starts with the method and URL."""
         subject = f'{method.capitalize()} "{target.shown}{path}"'
         entry = subject, asyncio.get_running_loop().time()
         self._in_flight.append(entry)

@@ -47,9 +47,7 @@ class SimulatedPods:
 
 
 class ServiceResolver:
-    """Resolves Services to addresses. `pods` forwards the ports of simulated pods, which are otherwise
-    unreachable.
-    """
+    """Resolves Services to addresses. `pods` forwards the ports of simulated pods, which are otherwise unreachable."""
 
     def __init__(
         self, services: Objects, slices: Objects, chance: Chance, pods: PodPorts | None = None
@@ -60,9 +58,7 @@ class ServiceResolver:
         self._chance = chance
 
     async def resolve(self, namespace: str, name: str, port: int) -> Address:
-        """Returns the address of a ready endpoint for a Service port. Raises ApiError (404, 503) or
-        OutgoingError.
-        """
+        """Returns the address of a ready endpoint for a Service port. Raises ApiError (404, 503) or OutgoingError."""
         service: Service | None = await self._services.get(namespace, name)
         if service is None:
             raise not_found("service", name)

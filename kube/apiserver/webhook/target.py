@@ -86,9 +86,7 @@ def target_of(config: "WebhookClientConfig | ConversionConfig") -> Target:
 
 
 def clean_url(url: str) -> str:
-    """Normalizes a URL as client-go does, removing empty segments, dot segments and a trailing slash from the
-    path.
-    """
+    """Normalizes a URL as client-go does, removing empty segments, dot segments and a trailing slash from the path."""
     try:
         parts = urlsplit(url)
     except ValueError:

@@ -1,6 +1,4 @@
-"""The aiohttp-based HTTP/1.1 transport for external servers. It is imported only when such a server is
-called.
-"""
+"""The aiohttp-based HTTP/1.1 transport for external servers. It is imported only when such a server is called."""
 
 import os
 import ssl

@@ -1,6 +1,4 @@
-"""Reads bodies that arrive in chunks. A stream's own ``read(size)`` returns only the data that has already
-arrived.
-"""
+"""Reads bodies that arrive in chunks. A stream's own ``read(size)`` returns only the data that has already arrived."""
 
 from asyncio import IncompleteReadError
 from typing import Protocol

@@ -16,9 +16,7 @@ from kube.base.outgoing.errors import connection_text
 T = TypeVar("T")
 
 FAILURES: Final = (aiohttp.ClientError, OSError)
-"""The exceptions raised by a request that gets no complete response. TimeoutError is a subclass of
-OSError.
-"""
+"""The exceptions raised by a request that gets no complete response. TimeoutError is a subclass of OSError."""
 _SOCKS_PORT: Final = 1080
 _KEEPALIVE: Final = (("TCP_KEEPIDLE", 30), ("TCP_KEEPALIVE", 30), ("TCP_KEEPINTVL", 5), ("TCP_KEEPCNT", 3))
 """These options detect a dead peer after 45 seconds, like client-go's pings. TCP_KEEPALIVE is macOS' name for
@@ -27,9 +25,7 @@ TCP_KEEPIDLE.
 
 
 class SocksError(aiohttp.ClientError):
-    """A SOCKS proxy failed to connect. ``error_code`` is the proxy's reply code (RFC 1928, section 6), if
-    any.
-    """
+    """A SOCKS proxy failed to connect. ``error_code`` is the proxy's reply code (RFC 1928, section 6), if any."""
 
     def __init__(self, error: Exception) -> None:
         super().__init__(str(error))
@@ -46,9 +42,7 @@ class Connections:
         self._pool = {"limit": 0, "socket_factory": _socket_with_keepalive, **(pool or {})}
         self._options = options
         self._sessions: dict[str, aiohttp.ClientSession] = {}
-        """One session per SOCKS proxy URL. The session under "" handles direct connections and HTTP
-        proxies.
-        """
+        """One session per SOCKS proxy URL. The session under "" handles direct connections and HTTP proxies."""
         self._socks_errors: tuple[type[Exception], ...] = ()
 
     async def request(

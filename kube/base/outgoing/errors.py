@@ -1,6 +1,4 @@
-"""Connection error messages with the wording of Go's net package, which Kubernetes users are familiar
-with.
-"""
+"""Connection error messages with the wording of Go's net package, which Kubernetes users are familiar with."""
 
 import socket
 import ssl

@@ -11,9 +11,7 @@ _BEGIN: Final = b"-----BEGIN CERTIFICATE REQUEST-----"
 
 
 class CertificateRequest(Struct, frozen=True, kw_only=True):
-    """A parsed CSR. ``content`` and ``names`` are the ``cryptography`` objects for the request and its
-    SANs.
-    """
+    """A parsed CSR. ``content`` and ``names`` are the ``cryptography`` objects for the request and its SANs."""
 
     common_name: str
     organizations: tuple[str, ...]
@@ -26,9 +24,7 @@ class CertificateRequest(Struct, frozen=True, kw_only=True):
 
 
 def parse(pem: bytes) -> CertificateRequest:
-    """Parses a PEM-encoded CSR. Raises ValueError if it is malformed or its signature does not match its
-    key.
-    """
+    """Parses a PEM-encoded CSR. Raises ValueError if it is malformed or its signature does not match its key."""
     if not pem.strip().startswith(_BEGIN):
         raise ValueError("PEM block type must be CERTIFICATE REQUEST")
     request = x509.load_pem_x509_csr(pem)

@@ -30,9 +30,7 @@ Send = Callable[[bytes, bool], Awaitable[None]]
 
 
 class Channel:
-    """One multiplexed byte stream. ``headers`` are the SPDY headers that it was opened with, in lower
-    case.
-    """
+    """One multiplexed byte stream. ``headers`` are the SPDY headers that it was opened with, in lower case."""
 
     def __init__(self, number: int, send: Send, headers: Mapping[str, str] = MappingProxyType({})) -> None:
         self.number = number
@@ -58,9 +56,7 @@ class Channel:
         return piece
 
     async def write(self, data: bytes) -> None:
-        """Writes data, blocking while the peer is slow. Raises ConnectionError if the peer has
-        disconnected.
-        """
+        """Writes data, blocking while the peer is slow. Raises ConnectionError if the peer has disconnected."""
         for start in range(0, len(data), _PIECE):
             await self._send(data[start : start + _PIECE], False)
 

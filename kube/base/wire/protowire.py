@@ -17,9 +17,7 @@ _MASK: Final = 2**64 - 1
 _MAX_VARINT_BYTES: Final = 10
 
 Value = int | bytes
-"""A field value: an unsigned varint, or the raw bytes of a string, message, packed list or fixed-size
-number.
-"""
+"""A field value: an unsigned varint, or the raw bytes of a string, message, packed list or fixed-size number."""
 
 
 class WireError(ValueError):

@@ -231,9 +231,7 @@ class Writer:
         self._deflate = zlib.compressobj(zdict=DICTIONARY)
 
     def open(self, stream: int, headers: Mapping[str, str]) -> bytes:
-        """Builds the frame that opens a stream. Clients use odd stream IDs, and header names must be in lower
-        case.
-        """
+        """Builds the frame that opens a stream. Clients use odd stream IDs, and header names must be in lower case."""
         return _control(_Type.SYN_STREAM, stream.to_bytes(4, "big") + bytes(6) + self._pack(headers))
 
     def reply(self, stream: int, headers: Mapping[str, str] = MappingProxyType({})) -> bytes:

@@ -12,9 +12,7 @@ _ABSENT: Final = object()
 
 
 def field(run: Run, key: str, *, is_object: bool = False) -> Run:
-    """Builds a closure that reads a field. In an object that a schema declares, a null field counts as
-    absent.
-    """
+    """Builds a closure that reads a field. In an object that a schema declares, a null field counts as absent."""
 
     def select(frame: Frame) -> Any:
         try:
@@ -145,9 +143,7 @@ def _is_list(value: Any) -> bool:
 
 
 def entries(value: Any, *, pairs: bool) -> Any:
-    """Returns the elements or keys to iterate over. With `pairs`, returns (index, element) or (key, value)
-    pairs.
-    """
+    """Returns the elements or keys to iterate over. With `pairs`, returns (index, element) or (key, value) pairs."""
     if type(value) is list or _is_list(value):
         return list(enumerate(value)) if pairs else value
     if isinstance(value, Mapping):

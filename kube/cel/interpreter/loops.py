@@ -14,9 +14,7 @@ from kube.cel.syntax.tree import Comprehension, Node
 
 _END: Final = object()
 _CHECK: Final = {"all": 2, "exists": 3}
-"""The cost of the loop condition, which checks before each iteration whether the result is already
-decided.
-"""
+"""The cost of the loop condition, which checks before each iteration whether the result is already decided."""
 _KEEP: Final = {"entries": 2, "exists_one": 2, "list": 12, "map": 3}
 """The cost of adding an element to the result, by macro. Appending a literal to a list costs 10 less."""
 
@@ -58,9 +56,7 @@ def plan_loop(planner: Planner, node: Comprehension) -> Step:
 
 
 def _range(run: Run, node: Comprehension) -> Run:
-    """Builds a closure that returns the elements to iterate over and charges for reading the loop's
-    result.
-    """
+    """Builds a closure that returns the elements to iterate over and charges for reading the loop's result."""
     pairs = bool(node.variables[1])
     cost = 2 if node.macro == "exists_one" else 1
 

@@ -23,9 +23,7 @@ _INDEXING: Final = ("_[_]", "_[?_]", "_?._")
 
 
 class Planner:
-    """Plans one expression. `names` maps variable and type names to steps, and `size` is the number of frame
-    slots.
-    """
+    """Plans one expression. `names` maps variable and type names to steps, and `size` is the number of frame slots."""
 
     def __init__(self, variables: Mapping[str, Type], types: Mapping[str, Step]) -> None:
         inputs = {name: Step(operator.itemgetter(slot), raw=True) for slot, name in enumerate(variables, 2)}

@@ -123,9 +123,7 @@ READS_CONTENT: Final = _rule(lambda value, *_: _content_cost(value), _content_es
 
 
 def set_operation(passes: int) -> Rule:
-    """Returns the cost rule for a function that compares every element of one list with every element of
-    another.
-    """
+    """Returns the cost rule for a function that compares every element of one list with every element of another."""
 
     def estimate(sizes: Sizes, left: Node, right: Node) -> Estimate:
         return sizes.size(left).times(sizes.size(right)).scaled(passes).plus(ONE), None

@@ -75,9 +75,7 @@ def list_of(convert: Convert) -> Convert:
 
 
 class SetList(list[Any]):
-    """A list with `x-kubernetes-list-type: set`. Equality ignores order, and `+` appends only new
-    elements.
-    """
+    """A list with `x-kubernetes-list-type: set`. Equality ignores order, and `+` appends only new elements."""
 
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, list) or len(self) != len(other):

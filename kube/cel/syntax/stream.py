@@ -28,15 +28,11 @@ _START: Final = frozenset(("[", "{", "(", ".", "-", "!", *_TOKENS[11:-1]))
 _FOLLOWING: Final = frozenset(
     ("EOF", ")", "]", "}", "?", ":", "||", "&&", "in", *"<>+-*/%", "<=", ">=", "==", "!=")
 )
-"""The tokens that can follow a closing bracket. Seeing one of them instead means that the bracket is
-missing.
-"""
+"""The tokens that can follow a closing bracket. Seeing one of them instead means that the bracket is missing."""
 
 
 def expecting(*more: str, start: Collection[str] = _START) -> str:
-    """Formats the expected tokens for an error message: the tokens that can start an expression, plus
-    `more`.
-    """
+    """Formats the expected tokens for an error message: the tokens that can start an expression, plus `more`."""
     shown = [
         token if token.isupper() else f"'{token}'" for token in _TOKENS if token in start or token in more
     ]

@@ -41,9 +41,7 @@ CONNECT_SECONDS: Final = 10.0
 
 
 def component_options(function: Callable[..., None]) -> Callable[..., None]:
-    """Adds the ``kubeconfig`` and ``log_level`` options, and the tracing flags that ``run_component``
-    applies.
-    """
+    """Adds the ``kubeconfig`` and ``log_level`` options, and the tracing flags that ``run_component`` applies."""
 
     @wraps(function)
     def command(**arguments: Any) -> None:

@@ -34,9 +34,7 @@ async def is_controller_manager(client: TypedClient) -> bool:
 
 
 async def without_role(client: TypedClient, controllers: Sequence[str]) -> dict[str, str]:
-    """Returns {controller: service account} for the controllers whose account has no role binding. Raises
-    ApiError.
-    """
+    """Returns {controller: service account} for the controllers whose account has no role binding. Raises ApiError."""
     bindings: list[ClusterRoleBinding | RoleBinding] = [
         *await client.list(ClusterRoleBinding),
         *await client.list(RoleBinding, namespace=NAMESPACE),

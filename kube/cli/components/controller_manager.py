@@ -131,9 +131,7 @@ async def _permitted(client: TypedClient, names: Sequence[str]) -> tuple[str, ..
 
 
 def _root_ca(kubeconfig: Path | None, file: Path | None) -> str:
-    """Returns the root CA as PEM, or "" if neither the file nor the kubeconfig provides one. Raises
-    CommandError.
-    """
+    """Returns the root CA as PEM, or "" if neither the file nor the kubeconfig provides one. Raises CommandError."""
     try:
         data = connection_of(kubeconfig).ca if file is None else file.read_bytes()
         return pem.certificates(data).decode() if data else ""

@@ -56,9 +56,7 @@ def elected(
 
 
 async def served_resources(transport: HTTPTransport) -> ResourceTable:
-    """Returns the table of built-in resources, including any off-by-default versions that this API server
-    serves.
-    """
+    """Returns the table of built-in resources, including any off-by-default versions that this API server serves."""
     served = {}
     for version in OPTIONAL_VERSIONS:
         try:

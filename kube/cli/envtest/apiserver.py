@@ -1,6 +1,4 @@
-"""The ``kube-apiserver`` replacement of ``kube envtest``. It translates upstream's flags to ``Cluster``
-arguments.
-"""
+"""The ``kube-apiserver`` replacement of ``kube envtest``. It translates upstream's flags to ``Cluster`` arguments."""
 
 import gc
 import os

@@ -118,9 +118,7 @@ def _relay(source: socket.socket, target: socket.socket) -> None:
 
 
 def read_flags(args: list[str]) -> dict[str, str]:
-    """Parses flags like Go's flag package: one or two dashes, with the value after ``=`` or in the next
-    argument.
-    """
+    """Parses flags like Go's flag package: one or two dashes, with the value after ``=`` or in the next argument."""
     flags, name = dict[str, str](), ""
     for arg in args:
         if arg.startswith("-"):

@@ -22,9 +22,7 @@ if TYPE_CHECKING:
 
 
 class _ClusterWithEtcd(Cluster):
-    """A cluster that restores the data kept by the ``etcd`` replacement, and shares its store with etcd
-    clients.
-    """
+    """A cluster that restores the data kept by the ``etcd`` replacement, and shares its store with etcd clients."""
 
     def __init__(self, shared: SharedStore, **settings: Any) -> None:
         if (state := shared.journal.state) is not None:

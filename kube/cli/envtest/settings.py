@@ -104,9 +104,7 @@ def _given_pair(flags: Flags, *names: str) -> tuple[bytes, bytes] | None:
 
 
 def _pair_in(folder: Path | None, host: str) -> tuple[bytes, bytes]:
-    """Loads the certificate and key from ``--cert-dir``. Like upstream, it generates them if both are
-    missing.
-    """
+    """Loads the certificate and key from ``--cert-dir``. Like upstream, it generates them if both are missing."""
     if folder is None:
         raise click.UsageError("give --cert-dir, or --tls-cert-file and --tls-private-key-file")
     certificate, key = folder / "apiserver.crt", folder / "apiserver.key"

@@ -36,9 +36,7 @@ CONNECT_SECONDS: Final = 5.0
 
 class SharedStore:
     def __init__(self, folder: Path, prefix: str = PREFIX) -> None:
-        """A non-default ``prefix`` gets its own journal and is not served to etcd clients. Raises
-        CommandError.
-        """
+        """A non-default ``prefix`` gets its own journal and is not served to etcd clients. Raises CommandError."""
         self._listener: socket.socket | None = None
         self._parts = AsyncExitStack()
         suffix = "" if prefix == PREFIX else f"-{sha256(prefix.encode()).hexdigest()[:12]}"

@@ -64,9 +64,7 @@ def is_access_option(name: str) -> bool:
 
 
 def access(given: Mapping[str, Any]) -> dict[str, Any]:
-    """Returns the ``Cluster`` arguments for these flags, or {} if none was set. Raises UsageError or
-    CommandError.
-    """
+    """Returns the ``Cluster`` arguments for these flags, or {} if none was set. Raises UsageError or CommandError."""
     source = click.get_current_context().get_parameter_source
     changed = {name.replace("_", "-") for name in given if source(name) is not ParameterSource.DEFAULT}
     if not changed:

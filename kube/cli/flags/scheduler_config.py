@@ -1,6 +1,4 @@
-"""Loads the scheduler configuration file for ``kube scheduler --config`` and ``kube up
---scheduler-config``.
-"""
+"""Loads the scheduler configuration file for ``kube scheduler --config`` and ``kube up --scheduler-config``."""
 
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -10,9 +10,7 @@ from kube.cli.flags.text import listed
 
 
 def chosen_gates(text: str, flag: str) -> dict[str, bool]:
-    """Parses ``--feature-gates`` without validating the names. Warns about gates that have no client-visible
-    effect.
-    """
+    """Parses ``--feature-gates`` without validating the names. Warns about gates that have no client-visible effect."""
     gates = dict(switches(flag, text))
     warn(
         f"{flag}: {name} has no effect: it does not change any API response"

@@ -42,9 +42,7 @@ def listed(text: str) -> tuple[str, ...]:
 
 
 def with_checked_texts(command: click.Command) -> click.Command:
-    """Replaces click's string type with ``TEXT`` in a command and its subcommands, and returns the
-    command.
-    """
+    """Replaces click's string type with ``TEXT`` in a command and its subcommands, and returns the command."""
     for parameter in command.params:
         if parameter.type is click.STRING:
             parameter.type = TEXT

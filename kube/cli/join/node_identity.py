@@ -43,9 +43,7 @@ class NodeIdentity:
         return cls(path, node, connection, current)
 
     def use(self, renewed: Credential) -> None:
-        """Uses a renewed certificate for new connections and saves it for the next start. Raises
-        KubeconfigError.
-        """
+        """Uses a renewed certificate for new connections and saves it for the next start. Raises KubeconfigError."""
         self.current = renewed
         self.write()
 

@@ -48,9 +48,7 @@ _NO_SERVER: Final = (
 
 
 class Joining(NamedTuple):
-    """The options for joining. ``server`` is the API server's URL, and ``folder`` stores the node's
-    certificate.
-    """
+    """The options for joining. ``server`` is the API server's URL, and ``folder`` stores the node's certificate."""
 
     server: str
     token: JoinToken | None

@@ -1,6 +1,4 @@
-"""The clusters that ``kind`` has created. ``kube list`` and ``kube down`` identify them by their context
-name.
-"""
+"""The clusters that ``kind`` has created. ``kube list`` and ``kube down`` identify them by their context name."""
 
 from typing import Final
 

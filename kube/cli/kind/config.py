@@ -60,9 +60,7 @@ class _Registration(_Part):
 
 
 class _LabelPatch(_Part):
-    """The only supported kubeadm patch, which sets node labels. It is common because kind's Ingress guide
-    uses it.
-    """
+    """The only supported kubeadm patch, which sets node labels. It is common because kind's Ingress guide uses it."""
 
     kind: Literal["InitConfiguration", "JoinConfiguration"]
     node_registration: _Registration

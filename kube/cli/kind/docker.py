@@ -1,6 +1,4 @@
-"""The ``docker`` wrapper of ``kube kind --skip-docker-build``. Its first argument is the host images as
-JSON.
-"""
+"""The ``docker`` wrapper of ``kube kind --skip-docker-build``. Its first argument is the host images as JSON."""
 
 import json
 import os
@@ -20,9 +18,7 @@ def find_docker() -> str | None:
 
 
 def built_tags(arguments: Sequence[str]) -> list[str]:
-    """Returns the tags of a docker command that builds an image without pushing it, or [] for any other
-    command.
-    """
+    """Returns the tags of a docker command that builds an image without pushing it, or [] for any other command."""
     command = arguments[1:] if arguments and arguments[0] in ("buildx", "image") else arguments
     words = [part for each in command for part in (each.split("=", 1) if each.startswith("-") else (each,))]
     if words[:1] != ["build"] or not {"--push", "--output", "-o"}.isdisjoint(words):

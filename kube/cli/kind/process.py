@@ -1,6 +1,4 @@
-"""The background process of ``kind create cluster``. Its arguments are the cluster's name and its settings as
-JSON.
-"""
+"""The background process of ``kind create cluster``. Its arguments are the cluster's name and its settings as JSON."""
 
 import gc
 import json

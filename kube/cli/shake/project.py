@@ -1,6 +1,4 @@
-"""Detects the directories of a kubebuilder or operator-sdk project, which is identified by its PROJECT
-file.
-"""
+"""Detects the directories of a kubebuilder or operator-sdk project, which is identified by its PROJECT file."""
 
 import shlex
 from pathlib import Path
@@ -13,9 +11,7 @@ from kube.shake.core.installation import manager_image
 
 
 def complete(flags: dict[str, Any]) -> None:
-    """Fills in missing flags from the project layout and prints them. Raises UsageError or
-    ShakeSetupError.
-    """
+    """Fills in missing flags from the project layout and prints them. Raises UsageError or ShakeSetupError."""
     default, crds, samples = (Path("config", name) for name in ("default", "crd", "samples"))
     is_project = Path("PROJECT").is_file() and default.is_dir()
     taken = []

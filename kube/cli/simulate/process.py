@@ -51,9 +51,7 @@ NOT_CONFIGURED: Final = (
 
 
 class ScenarioRuns:
-    """Runs scenarios. If ``kubeconfig`` is set, credentials for an external scheduler are written to that
-    path.
-    """
+    """Runs scenarios. If ``kubeconfig`` is set, credentials for an external scheduler are written to that path."""
 
     def __init__(self, seed: int | None, kubeconfig: Path | None, output: str, *, real_time: bool) -> None:
         self._seed = seed

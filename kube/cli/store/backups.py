@@ -104,9 +104,7 @@ def member_wanted(path: Path, given: str | None) -> int | None:
 
 
 async def from_member(path: Path, member: int) -> AsyncGenerator[bytes, None]:
-    """Yields a backup of one member's data without starting it. Writes that only other members received are
-    missing.
-    """
+    """Yields a backup of one member's data without starting it. Writes that only other members received are missing."""
     try:
         directory = open_one(path, member, Chance.system())
     except DataDirectoryError as error:
@@ -152,9 +150,7 @@ async def from_directory(path: Path) -> AsyncGenerator[bytes, None]:
 
 
 class Reading(NamedTuple):
-    """A backup file and the options for reading it. It is not read until all other arguments have been
-    validated.
-    """
+    """A backup file and the options for reading it. It is not read until all other arguments have been validated."""
 
     file: Path
     skip_hash_check: bool

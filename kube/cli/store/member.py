@@ -1,6 +1,4 @@
-"""``kube store member``: runs one member of a store whose other members run elsewhere. Most flags match
-etcd's.
-"""
+"""``kube store member``: runs one member of a store whose other members run elsewhere. Most flags match etcd's."""
 
 from typing import Any, Final
 

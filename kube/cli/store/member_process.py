@@ -271,9 +271,7 @@ class _MemberProcess:
     # ---- storage and serving
 
     async def _log(self, identity: _Identity) -> StoreDirectory | MemoryStorage:
-        """Opens the member's data directory or in-memory storage. Raises DataDirectoryError or
-        BootstrapError.
-        """
+        """Opens the member's data directory or in-memory storage. Raises DataDirectoryError or BootstrapError."""
         path = self._flags["data_dir"]
         if path is None:
             return await self._memory(identity)

@@ -41,9 +41,7 @@ class Served(NamedTuple):
 
 
 class Api:
-    """Serves etcd's API according to the validated flags. ``limits`` holds keyword arguments for
-    StoreConfig.
-    """
+    """Serves etcd's API according to the validated flags. ``limits`` holds keyword arguments for StoreConfig."""
 
     def __init__(self, flags: dict[str, Any]) -> None:
         """Raises CommandError."""
@@ -151,9 +149,7 @@ def seconds(text: str) -> float:
 
 
 def listen_urls(text: str, flag: str) -> Sequence[Address | SocketFile]:
-    """Parses a comma-separated list of ``http://host:port`` and ``unix:///path`` URLs. Raises
-    CommandError.
-    """
+    """Parses a comma-separated list of ``http://host:port`` and ``unix:///path`` URLs. Raises CommandError."""
     found: list[Address | SocketFile] = []
     for url in _urls(text, flag):
         scheme, _, path = url.partition("://")

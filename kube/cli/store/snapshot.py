@@ -1,6 +1,4 @@
-"""``kube store snapshot``: saves, restores and describes backups, with the same commands and flags as
-etcdutl.
-"""
+"""``kube store snapshot``: saves, restores and describes backups, with the same commands and flags as etcdutl."""
 
 import json
 from pathlib import Path

@@ -71,9 +71,7 @@ async def discover(server: str, token: JoinToken) -> Connection:
 
 
 async def _cluster_info(connection: Connection) -> Mapping[str, str]:
-    """Returns the data of the public cluster-info ConfigMap, including its signatures. Raises
-    CommandError.
-    """
+    """Returns the data of the public cluster-info ConfigMap, including its signatures. Raises CommandError."""
     transport = HTTPTransport(connection)
     try:
         async with asyncio.timeout(CONNECT_SECONDS):

@@ -37,9 +37,7 @@ class JoinToken(NamedTuple):
 
     @classmethod
     def parse(cls, text: str, authority: str = "") -> Self:
-        """Parses a token. ``authority`` is the CA hash to use if the token does not include one. Raises
-        ValueError.
-        """
+        """Parses a token. ``authority`` is the CA hash to use if the token does not include one. Raises ValueError."""
         found = _TOKEN.fullmatch(text.strip())
         if found is None:
             raise ValueError(
@@ -58,9 +56,7 @@ class JoinToken(NamedTuple):
 
 
 def _letters(count: int, chance: Chance) -> str:
-    """Returns ``count`` random characters. They are drawn from a 256-bit number, so the modulo bias is
-    negligible.
-    """
+    """Returns ``count`` random characters. They are drawn from a 256-bit number, so the modulo bias is negligible."""
     number, letters = int.from_bytes(chance.token(32), "big"), []
     for _ in range(count):
         number, index = divmod(number, len(_ALPHABET))

@@ -386,9 +386,7 @@ def _versions(text: str) -> dict[str, bool]:
 
 
 def _plugins(enable: str = "", disable: str = "") -> tuple[str, ...]:
-    """Parses and validates the plugin names in ``enable`` or ``disable``, whichever is given. Raises
-    BadParameter.
-    """
+    """Parses and validates the plugin names in ``enable`` or ``disable``, whichever is given. Raises BadParameter."""
     if enable or disable:
         from kube.apiserver.admission.plugins import names  # noqa: PLC0415  # not needed for the defaults
 
@@ -453,9 +451,7 @@ def _etcd(url: str, **files: str) -> Any:
 
 
 def _check_writable(path: Path) -> None:
-    """Raises CommandError if the kubeconfig cannot be written, so that this fails before the cluster
-    starts.
-    """
+    """Raises CommandError if the kubeconfig cannot be written, so that this fails before the cluster starts."""
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         probe = path.with_name(f".{path.name}.probe")

@@ -231,9 +231,7 @@ class ConsistencyStore:
             self._wake(key)
 
     async def _find_out(self, request: Request, writes: Writes) -> None:
-        """Determines whether a failed request took effect, and records the versions that the cache must
-        reach.
-        """
+        """Determines whether a failed request took effect, and records the versions that the cache must reach."""
         name = request.name or request.body.metadata.name
         aim = writes.aim(replace(request, name=name))
         # Use a list request, because controllers may have the list permission but not get.

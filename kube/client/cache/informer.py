@@ -29,9 +29,7 @@ from kube.client.kinds import Kind, T
 from kube.client.typed import Selector, TypedClient, options_of
 
 INBOX: Final = 256
-"""The maximum number of messages queued for the listeners. Beyond it, the watch is closed and resumed
-later.
-"""
+"""The maximum number of messages queued for the listeners. Beyond it, the watch is closed and resumed later."""
 
 Listener = Callable[[T | None, T | None], Awaitable[None] | None]
 """A callback that receives the old and new object of each change (``kube.client.cache.store.Change``), and
@@ -107,9 +105,7 @@ class SharedInformer(Generic[T]):
         await reached.wait()
 
     def listen(self, listener: Listener[T], *, replay: bool = True) -> None:
-        """Calls ``listener`` for each future change. With ``replay``, it is first called for each cached
-        object.
-        """
+        """Calls ``listener`` for each future change. With ``replay``, it is first called for each cached object."""
         if replay:
             self._new_listeners.append(listener)
             self._wake()
@@ -148,9 +144,7 @@ class SharedInformer(Generic[T]):
             await self._notify((change,))
 
     async def _dispatch(self, stream: ListWatch[T], message: StreamMessage | None) -> None:
-        """Passes a message's changes to all listeners. New listeners receive the cached objects between two
-        changes.
-        """
+        """Passes a message's changes to all listeners. New listeners receive the cached objects between two changes."""
         await self._catch_up()
         for changes in () if message is None else stream.steps(message):
             await self._notify(changes)
@@ -244,9 +238,7 @@ class Informer(SharedInformer[T]):
         options = options_of(label_selector=label_selector, field_selector=field_selector)
         self._scope = (namespace, options.label_selector, options.field_selector)
         self._discover: Callable[[], Awaitable[Resource]] | None = None
-        """Resolves the kind through discovery. It is set only if the client does not know the kind's name
-        yet.
-        """
+        """Resolves the kind through discovery. It is set only if the client does not know the kind's name yet."""
         try:
             selection = Selection(client.resource(kind), *self._scope)
         except LookupError:
@@ -325,9 +317,7 @@ class Informer(SharedInformer[T]):
         await asyncio.shield(self._synced)
 
     def start(self) -> None:
-        """Starts listing and watching on the running loop. Raises RuntimeError if the informer was already
-        started.
-        """
+        """Starts listing and watching on the running loop. Raises RuntimeError if the informer was already started."""
         if self._synced is not None:
             raise RuntimeError("the informer has already been started")
         self._synced = asyncio.get_running_loop().create_future()

@@ -95,9 +95,7 @@ class ListWatch(Generic[T]):
         return self.reflector.indexer
 
     def start(self) -> None:
-        """Lists and then watches. If the cache is already complete, only watches from its resource
-        version.
-        """
+        """Lists and then watches. If the cache is already complete, only watches from its resource version."""
         reflector = self.reflector
         self._carry_out(reflector.watch(self._now()) if reflector.complete else reflector.start())
 

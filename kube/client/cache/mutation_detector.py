@@ -42,9 +42,7 @@ class MutationDetector:
         return len(self._seen)
 
     def observe(self, obj: Any) -> None:
-        """Records an object that enters a cache, or verifies it if it is already known. Raises
-        CacheMutatedError.
-        """
+        """Records an object that enters a cache, or verifies it if it is already known. Raises CacheMutatedError."""
         known = self._seen.get(id(obj))
         if known is not None:
             self._check(*known)

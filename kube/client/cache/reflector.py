@@ -75,9 +75,7 @@ class Reflector(Generic[T]):
 
     @property
     def complete(self) -> bool:
-        """Whether the cache exactly matches ``resource_version``, so that a watch can resume from that
-        version.
-        """
+        """Whether the cache exactly matches ``resource_version``, so that a watch can resume from that version."""
         return self._whole and self.resource_version != ""
 
     def start(self) -> ListObjects:

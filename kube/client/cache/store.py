@@ -31,9 +31,7 @@ same UID, and ``(old, None)`` a deletion.
 _LOG: Final = get_logger(__name__)
 _LARGE: Final = 500
 _MOST_INDEXES: Final = 12
-"""No more label indexes are added beyond this number of indexes, because every index slows down each
-change.
-"""
+"""No more label indexes are added beyond this number of indexes, because every index slows down each change."""
 
 
 def _label_of(key: str, obj: HasMetadata) -> tuple[str, ...]:
@@ -151,9 +149,7 @@ class Indexer(Lister[T]):
             yield from self.put(obj)
 
     def advance(self, resource_version: str) -> None:
-        """Records that the cache is current up to this resource version, and runs the callbacks that wait for
-        it.
-        """
+        """Records that the cache is current up to this resource version, and runs the callbacks that wait for it."""
         before, self.resource_version = self.resource_version, resource_version
         if self._waiting:
             began_anew = not self.reached(before or "0")

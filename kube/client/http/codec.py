@@ -150,9 +150,7 @@ def _list(objects: Objects, data: bytes) -> ObjectList[Any]:
 
 
 def decode_error(request: Request, code: int, data: bytes, *, is_json: bool, retry_after: int) -> ApiError:
-    """Returns the error for a failed response, built from its Status body or else from its HTTP status
-    code.
-    """
+    """Returns the error for a failed response, built from its Status body or else from its HTTP status code."""
     if is_json:
         try:
             if serializer.peek(data).kind == "Status":

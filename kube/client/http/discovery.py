@@ -1,6 +1,4 @@
-"""Uses API discovery to find the kinds that a server offers. Unlike CRDs, discovery is readable by every
-user.
-"""
+"""Uses API discovery to find the kinds that a server offers. Unlike CRDs, discovery is readable by every user."""
 
 import asyncio
 

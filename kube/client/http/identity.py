@@ -45,9 +45,7 @@ class Identity:
         return self._token or self._given
 
     def _read(self, path: Path) -> str:
-        """Returns the token in the file, or an empty string if the file is unusable but another token is
-        available.
-        """
+        """Returns the token in the file, or an empty string if the file is unusable but another token is available."""
         try:
             found = text.decode(path.read_bytes()).strip()
             why = _fault(found)

@@ -115,9 +115,7 @@ async def _send_input(socket: "ClientWebSocketResponse", data: bytes) -> None:
 
 
 def _exit_code(data: bytes) -> int:
-    """Returns the exit code from a command's final Status. Raises ApiError if the command did not
-    complete.
-    """
+    """Returns the exit code from a command's final Status. Raises ApiError if the command did not complete."""
     try:
         status = serializer.decode(Status, data)
     except serializer.DecodeError:

@@ -141,9 +141,7 @@ class HTTPTransport:
             return data
 
     async def send_raw(self, outgoing: HTTPRequest) -> tuple[int, bytes]:
-        """Sends a request without a timeout, and returns the status and body. Raises
-        ConnectionFailedError.
-        """
+        """Sends a request without a timeout, and returns the status and body. Raises ConnectionFailedError."""
         async with await self._send(outgoing, watch_of=_ENDLESS) as response:
             return response.status, await self._read(response)
 

@@ -101,9 +101,7 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
             ) from None
 
     def checked_connection(self, context: str | None = None) -> Connection:
-        """Like ``connection``, but also rejects unusable certificates and keys, reporting their line in the
-        file.
-        """
+        """Like ``connection``, but also rejects unusable certificates and keys, reporting their line in the file."""
         made = self.connection(context)
         entry = self.contexts[context or self.current_context]
         load_key = partial(pem.load_chain, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), made.client_certificate)
@@ -165,9 +163,7 @@ def for_cluster(
     user: str = "",
     namespace: str = "",
 ) -> Kubeconfig:
-    """Builds a kubeconfig with one cluster, one user (by default ``NAME-admin``) and the current context
-    ``NAME``.
-    """
+    """Builds a kubeconfig with one cluster, one user (by default ``NAME-admin``) and the current context ``NAME``."""
     user = user or f"{name}-admin"
     credentials: Tree = {}
     if client_certificate:
@@ -247,9 +243,7 @@ def merge_into(path: str | os.PathLike[str], config: Kubeconfig, *, make_current
 
 
 def remove_from(path: Path, name: str) -> None:
-    """Removes the cluster, user and context with this name from a file, if present. Raises
-    KubeconfigError.
-    """
+    """Removes the cluster, user and context with this name from a file, if present. Raises KubeconfigError."""
     if not path.exists():
         return
     with locked(path):
@@ -307,9 +301,7 @@ def _located(files: tuple[Path, ...], at: tuple[str, ...], why: str) -> str:
 
 
 def _read(path: Path, *, alone: bool = False) -> tuple[Tree, Kubeconfig]:
-    """Reads a kubeconfig file. With ``alone``, additional documents, which kubectl would ignore, are an
-    error.
-    """
+    """Reads a kubeconfig file. With ``alone``, additional documents, which kubectl would ignore, are an error."""
     try:
         data = path.read_bytes()
     except FileNotFoundError:

@@ -43,9 +43,7 @@ class Candidate:
     """
 
     def __init__(self, identity: str, config: ElectionConfig, predecessors: Container[str] = ()) -> None:
-        """``predecessors`` are the identities of exited processes, whose Lease may be taken over
-        immediately.
-        """
+        """``predecessors`` are the identities of exited processes, whose Lease may be taken over immediately."""
         if not identity:
             raise ValueError("Lock identity is empty")
         self.identity = identity

@@ -162,9 +162,7 @@ class LeaderElector:
             follower.closed(error)
 
     async def _renew(self, timers: Timers, tasks: TaskOwner) -> None:
-        """Keeps renewing the Lease. Returns when another candidate holds it or a renewal misses the
-        deadline.
-        """
+        """Keeps renewing the Lease. Returns when another candidate holds it or a renewal misses the deadline."""
         candidate, retry = self._candidate, self._config.retry_period
         pause = retry
         while True:
@@ -219,9 +217,7 @@ class LeaderElector:
         return True
 
     async def _claim(self) -> bool:
-        """Updates the Lease with this candidate as its holder. Returns False on failure, such as a
-        conflict.
-        """
+        """Updates the Lease with this candidate as its holder. Returns False on failure, such as a conflict."""
         try:
             await self._write(self._candidate.claim(self._clock.now()))
         except ApiError as error:

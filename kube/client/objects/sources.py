@@ -30,9 +30,7 @@ _CONTENT: Final = re.compile(r"\n|: |^\s*(?:[{\[#]|---|$)")
 
 
 class Place(NamedTuple):
-    """The location of an object in the manifest called ``name``. ``steps`` is the path to an item within a
-    list.
-    """
+    """The location of an object in the manifest called ``name``. ``steps`` is the path to an item within a list."""
 
     name: str
     document: Document
@@ -59,9 +57,7 @@ class Item(NamedTuple):
             return convert.decode(self.tree, row_of_object(resources, *self.type).objects)
 
     def decode_leniently(self, resources: ResourceTable) -> tuple[Any, ApiError | None]:
-        """Returns the typed object with unknown fields dropped, and the error that ``decode`` would raise for
-        them.
-        """
+        """Returns the typed object with unknown fields dropped, and the error that ``decode`` would raise for them."""
         try:
             return self.decode(resources), None
         except ApiError as error:
@@ -120,9 +116,7 @@ def _of_file(file: Any, name: str) -> Iterator[Item]:
 
 
 def _files(path: Path) -> list[Path]:
-    """Returns the file itself, or the manifest files in a directory. As in kubectl, subdirectories are
-    skipped.
-    """
+    """Returns the file itself, or the manifest files in a directory. As in kubectl, subdirectories are skipped."""
     if not path.is_dir():
         return [path]
     files = sorted(each for each in path.iterdir() if each.suffix in _SUFFIXES and each.is_file())

@@ -1,6 +1,4 @@
-"""Approves kubelet client certificates if the requester is authorized
-(pkg/controller/certificates/approver).
-"""
+"""Approves kubelet client certificates if the requester is authorized (pkg/controller/certificates/approver)."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence

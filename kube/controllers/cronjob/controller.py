@@ -1,6 +1,4 @@
-"""Starts the Jobs of CronJobs, and deletes old Jobs. Modelled on
-pkg/controller/cronjob/cronjob_controllerv2.go.
-"""
+"""Starts the Jobs of CronJobs, and deletes old Jobs. Modelled on pkg/controller/cronjob/cronjob_controllerv2.go."""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta

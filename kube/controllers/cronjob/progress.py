@@ -49,9 +49,7 @@ class Progress(Struct):
 
 
 def _started(job: Job, now: datetime) -> Time | None:
-    """Returns the Job's scheduled time, or None if a user created the Job or the clock has since been set
-    back.
-    """
+    """Returns the Job's scheduled time, or None if a user created the Job or the clock has since been set back."""
     try:
         due = datetime.fromisoformat(job.metadata.annotations.get(SCHEDULED_AT, ""))
     except ValueError:

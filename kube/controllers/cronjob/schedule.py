@@ -12,9 +12,7 @@ from kube.apimachinery.time import Time, to_seconds
 MANY: Final = 100
 """A CronJob that has missed more start times than this gets a warning event."""
 DELTA: Final = 0.1
-"""The controller wakes up this many seconds after a scheduled time, to be sure that the clock has reached
-it.
-"""
+"""The controller wakes up this many seconds after a scheduled time, to be sure that the clock has reached it."""
 TOO_CLOSE: Final = "time difference between two schedules is less than 1 second"
 
 

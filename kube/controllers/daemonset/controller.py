@@ -1,6 +1,4 @@
-"""Keeps a DaemonSet's pods running on their nodes. Modelled on DaemonSetsController in
-pkg/controller/daemon.
-"""
+"""Keeps a DaemonSet's pods running on their nodes. Modelled on DaemonSetsController in pkg/controller/daemon."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
@@ -171,9 +169,7 @@ class DaemonSetController:
     async def _replace_duplicates(
         self, daemon_set: DaemonSet, kept: ControllerRevision, surplus: Sequence[ControllerRevision]
     ) -> None:
-        """Relabels the pods of duplicate revisions with the kept revision's hash, and deletes the
-        duplicates.
-        """
+        """Relabels the pods of duplicate revisions with the kept revision's hash, and deletes the duplicates."""
         if not surplus:
             return
         label = kept.metadata.labels.get(history.HASH_LABEL, "")

@@ -51,9 +51,7 @@ def tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
 
 
 def should_run(daemon_set: DaemonSet, node: Node) -> tuple[bool, bool]:
-    """Returns whether the node should get a daemon pod, and whether an existing pod may keep running
-    there.
-    """
+    """Returns whether the node should get a daemon pod, and whether an existing pod may keep running there."""
     spec = daemon_set.spec.template.spec
     if spec.node_name not in ("", node.metadata.name) or not matches_node(spec, node):
         return False, False

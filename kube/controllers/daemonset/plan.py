@@ -23,9 +23,7 @@ ON_DELETE: Final = "OnDelete"
 
 
 class Plan(Struct):
-    """``create`` lists the nodes that need a pod. ``ended`` lists terminated pods, which are to be
-    deleted.
-    """
+    """``create`` lists the nodes that need a pod. ``ended`` lists terminated pods, which are to be deleted."""
 
     create: list[str] = field(default_factory=list)
     delete: list[Pod] = field(default_factory=list)
@@ -61,9 +59,7 @@ def oldest_first(pods: Iterable[Pod]) -> list[Pod]:
 
 
 def budget(daemon_set: DaemonSet, desired: int) -> tuple[int, int]:
-    """Returns maxSurge and maxUnavailable as pod counts, rounded up. If both are 0, maxUnavailable becomes
-    1.
-    """
+    """Returns maxSurge and maxUnavailable as pod counts, rounded up. If both are 0, maxUnavailable becomes 1."""
     rolling = daemon_set.spec.update_strategy.rolling_update
     surge = 0 if rolling is None or rolling.max_surge is None else rolling.max_surge
     unavailable = 1 if rolling is None or rolling.max_unavailable is None else rolling.max_unavailable

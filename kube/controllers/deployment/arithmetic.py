@@ -32,9 +32,7 @@ def available(sets: Iterable[ReplicaSet]) -> int:
 
 
 def lasting(sets: Iterable[ReplicaSet]) -> int:
-    """Returns the number of replicas that will still be available once each ReplicaSet has scaled to its
-    spec.
-    """
+    """Returns the number of replicas that will still be available once each ReplicaSet has scaled to its spec."""
     return sum(min(replicas_of(each), each.status.available_replicas) for each in sets)
 
 
@@ -43,9 +41,7 @@ def is_rolling(deployment: Deployment) -> bool:
 
 
 def fenceposts(deployment: Deployment) -> tuple[int, int]:
-    """Returns maxSurge (rounded up) and maxUnavailable (rounded down) as pod counts. They are never both
-    0.
-    """
+    """Returns maxSurge (rounded up) and maxUnavailable (rounded down) as pod counts. They are never both 0."""
     rolling = deployment.spec.strategy.rolling_update
     surge = DEFAULT_SHARE if rolling is None or rolling.max_surge is None else rolling.max_surge
     unavailable = (
@@ -73,9 +69,7 @@ def max_total(deployment: Deployment) -> int:
 
 
 def new_set_size(deployment: Deployment, sets: Iterable[ReplicaSet], current: int) -> int:
-    """Returns the size that the new ReplicaSet may grow to from ``current``, given the total replicas in
-    ``sets``.
-    """
+    """Returns the size that the new ReplicaSet may grow to from ``current``, given the total replicas in ``sets``."""
     replicas = replicas_of(deployment)
     if not is_rolling(deployment):
         return replicas
@@ -89,9 +83,7 @@ def annotated(replica_set: ReplicaSet, name: str) -> int | None:
 
 
 def proportion(deployment: Deployment, replica_set: ReplicaSet, to_add: int, added: int) -> int:
-    """Returns one ReplicaSet's share of ``to_add``, given that ``added`` replicas are already assigned to
-    others.
-    """
+    """Returns one ReplicaSet's share of ``to_add``, given that ``added`` replicas are already assigned to others."""
     replicas = replicas_of(replica_set)
     if replicas == 0 or to_add in (0, added):
         return 0

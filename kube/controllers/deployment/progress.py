@@ -45,9 +45,7 @@ def new_condition(type_: str, status: str, reason: str, message: str, now: float
 
 
 def with_condition(conditions: Conditions, condition: DeploymentCondition) -> Conditions:
-    """Returns the conditions with this condition appended, unless one with the same type, status and reason
-    exists.
-    """
+    """Returns the conditions with this condition appended, unless one with the same type, status and reason exists."""
     old = find_condition(conditions, condition.type)
     if old is not None and old.status == condition.status:
         if old.reason == condition.reason:
@@ -79,9 +77,7 @@ def paused_conditions(deployment: Deployment, now: float) -> Conditions:
 def calculate_status(
     deployment: Deployment, sets: Sequence[ReplicaSet], new: ReplicaSet | None, now: float
 ) -> DeploymentStatus:
-    """Computes the replica counts and the Available condition. The Progressing condition is left
-    unchanged.
-    """
+    """Computes the replica counts and the Available condition. The Progressing condition is left unchanged."""
     there = available(sets)
     terminating = [each.status.terminating_replicas for each in sets]
     if there >= replicas_of(deployment) - max_unavailable(deployment):

@@ -1,6 +1,4 @@
-"""Finds, builds and annotates a Deployment's ReplicaSets (deployment_util.go in
-pkg/controller/deployment).
-"""
+"""Finds, builds and annotates a Deployment's ReplicaSets (deployment_util.go in pkg/controller/deployment)."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final

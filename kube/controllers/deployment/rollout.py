@@ -1,6 +1,4 @@
-"""Decides which ReplicaSet to scale next (rolling.go, recreate.go and sync.go in
-pkg/controller/deployment).
-"""
+"""Decides which ReplicaSet to scale next (rolling.go, recreate.go and sync.go in pkg/controller/deployment)."""
 
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -44,9 +42,7 @@ def is_scaling_event(deployment: Deployment, sets: Iterable[ReplicaSet]) -> bool
 
 
 def is_saturated(deployment: Deployment, new: ReplicaSet | None) -> bool:
-    """Returns whether the new ReplicaSet has the Deployment's full size and all its replicas are
-    available.
-    """
+    """Returns whether the new ReplicaSet has the Deployment's full size and all its replicas are available."""
     if new is None:
         return False
     wanted = replicas_of(deployment)

@@ -23,15 +23,11 @@ SCALING: Final = "ScalingReplicaSet"
 
 
 class TemplateCollisionError(NotYetError):
-    """The new ReplicaSet's name is taken by one with a different template. The next reconcile picks another
-    name.
-    """
+    """The new ReplicaSet's name is taken by one with a different template. The next reconcile picks another name."""
 
 
 class DeploymentSync:
-    """Reconciles one Deployment. ``sets`` are its ReplicaSets, and ``pods_of`` returns the pods of a
-    ReplicaSet.
-    """
+    """Reconciles one Deployment. ``sets`` are its ReplicaSets, and ``pods_of`` returns the pods of a ReplicaSet."""
 
     def __init__(
         self,
@@ -119,9 +115,7 @@ class DeploymentSync:
         return revisions.others(self._sets.values(), new)
 
     async def _find(self) -> tuple[ReplicaSet | None, list[ReplicaSet]]:
-        """Returns the new ReplicaSet (or None) and the old ones, after updating the new one's revision
-        annotations.
-        """
+        """Returns the new ReplicaSet (or None) and the old ones, after updating the new one's revision annotations."""
         new = revisions.find_new(self._deployment, self._sets.values())
         old = self._old(new)
         if new is not None:

@@ -88,9 +88,7 @@ class DeviceTaintEvictionController:
         return [key for claim in claims for key in self._users(claim)]
 
     def _rule_keys(self, old: DeviceTaintRule | None, new: DeviceTaintRule | None) -> Iterable[str]:
-        """Returns the rule's key before those of the affected pods, so that its status shows the pending
-        evictions.
-        """
+        """Returns the rule's key before those of the affected pods, so that its status shows the pending evictions."""
         if old is not None and new is not None and old.spec == new.spec:
             return ()
         rule = old if new is None else new

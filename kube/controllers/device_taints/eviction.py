@@ -1,6 +1,4 @@
-"""Computes when a pod must be evicted because of device taints. Modelled on
-pkg/controller/devicetainteviction.
-"""
+"""Computes when a pod must be evicted because of device taints. Modelled on pkg/controller/devicetainteviction."""
 
 from collections.abc import Iterable, Iterator
 

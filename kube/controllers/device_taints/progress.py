@@ -1,6 +1,4 @@
-"""Builds the EvictionInProgress condition of a DeviceTaintRule. Modelled on
-pkg/controller/devicetainteviction.
-"""
+"""Builds the EvictionInProgress condition of a DeviceTaintRule. Modelled on pkg/controller/devicetainteviction."""
 
 from collections.abc import Sequence
 

@@ -35,9 +35,7 @@ STALE_SECONDS: Final = 120.0
 
 
 class DisruptionController:
-    """Work queue keys are either a PodDisruptionBudget's ``namespace/name`` or a pod's
-    ``~namespace/name``.
-    """
+    """Work queue keys are either a PodDisruptionBudget's ``namespace/name`` or a pod's ``~namespace/name``."""
 
     name = "disruption"
     workers = 1

@@ -56,9 +56,7 @@ class _State(Struct):
     service: Service | None = None
     made: dict[str, _Made] = field(default_factory=dict)
     written: dict[str, str] = field(default_factory=dict)
-    """Maps each slice name to the resource version of this controller's write that has not reached the cache
-    yet.
-    """
+    """Maps each slice name to the resource version of this controller's write that has not reached the cache yet."""
 
     def endpoints(self) -> dict[str, tuple[Any, ...]]:
         return {name: (made.ports, made.endpoints) for name, made in self.made.items()}

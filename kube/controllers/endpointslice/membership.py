@@ -119,9 +119,7 @@ class TriggerTimes:
         self._latest: dict[str, Mapping[str, str]] = {}
 
     def compute(self, key: str, service: Service, pods: Iterable[Pod]) -> str:
-        """Returns the annotation value, or an empty string if no change since the last write has a
-        timestamp.
-        """
+        """Returns the annotation value, or an empty string if no change since the last write has a timestamp."""
         before = self._pods.get(key)
         times = self._latest[key] = {}
         changed = []

@@ -149,9 +149,7 @@ class _Packing:
             endpoints.append(rest.pop())
 
     def _slice_to_fill(self, count: int) -> list[Endpoint]:
-        """Returns the endpoint list of the fullest unchanged slice with room for ``count`` more, or of a new
-        slice.
-        """
+        """Returns the endpoint list of the fullest unchanged slice with room for ``count`` more, or of a new slice."""
         fitting = [s for s in self._unchanged.values() if len(s.endpoints) + count <= self._most]
         if fitting:
             best = max(fitting, key=lambda each: len(each.endpoints))

@@ -37,9 +37,7 @@ class DependentObserver(Generic[T]):
     def __init__(
         self, kind: str, group: str, lister: Lister[T], selector: Callable[[T], Selector] | None
     ) -> None:
-        """``selector`` is None for a kind that never adopts orphans. Otherwise, the lister needs
-        ``OWNER_INDEXES``.
-        """
+        """``selector`` is None for a kind that never adopts orphans. Otherwise, the lister needs ``OWNER_INDEXES``."""
         self._kind = kind
         self._group = group
         self._lister = lister
@@ -70,9 +68,7 @@ class DependentObserver(Generic[T]):
         return keys
 
     def _adopters(self, obj: HasMetadata) -> tuple[str, ...]:
-        """Returns the keys of all owners whose selector matches the orphan, unless the orphan is being
-        deleted.
-        """
+        """Returns the keys of all owners whose selector matches the orphan, unless the orphan is being deleted."""
         if self._selector is None or obj.metadata.deletion_timestamp is not None:
             return ()
         keys, labels, prefix = [], obj.metadata.labels, f"{obj.metadata.namespace}/"

@@ -81,9 +81,7 @@ def renumbered(revision: ControllerRevision, number: int) -> ControllerRevision:
 def to_delete(
     owner: Any, old: Sequence[ControllerRevision], live: Collection[str]
 ) -> list[ControllerRevision]:
-    """Returns the revisions beyond the history limit, oldest first. Revisions whose hash is in ``live`` are
-    kept.
-    """
+    """Returns the revisions beyond the history limit, oldest first. Revisions whose hash is in ``live`` are kept."""
     limit = owner.spec.revision_history_limit
     excess = len(old) - (10 if limit is None else limit)
     if excess <= 0:

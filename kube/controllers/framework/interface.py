@@ -109,9 +109,7 @@ class Controller(Protocol):
     """
 
     name: str
-    """The Kubernetes name, such as ``replicaset``, which is used for the queue, in logs and in
-    ``--controllers``.
-    """
+    """The Kubernetes name, such as ``replicaset``, which is used for the queue, in logs and in ``--controllers``."""
     workers: int
 
     def watches(self) -> Sequence[Watch[Any]]: ...

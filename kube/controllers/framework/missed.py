@@ -34,9 +34,7 @@ class MissedChanges:
         return hasattr(self._controller, "watch_of")
 
     def add(self, row: Resource) -> int | None:
-        """Adds the watch for a newly defined kind. Returns its number, or None if the controller does not
-        need it.
-        """
+        """Adds the watch for a newly defined kind. Returns its number, or None if the controller does not need it."""
         watch: Watch[Any] | None = getattr(self._controller, "watch_of")(row)  # noqa: B009  # optional method
         if watch is None:
             return None

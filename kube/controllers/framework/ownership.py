@@ -122,9 +122,7 @@ class OwnershipChangedError(NotYetError):
 
 
 class RefManager(Struct, frozen=True):
-    """Adopts and releases objects for their controller. ``finalizers`` are added on adoption and removed on
-    release.
-    """
+    """Adopts and releases objects for their controller. ``finalizers`` are added on adoption and removed on release."""
 
     client: TypedClient
     gather: Gather
@@ -211,9 +209,7 @@ def check_selector(owner: Any, selector: Selector, *, may_be_empty: bool = False
 
 
 def owner_of(obj: HasMetadata, kind: str, group: str, lister: Lister[T]) -> T | None:
-    """Returns the controller of ``obj`` from the lister, or None if it is missing or has a different kind or
-    UID.
-    """
+    """Returns the controller of ``obj`` from the lister, or None if it is missing or has a different kind or UID."""
     reference = controller_of(obj.metadata)
     if reference is None or reference.kind != kind:
         return None

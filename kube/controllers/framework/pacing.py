@@ -16,9 +16,7 @@ PACED_FROM: Final = 50
 
 
 class Pacing:
-    """Tracks until when each key's next reconcile is delayed. A new version of the object cancels the
-    delay.
-    """
+    """Tracks until when each key's next reconcile is delayed. A new version of the object cancels the delay."""
 
     def __init__(self, monotonic: Now, *, pace: float = PACE, longest: float = inf) -> None:
         """``pace`` is the delay per pod, and ``longest`` is the maximum delay, both in seconds."""

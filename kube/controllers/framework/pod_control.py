@@ -19,9 +19,7 @@ BURST: Final = 500
 
 
 def pod_prefix(owner_name: str) -> str:
-    """Returns the generateName for an owner's pods, which is ``NAME-``, or ``NAME`` if that would be
-    invalid.
-    """
+    """Returns the generateName for an owner's pods, which is ``NAME-``, or ``NAME`` if that would be invalid."""
     prefix = f"{owner_name}-"
     return owner_name if name_is_dns_subdomain(prefix, prefix=True) else prefix
 

@@ -18,9 +18,7 @@ Rank = tuple[bool, int, bool, int, int, int, int, int, str]
 
 
 def age_bucket(since: Time | None, now: float) -> int:
-    """Returns the base-2 logarithm of the age in nanoseconds, rounded down, or -1 if there is no
-    timestamp.
-    """
+    """Returns the base-2 logarithm of the age in nanoseconds, rounded down, or -1 if there is no timestamp."""
     nanoseconds = 0.0 if since is None else (now - to_seconds(since)) * 1e9
     return int(log2(nanoseconds)) if nanoseconds > 0 else -1
 

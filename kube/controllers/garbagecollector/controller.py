@@ -70,9 +70,7 @@ def without_owners(uid: str, owners: Iterable[str]) -> dict[str, Any]:
 
 
 def unblocked(node: Node) -> dict[str, Any]:
-    """Returns a strategic merge patch that clears blockOwnerDeletion on all of the object's owner
-    references.
-    """
+    """Returns a strategic merge patch that clears blockOwnerDeletion on all of the object's owner references."""
     references = [
         {"uid": owner.uid, "blockOwnerDeletion": False} for owner in node.owners if owner.block_owner_deletion
     ]
@@ -327,9 +325,7 @@ class GarbageCollector:
             await self._call(self._client.patch, identity, patch, type=kind)
 
     async def _delete(self, node: Node, policy: PropagationPolicy) -> None:
-        """Deletes the object, provided that its owner references have not changed since the decision was
-        made.
-        """
+        """Deletes the object, provided that its owner references have not changed since the decision was made."""
         identity, owners = node.identity, node.owners
         held = self._cached(identity)
         version = held.metadata.resource_version if held is not None else None

@@ -292,9 +292,7 @@ class Graph:
         return attempts
 
     def _deny_to(self, dependents: Iterable[Node], identity: Identity) -> list[str]:
-        """Marks the owner as absent, and returns the UIDs of the dependents that refer to exactly this
-        identity.
-        """
+        """Marks the owner as absent, and returns the UIDs of the dependents that refer to exactly this identity."""
         matching = [each.identity.uid for each in dependents if each.depends_on(identity)]
         if matching:
             self.absent[identity] = None

@@ -13,9 +13,7 @@ COMPLETE: Final = "Complete"
 FAILED: Final = "Failed"
 
 FINAL: Final = {SUCCESS_CRITERIA_MET: COMPLETE, FAILURE_TARGET: FAILED}
-"""Maps each interim condition to the final condition that follows once all pods have terminated and been
-counted.
-"""
+"""Maps each interim condition to the final condition that follows once all pods have terminated and been counted."""
 
 Conditions = tuple[JobCondition, ...]
 

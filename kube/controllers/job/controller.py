@@ -196,9 +196,7 @@ class JobController:
     async def _manage(
         self, seen: Observation, sync: Sync
     ) -> tuple[JobStatus, JobCondition | None, Exception | None, float | None]:
-        """Creates or deletes pods until the desired number is active, and checks whether enough have
-        succeeded.
-        """
+        """Creates or deletes pods until the desired number is active, and checks whether enough have succeeded."""
         job, now = seen.job, self._environment.now()
         managed = job.metadata.deletion_timestamp is None
         decision = Decision()

@@ -1,6 +1,4 @@
-"""Decides which pods a Job creates or deletes next. Modelled on manageJob in
-pkg/controller/job/job_controller.go.
-"""
+"""Decides which pods a Job creates or deletes next. Modelled on manageJob in pkg/controller/job/job_controller.go."""
 
 from collections.abc import Sequence
 

@@ -226,9 +226,7 @@ def _failure(
 
 
 def _restarted_too_often(job: Job, pods: Sequence[Pod], limit: int) -> bool:
-    """Returns whether container restarts have reached the backoff limit, which applies with restartPolicy
-    OnFailure.
-    """
+    """Returns whether container restarts have reached the backoff limit, which applies with restartPolicy OnFailure."""
     if job.spec.template.spec.restart_policy != "OnFailure":
         return False
     count = sum(

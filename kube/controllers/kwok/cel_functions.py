@@ -24,9 +24,7 @@ _OPERATORS: Final[Mapping[str, Callable[[float, float], float]]] = {
 
 
 def functions(now: Callable[[], float], chance: Chance) -> tuple[Overload, ...]:
-    """Returns KWOK's CEL functions. Each function that takes an argument can also be called as a method on
-    it.
-    """
+    """Returns KWOK's CEL functions. Each function that takes an argument can also be called as a method on it."""
 
     def age(obj: Any) -> float:
         return now() - to_seconds(obj["metadata"]["creationTimestamp"])

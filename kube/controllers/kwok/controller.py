@@ -75,9 +75,7 @@ class Machines(Protocol):
         """Runs a simulated kubelet for the node."""
 
     async def play(self, node: Node, pods: Callable[[], Iterable[Pod]]) -> None:
-        """Serves the kubelet API, such as pod logs, for a node that is driven by Stages instead of a
-        kubelet.
-        """
+        """Serves the kubelet API, such as pod logs, for a node that is driven by Stages instead of a kubelet."""
 
     async def leave(self, name: str) -> None:
         """Stops the machine of a node that was deleted or is now managed by another program."""
@@ -92,15 +90,11 @@ class Machines(Protocol):
         """Returns the IP address of a node that has no kubelet."""
 
     async def evaluate(self, program: str, obj: bytes) -> Any:
-        """Returns the first result of a jq program for a JSON object. Raises TimeoutError if it takes too
-        long.
-        """
+        """Returns the first result of a jq program for a JSON object. Raises TimeoutError if it takes too long."""
 
 
 class _Plan(Struct):
-    """The Stage that is scheduled for an object at ``due``. ``step`` counts the steps that are already
-    done.
-    """
+    """The Stage that is scheduled for an object at ``due``. ``step`` counts the steps that are already done."""
 
     version: str
     stage: Stage
@@ -113,9 +107,7 @@ def _unused(plural: str, old: HasMetadata | None, new: HasMetadata | None) -> It
 
 
 class KwokController:
-    """Simulates objects as KWOK does. The work queue key of an object is ``GROUP/VERSION/PLURAL
-    NAMESPACE/NAME``.
-    """
+    """Simulates objects as KWOK does. The work queue key of an object is ``GROUP/VERSION/PLURAL NAMESPACE/NAME``."""
 
     name = "kwok"
     workers = 16
@@ -325,9 +317,7 @@ class KwokController:
             self._environment.enqueue_after(f"{_prefix(gvr)}{meta_namespace_key(each)}", 0)
 
     async def _subject(self, obj: HasMetadata, lifecycle: Lifecycle) -> Subject:
-        """Evaluates the lifecycle's jq expressions for the object. Raises TimeoutError if they take too
-        long.
-        """
+        """Evaluates the lifecycle's jq expressions for the object. Raises TimeoutError if they take too long."""
         encoded, queries = encode(obj), lifecycle.queries
         if self._machines is None:
             found = evaluate(queries.program, encoded)

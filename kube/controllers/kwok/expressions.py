@@ -27,9 +27,7 @@ class ExpressionError(ValueError):
 
 
 class Queries:
-    """Several jq expressions combined into one program. Each yields a list without nulls, or None if it
-    fails.
-    """
+    """Several jq expressions combined into one program. Each yields a list without nulls, or None if it fails."""
 
     def __init__(self, expressions: Iterable[str]) -> None:
         """Raises ExpressionError."""

@@ -69,9 +69,7 @@ class _Parts:
         yield "text", rest
 
     def block(self) -> tuple[Step, str]:
-        """Parses up to the next ``end`` or ``else``. Returns the compiled block and the code of that closing
-        action.
-        """
+        """Parses up to the next ``end`` or ``else``. Returns the compiled block and the code of that closing action."""
         steps: list[Step] = []
         for kind, text in self._parts:
             if kind == "text":

@@ -74,9 +74,7 @@ class UsageRules:
         self._of_cluster: tuple[UsageSpec, ...] = ()
 
     def take(self, plural: str, objects: Iterable[Any]) -> list[tuple[Any, str]]:
-        """Replaces all rules of the resource ``plural``. Returns the invalid objects with their error
-        messages.
-        """
+        """Replaces all rules of the resource ``plural``. Returns the invalid objects with their error messages."""
         found: dict[tuple[str, str], UsageSpec] = {}
         mistakes = []
         for obj in sorted(objects, key=lambda each: str(each.metadata.name)):

@@ -174,9 +174,7 @@ class NodeLifecycleController:
         return due - now + config.monitor_period - due % config.monitor_period
 
     async def _look(self, now: float) -> None:
-        """Updates the health of all nodes, along with their taints, their pods' readiness and the zone
-        states.
-        """
+        """Updates the health of all nodes, along with their taints, their pods' readiness and the zone states."""
         leases = self._leases.of_namespace(NODE_LEASES)
         self._classify(self._nodes.list(), leases, now)
         await self._all([partial(self._give_up, known) for known in self._overdue(now)])

@@ -40,9 +40,7 @@ async def patch_status(client: TypedClient, pod: Pod, condition: Mapping[str, An
 
 
 async def evict(client: TypedClient, pod: Pod, reason: str, message: str, now: float) -> None:
-    """Adds a DisruptionTarget condition to the pod and deletes it. A recreated pod of the same name is not
-    affected.
-    """
+    """Adds a DisruptionTarget condition to the pod and deletes it. A recreated pod of the same name is not affected."""
     condition = {
         "type": DISRUPTION_TARGET,
         "status": "True",

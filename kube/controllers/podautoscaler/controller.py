@@ -35,9 +35,7 @@ ACTIVE: Final = "ScalingActive"
 LIMITED: Final = "ScalingLimited"
 DISABLED: Final = "ScalingDisabled"
 AT_ZERO: Final = "ScaledToZero"
-"""The condition that shows that the autoscaler scaled the target to zero. If a user did so, autoscaling is
-disabled.
-"""
+"""The condition that shows that the autoscaler scaled the target to zero. If a user did so, autoscaling is disabled."""
 _BELOW_MINIMUM: Final = "Current number of replicas below Spec.MinReplicas"
 
 
@@ -309,9 +307,7 @@ class HorizontalPodAutoscalerController:
 
 
 def _may_leave_zero(autoscaler: HorizontalPodAutoscaler, least: int) -> bool:
-    """Returns whether the autoscaler itself scaled the target to zero, and can scale up again without pod
-    metrics.
-    """
+    """Returns whether the autoscaler itself scaled the target to zero, and can scale up again without pod metrics."""
     return has_condition(autoscaler.status.conditions, AT_ZERO) and (
         least > 0 or any(metric.type in ("Object", "External") for metric in autoscaler.spec.metrics)
     )

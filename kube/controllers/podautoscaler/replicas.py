@@ -16,9 +16,7 @@ from kube.apimachinery.time import to_seconds
 from kube.controllers.podautoscaler.metrics import MetricError, Usage, in_milli, milli
 
 CPU_INITIALIZATION: Final = 300.0
-"""For this many seconds after a pod starts, its CPU usage counts only if it was measured while the pod was
-ready.
-"""
+"""For this many seconds after a pod starts, its CPU usage counts only if it was measured while the pod was ready."""
 READINESS_DELAY: Final = 30.0
 """A pod that became unready within this many seconds of starting is assumed never to have been ready."""
 MOST: Final = 2**31 - 1

@@ -29,9 +29,7 @@ STABILIZED_DOWN: Final = ("ScaleDownStabilized", _RECENT.format("higher", "highe
 
 
 class History(Struct):
-    """The recent recommendations as (time, replicas) pairs, and the recent scaling events as (time, change)
-    pairs.
-    """
+    """The recent recommendations as (time, replicas) pairs, and the recent scaling events as (time, change) pairs."""
 
     recommendations: list[tuple[float, int]] = field(default_factory=list)
     changes: list[tuple[float, int]] = field(default_factory=list)

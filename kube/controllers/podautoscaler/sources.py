@@ -39,9 +39,7 @@ TOLERANCE: Final = 0.1
 
 
 class Pods(Struct, frozen=True):
-    """The pods of the scale target. ``wanted`` is its spec.replicas, and ``existing`` is its
-    status.replicas.
-    """
+    """The pods of the scale target. ``wanted`` is its spec.replicas, and ``existing`` is its status.replicas."""
 
     found: Sequence[Pod]
     selector: str
@@ -163,9 +161,7 @@ _TYPES: Final[Mapping[str, tuple[str, str, Callable[[Question, Any], Awaitable[A
     "Object": ("object", "object", _object),
     "External": ("external", "{0.metric.name} external", _external),
 }
-"""Maps each metric type to its MetricSpec field, its name format for messages, and its evaluation
-function.
-"""
+"""Maps each metric type to its MetricSpec field, its name format for messages, and its evaluation function."""
 
 
 async def ask(question: Question, metric: MetricSpec) -> Answer:

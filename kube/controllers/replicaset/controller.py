@@ -1,6 +1,4 @@
-"""Maintains the desired number of pods for a ReplicaSet or ReplicationController
-(pkg/controller/replicaset).
-"""
+"""Maintains the desired number of pods for a ReplicaSet or ReplicationController (pkg/controller/replicaset)."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any

@@ -1,6 +1,4 @@
-"""Computes a ReplicaSet's status. Modelled on calculateStatus in
-pkg/controller/replicaset/replica_set_utils.go.
-"""
+"""Computes a ReplicaSet's status. Modelled on calculateStatus in pkg/controller/replicaset/replica_set_utils.go."""
 
 from collections.abc import Sequence
 from typing import Any, Final
@@ -62,9 +60,7 @@ def new_status(
 
 
 def _conditions(kind: Kind, owner: Any, active: int, error: Exception | None, now: float) -> Any:
-    """Adds or removes the ReplicaFailure condition, which keeps its first message for as long as the failure
-    lasts.
-    """
+    """Adds or removes the ReplicaFailure condition, which keeps its first message for as long as the failure lasts."""
     conditions = owner.status.conditions
     failure = find_condition(conditions, REPLICA_FAILURE)
     if error is None:

@@ -187,9 +187,7 @@ class StatefulSetController:
     async def _carry_out(
         self, view: View, step: Plan, templates: dict[str, PodTemplateSpec]
     ) -> tuple[int, Exception | None]:
-        """Executes the plan. Returns the number of pods that were deleted for an update, and the first
-        error.
-        """
+        """Executes the plan. Returns the number of pods that were deleted for an update, and the first error."""
         stateful_set = view.stateful_set
         calls: list[Callable[[], Awaitable[object]]] = []
         for ordinal in step.create:
@@ -212,9 +210,7 @@ class StatefulSetController:
         return 0, error
 
     async def _run(self, calls: Sequence[Callable[[], Awaitable[object]]]) -> Exception | None:
-        """Runs the calls in slow-start batches, and returns the first error without starting further
-        batches.
-        """
+        """Runs the calls in slow-start batches, and returns the first error without starting further batches."""
         done = 0
         for size in slow_start(len(calls)):
             for result in await self._environment.gather(calls[done : done + size]):

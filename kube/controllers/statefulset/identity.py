@@ -61,9 +61,7 @@ def claims_for(stateful_set: StatefulSet, ordinal: int) -> dict[str, PersistentV
 
 
 def _with_claims(stateful_set: StatefulSet, ordinal: int, volumes: tuple[Volume, ...]) -> tuple[Volume, ...]:
-    """Returns the volumes with the ordinal's PVC volumes prepended, replacing any volumes of the same
-    name.
-    """
+    """Returns the volumes with the ordinal's PVC volumes prepended, replacing any volumes of the same name."""
     claims = claims_for(stateful_set, ordinal)
     if not claims:
         return volumes

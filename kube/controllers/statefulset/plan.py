@@ -67,9 +67,7 @@ class View(Struct, frozen=True):
 
 
 def plan(view: View) -> Plan:
-    """Plans the next actions. Unless the policy is Parallel, each pod must be available before the next is
-    touched.
-    """
+    """Plans the next actions. Unless the policy is Parallel, each pod must be available before the next is touched."""
     found = Plan()
     if view.stateful_set.metadata.deletion_timestamp is None:
         in_order = view.stateful_set.spec.pod_management_policy != PARALLEL

@@ -20,9 +20,7 @@ def _names(reference: OwnerReference, obj: Any) -> bool:
 
 
 def is_stale(claim: PersistentVolumeClaim, pod: Pod) -> bool:
-    """Returns whether the PVC is owned by an earlier pod of the same name, and is therefore about to be
-    deleted.
-    """
+    """Returns whether the PVC is owned by an earlier pod of the same name, and is therefore about to be deleted."""
     return any(
         _names(reference, pod) and reference.uid != pod.metadata.uid
         for reference in claim.metadata.owner_references

@@ -280,9 +280,7 @@ class AttachDetachController:
             self._recorder.event(pod, WARNING, "FailedAttachVolume", text)
 
     async def _report(self, volume: PersistentVolume, name: str, *, is_attached: bool) -> bool:
-        """Updates the node's ``status.volumesAttached``, which its kubelet reads. Returns whether it
-        changed.
-        """
+        """Updates the node's ``status.volumesAttached``, which its kubelet reads. Returns whether it changed."""
         source, node = volume.spec.csi, self._nodes.get("", name)
         if source is None or node is None:
             return False

@@ -42,9 +42,7 @@ EventText = tuple[str, str, str]
 DELETABLE: Final = "/tmp"  # noqa: S108  # the same path as upstream
 """Manually created hostPath volumes can only be reclaimed by deletion if they are below this directory."""
 PRE_RESIZE_CAPACITY: Final = "volume.alpha.kubernetes.io/pre-resize-capacity"
-"""The annotation with the file system size of an expanded volume whose node has not resized the file system
-yet.
-"""
+"""The annotation with the file system size of an expanded volume whose node has not resized the file system yet."""
 
 
 class ClaimStep(Struct, frozen=True, kw_only=True):

@@ -1,6 +1,4 @@
-"""Upstream's gauges that count PersistentVolumes and PVCs
-(pkg/controller/volume/persistentvolume/metrics).
-"""
+"""Upstream's gauges that count PersistentVolumes and PVCs (pkg/controller/volume/persistentvolume/metrics)."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence

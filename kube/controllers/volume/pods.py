@@ -38,7 +38,5 @@ def users_of(claim: PersistentVolumeClaim, pods: Lister[Pod]) -> list[Pod]:
 
 
 def is_shut_down(pod: Pod) -> bool:
-    """Returns whether the pod's containers have stopped, so that only the API object remains to be
-    deleted.
-    """
+    """Returns whether the pod's containers have stopped, so that only the API object remains to be deleted."""
     return pod.metadata.deletion_timestamp is not None and pod.metadata.deletion_grace_period_seconds == 0

@@ -127,9 +127,7 @@ class ClaimProtection:
 
 
 def _refers_to(pod: Pod, claim: PersistentVolumeClaim) -> bool:
-    """Returns whether the pod needs the PVC now or later. Unscheduled pods count, but terminated pods do
-    not.
-    """
+    """Returns whether the pod needs the PVC now or later. Unscheduled pods count, but terminated pods do not."""
     return not is_terminated(pod) and any(
         name == claim.metadata.name and (not is_ephemeral or is_controlled_by(claim, pod))
         for name, is_ephemeral in claims_of(pod)

@@ -32,9 +32,7 @@ _OPTIONS: Final = (
 
 
 class CallError(RuntimeServiceError):
-    """A failed CRI call. ``code`` is the gRPC status as Go spells it, and ``detail`` is the runtime's
-    message.
-    """
+    """A failed CRI call. ``code`` is the gRPC status as Go spells it, and ``detail`` is the runtime's message."""
 
     def __init__(self, code: str, detail: str) -> None:
         super().__init__(f"rpc error: code = {code} desc = {detail}")
@@ -51,9 +49,7 @@ class ContainerdClient:
         self._channel: grpc.aio.Channel | None = None
 
     def open(self, endpoint: str) -> None:
-        """Sets the endpoint, such as ``unix:///run/containerd/containerd.sock``. The first call connects to
-        it.
-        """
+        """Sets the endpoint, such as ``unix:///run/containerd/containerd.sock``. The first call connects to it."""
         self._channel = grpc.aio.insecure_channel(endpoint, _OPTIONS)
 
     def _opened(self) -> "grpc.aio.Channel":
@@ -76,9 +72,7 @@ class ContainerdClient:
         return response
 
     async def stream(self, method: str) -> AsyncIterator[bytes]:
-        """Yields the messages of a parameterless streaming method until the connection closes. Raises
-        CallError.
-        """
+        """Yields the messages of a parameterless streaming method until the connection closes. Raises CallError."""
         listen: Any = self._opened().unary_stream(f"/runtime.v1.{method}")
         call = listen(b"")
         try:

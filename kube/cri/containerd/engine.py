@@ -199,9 +199,7 @@ class Engine:
         return True
 
     async def import_image(self, archive: Path) -> None:
-        """Imports an image from a ``docker save`` archive, given by its absolute path. Raises
-        MachineError.
-        """
+        """Imports an image from a ``docker save`` archive, given by its absolute path. Raises MachineError."""
         await self.machine.run("ctr", "--namespace", "k8s.io", "images", "import", str(archive))
 
     async def add_pause_image(self) -> None:

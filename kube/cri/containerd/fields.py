@@ -103,6 +103,4 @@ NAMES: Final[Mapping[str, tuple[str, ...]]] = {
         "SIGRTMAX",
     ),
 }
-"""The enum fields that are strings in ``kube.cri``, each with its values in the order of their CRI
-numbers.
-"""
+"""The enum fields that are strings in ``kube.cri``, each with its values in the order of their CRI numbers."""

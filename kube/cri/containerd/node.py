@@ -1,6 +1,4 @@
-"""The ``containerd`` runtime of one node, which implements the kubelet's ``kube.cri.node_runtime``
-interface.
-"""
+"""The ``containerd`` runtime of one node, which implements the kubelet's ``kube.cri.node_runtime`` interface."""
 
 import asyncio
 import os
@@ -32,9 +30,7 @@ from kube.cri.network.node_network import NodeNetwork  # noqa: E402  # must foll
 
 
 class ContainerdNode:
-    """Implements NodeRuntime. Without ``options.endpoint``, the node gets its own Linux namespaces and
-    containerd.
-    """
+    """Implements NodeRuntime. Without ``options.endpoint``, the node gets its own Linux namespaces and containerd."""
 
     def __init__(self, options: NodeOptions) -> None:
         self._endpoint = options.endpoint
@@ -65,9 +61,7 @@ class ContainerdNode:
         return self._network.route(pod_cidrs, self._ips)
 
     async def _before_pull(self, image: str) -> None:
-        """Writes containerd's settings for the image's registry, and forwards any loopback ports that it
-        needs.
-        """
+        """Writes containerd's settings for the image's registry, and forwards any loopback ports that it needs."""
         name = parse_image_name(image)
         if name is None or self._engine is None:
             return
@@ -120,9 +114,7 @@ async def trial(folder: Path) -> str:
 
 
 async def _run_pod(node: ContainerdNode) -> None:
-    """Starts a test pod with an IP address and a container with resource limits. Raises
-    RuntimeServiceError.
-    """
+    """Starts a test pod with an IP address and a container with resource limits. Raises RuntimeServiceError."""
     linux = LinuxPodSandboxConfig(cgroup_parent=f"{node.cgroup_root}/trial")
     pod = PodSandboxConfig("trial", "trial", "trial", linux=linux)
     node.runtime.set_pod_cidr("10.244.0.0/24")

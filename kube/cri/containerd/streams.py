@@ -77,9 +77,7 @@ class CRIStreams:
         self._relay.forget(pod_uid)
 
     async def connect(self, pod_uid: str, port: int) -> Streams:
-        """Connects to a port of the pod. If nothing listens there, the returned reader raises
-        RuntimeServiceError.
-        """
+        """Connects to a port of the pod. If nothing listens there, the returned reader raises RuntimeServiceError."""
         sandbox_id = self._runtime.sandboxes.get(pod_uid)
         if sandbox_id is None:
             raise NotFoundError(f"there is no sandbox of pod {pod_uid}")

@@ -1,6 +1,4 @@
-"""Translates the error output of helper programs into advice when a test container or a layer extraction
-fails.
-"""
+"""Translates the error output of helper programs into advice when a test container or a layer extraction fails."""
 
 from pathlib import Path
 from typing import Final

@@ -26,9 +26,7 @@ _PACKAGES: Final = {
     ENGINE: ("crun", "crun"),
     CNI_PLUGINS: ("containernetworking-plugins", "containernetworking-plugins"),
 }
-"""Maps each program to its apt and dnf package names. For unlisted programs, the package has the program's
-name.
-"""
+"""Maps each program to its apt and dnf package names. For unlisted programs, the package has the program's name."""
 
 
 def search_path() -> str:

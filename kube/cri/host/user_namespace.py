@@ -1,6 +1,4 @@
-"""Support for the user namespace of rootless mode, which maps the user to root and subordinate IDs to other
-users.
-"""
+"""Support for the user namespace of rootless mode, which maps the user to root and subordinate IDs to other users."""
 
 import getpass
 from pathlib import Path

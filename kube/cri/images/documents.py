@@ -37,9 +37,7 @@ _RUNS: Final = {
     "arm64": (("arm64", ""), ("arm", "v8"), ("arm", "v7"), ("arm", "v6"), ("arm", "v5")),
     "arm": (("arm", "v7"), ("arm", "v6"), ("arm", "v5")),
 }
-"""Maps each host architecture to the (architecture, variant) pairs that it can run, in order of
-preference.
-"""
+"""Maps each host architecture to the (architecture, variant) pairs that it can run, in order of preference."""
 _VARIANTS: Final = {("arm64", "v8"): "", ("arm64", "8"): "", ("amd64", "v1"): "", ("arm", ""): "v7"}
 
 
@@ -168,9 +166,7 @@ def choose(index: Index, machine: str = "") -> Descriptor:
 
 
 def _rank(found: Platform | None, runs: tuple[tuple[str, str], ...]) -> int | None:
-    """Returns the platform's index in ``runs``, or None if it is unsupported. An unspecified platform ranks
-    last.
-    """
+    """Returns the platform's index in ``runs``, or None if it is unsupported. An unspecified platform ranks last."""
     if found is None:
         return len(runs)
     architecture = _ARCHITECTURES.get(found.architecture, found.architecture)

@@ -1,6 +1,4 @@
-"""Access to a repository on one server (the registry or a mirror), including authentication with that
-server.
-"""
+"""Access to a repository on one server (the registry or a mirror), including authentication with that server."""
 
 from collections.abc import Mapping
 
@@ -51,17 +49,13 @@ class Endpoint:
                 self._logins[asking] = await authorization(self._sender, challenge, auth, self._path)
 
     def _is_own(self, url: URL) -> bool:
-        """Returns whether the credentials may be sent to this URL. Redirects to other hosts never receive
-        them.
-        """
+        """Returns whether the credentials may be sent to this URL. Redirects to other hosts never receive them."""
         return origin(url) == origin(self.root) or (url.scheme, url.host) == ("https", self.root.host)
 
     async def _send(
         self, method: str, path: str, headers: Mapping[str, str], *, retry: bool
     ) -> aiohttp.ClientResponse:
-        """Sends a request. For a loopback registry, retries with HTTPS if plain HTTP gets a 400 or no
-        response.
-        """
+        """Sends a request. For a loopback registry, retries with HTTPS if plain HTTP gets a 400 or no response."""
 
         async def send(root: URL, *, retry: bool) -> aiohttp.ClientResponse:
             url = (root / self._path / path).with_query({"ns": self._mirrored} if self._mirrored else None)

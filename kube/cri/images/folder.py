@@ -103,9 +103,7 @@ class ImageFolder:
             return self._unneeded(records.values())
 
     def hold(self, image_id: str, name: str) -> ImageRecord | None:
-        """Protects an image's layers from deletion until ``release``. Returns None if the image does not
-        exist.
-        """
+        """Protects an image's layers from deletion until ``release``. Returns None if the image does not exist."""
         with self._locked():
             record = self.records().get(image_id)
             if record is not None:
@@ -150,9 +148,7 @@ class ImageFolder:
 
     @contextmanager
     def workspace(self, layers: Iterable[str]) -> Iterator[Path]:
-        """Yields a temporary work directory. The given layers are protected from deletion until the block
-        exits.
-        """
+        """Yields a temporary work directory. The given layers are protected from deletion until the block exits."""
         for name in ("layers", "downloads", "work", "holds"):
             (self.root / name).mkdir(parents=True, exist_ok=True, mode=0o700)
         with self._locked():
@@ -238,9 +234,7 @@ def _union(old: tuple[str, ...], new: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def _lock(path: Path, *, wait: bool = False) -> IO[bytes]:
-    """Opens a file and locks it until it is closed. Raises BlockingIOError if another process holds the
-    lock.
-    """
+    """Opens a file and locks it until it is closed. Raises BlockingIOError if another process holds the lock."""
     file = path.open("ab")
     try:
         if sys.platform != "win32":

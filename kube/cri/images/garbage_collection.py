@@ -68,9 +68,7 @@ class _Use(msgspec.Struct):
 
 
 class ImageGC:
-    """The image garbage collector. ``disk`` returns the capacity and free space of the disk that holds a
-    path.
-    """
+    """The image garbage collector. ``disk`` returns the capacity and free space of the disk that holds a path."""
 
     def __init__(
         self, images: ImageService, policy: ImageGCPolicy, clock: Clock, disk: Callable[[str], DiskSpace]

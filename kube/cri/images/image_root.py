@@ -28,9 +28,7 @@ class ImageConfig(msgspec.Struct, frozen=True):
 
     @property
     def user_name(self) -> int | str | None:
-        """The user without the group, as an int if it is numeric, or None if the image does not set a
-        user.
-        """
+        """The user without the group, as an int if it is numeric, or None if the image does not set a user."""
         user = self.user.partition(":")[0]
         is_number = user.isascii() and user.isdigit() and len(user) < 19  # as in Go, anything else is a name
         return int(user) if is_number else user or None
@@ -68,9 +66,7 @@ class ImageRoot(msgspec.Struct, frozen=True):
     name: str = ""
     """The image name shown in a container's status. This is a tag if the image has one."""
     digest: str = ""
-    """``REPOSITORY@DIGEST`` with the manifest digest, or the image ID if the image did not come from a
-    registry.
-    """
+    """``REPOSITORY@DIGEST`` with the manifest digest, or the image ID if the image did not come from a registry."""
 
 
 class RootFileSystems(Protocol):

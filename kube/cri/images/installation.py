@@ -101,9 +101,7 @@ class Installation:
                 await delete([workspace])
 
     async def _corrects_folders(self, layers: tuple[str, ...], top: Path) -> bool:
-        """Adds a top layer that fixes directory attributes, if needed. Returns whether the image has such a
-        layer.
-        """
+        """Adds a top layer that fixes directory attributes, if needed. Returns whether the image has such a layer."""
         if self._folder.has(top.name):
             return True
         if not any(map(self._folder.implies_folders, layers[1:])):

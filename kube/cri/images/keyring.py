@@ -36,9 +36,7 @@ def secret_credentials(secrets: Iterable[Secret], repository: str) -> tuple[Auth
 
 
 def file_credentials(content: bytes, repository: str, source: str = "") -> tuple[AuthConfig, ...]:
-    """Returns the matching credentials from a Docker ``config.json``. ``source`` is the file name used in
-    errors.
-    """
+    """Returns the matching credentials from a Docker ``config.json``. ``source`` is the file name used in errors."""
     file, config = _docker_config(content, source)
     # Empty entries belong to a credential helper.
     auths = {location: entry for location, entry in config.auths.items() if entry}

@@ -17,9 +17,7 @@ from kube.cri.images.folder import FILES, UNPACKED
 
 
 async def unpack(archive: Path, diff_id: str, target: Path) -> None:
-    """Creates ``target`` with the layer's files and its ``Unpacked`` metadata. Raises ImageError or
-    OSError.
-    """
+    """Creates ``target`` with the layer's files and its ``Unpacked`` metadata. Raises ImageError or OSError."""
     (target / FILES).mkdir(parents=True)
     (target / FILES).chmod(0o755)
     algorithm = diff_id.partition(":")[0]
@@ -59,9 +57,7 @@ async def delete(paths: Iterable[Path]) -> None:
 
 
 def _program(name: str) -> tuple[str, ...]:
-    """Returns the command that runs a module of this package. Skipping site-packages makes Python start much
-    faster.
-    """
+    """Returns the command that runs a module of this package. Skipping site-packages makes Python start much faster."""
     return sys.executable, "-I", "-S", str(Path(__file__).with_name(f"{name}.py"))
 
 

@@ -48,9 +48,7 @@ class Repository:
 
     @asynccontextmanager
     async def blob(self, descriptor: Descriptor, offset: int) -> AsyncIterator[AsyncIterator[bytes]]:
-        """Streams a blob, starting at ``offset``. Also raises aiohttp.ClientError if the connection
-        breaks.
-        """
+        """Streams a blob, starting at ``offset``. Also raises aiohttp.ClientError if the connection breaks."""
         async with await self._first(partial(self._open, "blobs", descriptor, offset=offset)) as response:
             # A server may ignore the range, and then it sends everything.
             yield _after(response, 0 if response.status == 206 else offset)

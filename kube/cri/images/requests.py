@@ -35,9 +35,7 @@ MAX_REDIRECTS: Final = 10
 _RETRIES: Final = 4
 _PAUSES: Final = Backoff(0.05, 1.0)
 _PATIENCE: Final = 60.0
-"""The total seconds that one request may spend waiting between retries. The kubelet's back-off handles longer
-waits.
-"""
+"""The total seconds that one request may spend waiting between retries. The kubelet's back-off handles longer waits."""
 _TRANSIENT: Final = frozenset({408, 429, 500, 502, 503, 504})
 _TIMEOUT: Final = aiohttp.ClientTimeout(total=None, sock_connect=30, sock_read=60)
 _NO_TLS: Final = ("wrong version number", "record layer failure", "packet length too long")
@@ -184,9 +182,7 @@ def origin(url: URL) -> Origin:
 
 
 def as_written(address: str) -> URL:
-    """Parses a URL from a server and preserves its escapes, because a signature may cover them. Raises
-    ImageError.
-    """
+    """Parses a URL from a server and preserves its escapes, because a signature may cover them. Raises ImageError."""
     try:
         url = URL(quote(address, safe=string.punctuation, errors="surrogateescape"), encoded=True)
         origin(url)  # checks the host and the port
@@ -210,9 +206,7 @@ class _Faults(msgspec.Struct):
 
 
 async def _explanation(response: aiohttp.ClientResponse) -> str:
-    """Returns the response's error text as one line, or an empty string if the body is not a registry JSON
-    error.
-    """
+    """Returns the response's error text as one line, or an empty string if the body is not a registry JSON error."""
     try:
         body = msgspec.json.decode(await read_at_most(response.content, _ERROR_BYTES), type=_Faults)
     except (msgspec.DecodeError, UnicodeDecodeError, *FAILURES):

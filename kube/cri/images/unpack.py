@@ -34,9 +34,7 @@ _EXTENDED_HEADERS: Final = b"LKxgX"
 """The tar entry types that hold long names and attributes for other entries."""
 _HEADER_MAX: Final = 1024 * 1024
 _CHAINED_MAX: Final = 8
-"""The maximum number of extended headers per entry. ``tarfile`` reads them recursively and keeps them all in
-memory.
-"""
+"""The maximum number of extended headers per entry. ``tarfile`` reads them recursively and keeps them all in memory."""
 _ZSTD: Final = (b"\x28\xb5\x2f\xfd", *(bytes((first, 0x2A, 0x4D, 0x18)) for first in range(0x50, 0x60)))
 """The magic numbers of a zstd frame and of the skippable frames in which image builders store metadata."""
 _SET_DEATH_SIGNAL: Final = 1
@@ -67,9 +65,7 @@ class LayerError(Exception):
 
 
 class BoundedHeader(tarfile.TarInfo):
-    """Rejects oversized extended headers, like Go's archive/tar, before ``tarfile`` reads them into
-    memory.
-    """
+    """Rejects oversized extended headers, like Go's archive/tar, before ``tarfile`` reads them into memory."""
 
     def _proc_member(self, archive: tarfile.TarFile) -> Any:
         """A hook that ``tarfile`` provides for subclasses and calls after the first block of each header."""
@@ -89,9 +85,7 @@ class BoundedHeader(tarfile.TarInfo):
 
 
 class _HeaderStream:
-    """Limits the bytes read for one entry's headers and sparse map, since no header declares the size of the
-    map.
-    """
+    """Limits the bytes read for one entry's headers and sparse map, since no header declares the size of the map."""
 
     def __init__(self, source: IO[bytes]) -> None:
         self._source, self._left = source, 3 * _HEADER_MAX
@@ -105,9 +99,7 @@ class _HeaderStream:
 
 
 class LayerStream:
-    """A forward-only stream of the uncompressed layer for ``tarfile``. Computes the digest while it is
-    read.
-    """
+    """A forward-only stream of the uncompressed layer for ``tarfile``. Computes the digest while it is read."""
 
     def __init__(self, source: IO[bytes], algorithm: str) -> None:
         self._source = source
@@ -172,9 +164,7 @@ def decompressed(source: IO[bytes]) -> IO[bytes]:
 
 
 class Layer:
-    """Extracts tar entries into the root directory. The process must have chrooted into the layer's
-    directory.
-    """
+    """Extracts tar entries into the root directory. The process must have chrooted into the layer's directory."""
 
     def __init__(self, size_max: int, inodes_max: int, *, is_root: bool) -> None:
         self.implied: dict[str, None] = {}
@@ -227,9 +217,7 @@ class Layer:
         return path
 
     def _make_folder(self, path: str) -> None:
-        """Creates a directory. If it replaces a whiteout, it is marked opaque so that lower layers stay
-        hidden.
-        """
+        """Creates a directory. If it replaces a whiteout, it is marked opaque so that lower layers stay hidden."""
         was_hidden = _is_whiteout(path)
         if was_hidden:
             os.unlink(path)  # noqa: PTH108  # faster than pathlib
@@ -353,9 +341,7 @@ def _set_attribute(path: str, name: str, value: bytes) -> None:
 
 
 def _time(entry: tarfile.TarInfo) -> int:
-    """Returns the modification time in nanoseconds. Prefers the PAX header, because ``entry.mtime`` loses
-    precision.
-    """
+    """Returns the modification time in nanoseconds. Prefers the PAX header, because ``entry.mtime`` loses precision."""
     seconds, _, fraction = str(entry.pax_headers.get("mtime", entry.mtime)).partition(".")
     if not seconds.isdigit() or int(seconds) >= _TIME_MAX:
         return 0

@@ -1,6 +1,4 @@
-"""Models an nftables table and computes the commands that change it from one state to another. Does no
-I/O.
-"""
+"""Models an nftables table and computes the commands that change it from one state to another. Does no I/O."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final

@@ -77,9 +77,7 @@ class _Flow:
         self.socket.send(payload if kind is None else echo(kind, self._identifier, payload))
 
     def receive(self) -> bytes | None:
-        """Returns the payload of the next packet, or None if the packet is not a reply to this flow. Raises
-        OSError.
-        """
+        """Returns the payload of the next packet, or None if the packet is not a reply to this flow. Raises OSError."""
         data = self.socket.recv(_LARGEST)
         kind = REPLY.get(self.first.protocol)
         if kind is None:

@@ -51,9 +51,7 @@ def parse(data: bytes) -> Packet | None:
 
 
 def answer(to: Packet, payload: bytes, number: int) -> bytes:
-    """Builds a reply to the packet ``to``. ``number`` is the IPv4 identification field, which fragments
-    share.
-    """
+    """Builds a reply to the packet ``to``. ``number`` is the IPv4 identification field, which fragments share."""
     source, destination = (ip_address(each.ip).packed for each in (to.destination, to.source))
     if to.protocol == UDP:
         size = 8 + len(payload)
@@ -72,9 +70,7 @@ def answer(to: Packet, payload: bytes, number: int) -> bytes:
 
 
 def echo(kind: int, identifier: int, payload: bytes) -> bytes:
-    """Builds an ICMP echo message. The ICMPv6 checksum is left as zero, because it also covers the IP
-    addresses.
-    """
+    """Builds an ICMP echo message. The ICMPv6 checksum is left as zero, because it also covers the IP addresses."""
     message = struct.pack("!BBHH", kind, 0, 0, identifier) + payload
     if kind in {REQUEST[ICMP6], REPLY[ICMP6]}:
         return message

@@ -122,9 +122,7 @@ class PolicyTable:
         self._forget_chains(namespace)
 
     def table(self) -> Table:
-        """Builds the nftables table. Unchanged sets and chains are the same objects as in the previous
-        result.
-        """
+        """Builds the nftables table. Unchanged sets and chains are the same objects as in the previous result."""
         policies = [
             (namespace, name, policy)
             for namespace, named in self._policies.items()

@@ -31,9 +31,7 @@ def family_of(address: str) -> Family:
 
 
 class PolicyPod(msgspec.Struct, frozen=True):
-    """The pod fields that policies depend on. ``ports`` has the protocol, name and number of each named
-    port.
-    """
+    """The pod fields that policies depend on. ``ports`` has the protocol, name and number of each named port."""
 
     namespace: str
     labels: Mapping[str, str]
@@ -60,9 +58,7 @@ def policy_pod(pod: Pod, ips: tuple[str, ...] = ()) -> PolicyPod | None:
 
 
 class PeerSet(msgspec.Struct, frozen=True):
-    """The IPs of the pods that a policy peer selects. ``namespace`` is empty if the peer has a namespace
-    selector.
-    """
+    """The IPs of the pods that a policy peer selects. ``namespace`` is empty if the peer has a namespace selector."""
 
     family: Family
     namespace: str
@@ -79,9 +75,7 @@ class PeerSet(msgspec.Struct, frozen=True):
         return ADDRESS_TYPES[self.family]
 
     def elements(self, pod: PolicyPod, namespace: Mapping[str, str]) -> Iterator[str]:
-        """Yields the pod's IPs if the peer selects it. ``namespace`` holds the labels of the pod's
-        namespace.
-        """
+        """Yields the pod's IPs if the peer selects it. ``namespace`` holds the labels of the pod's namespace."""
         if self.namespace not in {"", pod.namespace}:
             return
         if self.namespaces.matches(namespace) and self.pods.matches(pod.labels):

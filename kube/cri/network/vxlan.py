@@ -84,9 +84,7 @@ class Host(NamedTuple):
 
 
 class Tunnels:
-    """The routes from one router to the routers of other hosts. The VXLAN interface is created with the first
-    route.
-    """
+    """The routes from one router to the routers of other hosts. The VXLAN interface is created with the first route."""
 
     def __init__(self, router: Machine, own: Host) -> None:
         self.own = own

@@ -16,9 +16,7 @@ _IO: Final = ("reads", "writes", "read_bytes", "written_bytes")
 
 
 def pressure_of(cgroup: str) -> Mapping[str, PsiStats]:
-    """Returns a cgroup's pressure stall information. The result is empty with cgroup v1, which does not track
-    it.
-    """
+    """Returns a cgroup's pressure stall information. The result is empty with cgroup v1, which does not track it."""
     return pressure(host.ROOT / cgroup.lstrip("/"), ".pressure") if is_unified() else EMPTY_MAP
 
 

@@ -94,9 +94,7 @@ class Conmon:
         )
 
     async def _start(self, command: Sequence[str], pipes: Mapping[str, int]) -> bytes:
-        """Starts conmon, which daemonizes, and returns its stderr. Closes this process's copies of
-        ``pipes``.
-        """
+        """Starts conmon, which daemonizes, and returns its stderr. Closes this process's copies of ``pipes``."""
         # Capture stderr in a file. With a pipe, conmon would inherit an extra descriptor from uvloop and
         # never close it.
         with TemporaryFile() as errors:
@@ -164,9 +162,7 @@ def _control(folder: Path, message: str) -> None:
 
 
 async def _answer(answers: asyncio.StreamReader, errors: bytes, bundle: Path) -> int:
-    """Returns the PID of the process that conmon started. Raises RuntimeServiceError with the engine's
-    message.
-    """
+    """Returns the PID of the process that conmon started. Raises RuntimeServiceError with the engine's message."""
     given = json.loads(await answers.readline() or b'{"data": -1}', strict=False)
     if given["data"] >= 0:
         return int(given["data"])

@@ -26,9 +26,7 @@ _LOG: Final = get_logger(__name__)
 
 
 class Container:
-    """A container. When it terminates, the ``exited`` event is set and ``on_exit`` is called with its
-    record.
-    """
+    """A container. When it terminates, the ``exited`` event is set and ``on_exit`` is called with its record."""
 
     def __init__(
         self,

@@ -76,9 +76,7 @@ class Containers:
         self._tasks = TaskOwner("containers")
 
     async def start(self, *, is_new: bool) -> None:
-        """Recovers the containers of the previous process. If the machine ``is_new``, they have all
-        exited.
-        """
+        """Recovers the containers of the previous process. If the machine ``is_new``, they have all exited."""
         self.folder.mkdir(mode=0o700, exist_ok=True)
         for container_id, record in records.load(self.folder, ContainerRecord):
             if record is None or record.sandbox_id not in self._sandboxes:

@@ -16,9 +16,7 @@ _PIECE: Final = 64 * 1024
 async def exec_sync(
     engine: Engine, container_id: str, process: Mapping[str, Any], seconds: float
 ) -> ExecSyncResponse:
-    """Runs a process and collects its output. Raises ExecTimeoutError after ``seconds``; 0 means no
-    timeout.
-    """
+    """Runs a process and collects its output. Raises ExecTimeoutError after ``seconds``; 0 means no timeout."""
     output, errors = bytearray(), bytearray()
 
     async def collect(running: Process) -> None:

@@ -36,9 +36,7 @@ class Plan(TypedDict):
     disks: list[str]
     """The mount points of the file systems to expose in addition to the root file system."""
     code: list[str]
-    """Paths that every container user must be able to access, even under a private home directory or on a
-    tmpfs.
-    """
+    """Paths that every container user must be able to access, even under a private home directory or on a tmpfs."""
     targets: dict[str, str]
     """Maps the container path of each mount to its source."""
     options: str

@@ -128,9 +128,7 @@ async def trial(folder: Path, *, in_memory: bool = False) -> str:
 
 
 async def _run_container(machine: Machine, engine: Engine, *, in_memory: bool) -> None:
-    """Runs the host's ``true`` in a container whose bundle is the machine's directory. Raises
-    RuntimeServiceError.
-    """
+    """Runs the host's ``true`` in a container whose bundle is the machine's directory. Raises RuntimeServiceError."""
     capabilities, lowest_oom_score = own_rights(machine)
     config = ContainerConfig(
         name="trial", image="", image_ref="", command=("true",), mounts=_programs(), linux=TRIAL_LIMITS

@@ -20,9 +20,7 @@ _DEFAULTS: Final = ("cri-containerd.apparmor.d", "crio-default", "docker-default
 def seccomp_profile(
     context: LinuxContainerSecurityContext, machine: str, capabilities: Collection[str]
 ) -> dict[str, Any] | None:
-    """Returns ``linux.seccomp`` for the OCI spec, or None to allow all system calls. Raises
-    RuntimeServiceError.
-    """
+    """Returns ``linux.seccomp`` for the OCI spec, or None to allow all system calls. Raises RuntimeServiceError."""
     wanted = context.seccomp
     if context.privileged or wanted.profile_type is ProfileType.UNCONFINED:
         return None

@@ -50,9 +50,7 @@ Record = TypeVar("Record", SandboxRecord, ContainerRecord)
 
 
 def save(folder: Path, record: SandboxRecord | ContainerRecord) -> None:
-    """Writes a record atomically. Environment variables and arguments are omitted, because they may contain
-    Secrets.
-    """
+    """Writes a record atomically. Environment variables and arguments are omitted, because they may contain Secrets."""
     if isinstance(record, ContainerRecord):
         config = replace(record.config, command=(), args=(), envs=())
         record = replace(record, config=config, process=EMPTY_MAP)

@@ -144,9 +144,7 @@ async def mount_images(
 
 
 async def make_folders(machine: Machine, mounts: Iterable[Mount]) -> None:
-    """Creates missing mount sources as directories on the node, as containerd does. Raises
-    RuntimeServiceError.
-    """
+    """Creates missing mount sources as directories on the node, as containerd does. Raises RuntimeServiceError."""
     paths = [mount.host_path for mount in mounts if _may_be_missing(machine, mount.host_path)]
     if paths:
         script = 'for path; do [ -e "$path" ] || mkdir -p -m 755 "$path"; done'

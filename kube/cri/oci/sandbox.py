@@ -34,9 +34,7 @@ umount -l "$0"/* 2>/dev/null
 rm -rf --one-file-system "$0" "$1"
 """
 _OPEN: Final = {"net/ipv4/ip_unprivileged_port_start": "0", "net/ipv4/ping_group_range": "0 2147483647"}
-"""Default sysctls that let any user bind low ports and send pings in a pod's private network, as in
-containerd 2.
-"""
+"""Default sysctls that let any user bind low ports and send pings in a pod's private network, as in containerd 2."""
 
 
 def network_namespace(sandbox_id: str) -> str:
@@ -64,9 +62,7 @@ class Sandboxes:
         await self._machine.run("sh", "-ec", user_namespace.MAKE, *paths, *user_namespace.maps(users))
 
     async def make(self, sandbox_id: str, config: PodSandboxConfig) -> None:
-        """Creates a sandbox. Its network namespace must already exist, unless the pod uses the host
-        network.
-        """
+        """Creates a sandbox. Its network namespace must already exist, unless the pod uses the host network."""
         own = self._folder / sandbox_id
         own.mkdir(mode=0o700, parents=True)
         hostname = "" if config.host_network else config.hostname
@@ -154,8 +150,6 @@ def resolv_conf(config: DNSConfig) -> str:
 
 
 def _setting(name: str) -> str:
-    """Converts a sysctl name to its path under /proc/sys. A name that uses slashes as separators may contain
-    dots.
-    """
+    """Converts a sysctl name to its path under /proc/sys. A name that uses slashes as separators may contain dots."""
     has_dots = "." in name.partition("/")[0]
     return name.translate(str.maketrans("./", "/.")) if has_dots else name

@@ -234,9 +234,7 @@ def _mounts(config: ContainerConfig, place: Place) -> Iterator[dict[str, Any]]:
 
 
 def _root_propagation(mounts: Collection[Mount]) -> str:
-    """Returns the root file system's propagation mode, which must be at least as permissive as that of every
-    mount.
-    """
+    """Returns the root file system's propagation mode, which must be at least as permissive as that of every mount."""
     kinds = {mount.propagation for mount in mounts}
     for kind in (MountPropagation.BIDIRECTIONAL, MountPropagation.HOST_TO_CONTAINER):
         if kind in kinds:

@@ -74,9 +74,7 @@ class Launch(NamedTuple):
 
 
 class PodProgram:
-    """The pod that a coroutine runs in. It is passed as the argument: ``async def answer(pod:
-    PodProgram)``.
-    """
+    """The pod that a coroutine runs in. It is passed as the argument: ``async def answer(pod: PodProgram)``."""
 
     def __init__(
         self,

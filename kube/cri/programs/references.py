@@ -16,9 +16,7 @@ HOST: Final = "host://"
 PYTHON: Final = "python://"
 RUNTIME: Final = "process"
 _REFERENCE: Final = re.compile(r"host://(?!(?:.*/)?\.\.(?:/|$))\S+|python://\w+(?:\.\w+)*:\w+")
-"""Matches a program reference. ``..`` is rejected, because it could escape the directory that a rule
-allows.
-"""
+"""Matches a program reference. ``..`` is rejected, because it could escape the directory that a rule allows."""
 
 
 def is_reference(image: str) -> bool:

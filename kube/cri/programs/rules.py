@@ -110,9 +110,7 @@ def image_names(image: str) -> tuple[str, ...]:
 
 
 def parse_rules(data: Any, source: str = "") -> tuple[ImageRule, ...]:
-    """Parses a list of mappings with ImageRule's fields, given as YAML bytes or as Python values. Raises
-    ValueError.
-    """
+    """Parses a list of mappings with ImageRule's fields, given as YAML bytes or as Python values. Raises ValueError."""
     return tuple(
         each.rule() for each in config_files.ConfigFile(data, source, verbatim=True).decode(list[_Written])
     )

@@ -1,6 +1,4 @@
-"""Starts host programs for containers, and stops them when the container, the cluster or this process
-stops.
-"""
+"""Starts host programs for containers, and stops them when the container, the cluster or this process stops."""
 
 import asyncio
 import json

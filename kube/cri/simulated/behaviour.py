@@ -77,9 +77,7 @@ class BehaviourError(ValueError):
 
 
 class Behaviour(msgspec.Struct, frozen=True):
-    """The behaviour of one run of a container. Times are in seconds, and infinity means "never" or
-    "forever".
-    """
+    """The behaviour of one run of a container. Times are in seconds, and infinity means "never" or "forever"."""
 
     start_delay: float = 0.0
     run_time: float = FOREVER
@@ -234,9 +232,7 @@ def pull_behaviour(annotations: Mapping[str, str], chance: random.Random) -> Pul
 
 
 def _own_chance(annotations: Mapping[str, str], chance: random.Random, *what: object) -> random.Random:
-    """Returns an RNG seeded from the ``seed`` annotation and ``what``, or ``chance`` if there is no such
-    annotation.
-    """
+    """Returns an RNG seeded from the ``seed`` annotation and ``what``, or ``chance`` if there is no such annotation."""
     seed = annotations.get(f"{PREFIX}{SEED}")
     return chance if seed is None else random.Random(f"{seed} {what}")  # deliberately deterministic
 

@@ -18,9 +18,7 @@ from kube.cri.simulated import annotation_values
 
 
 class Distribution(Struct, frozen=True):
-    """The base class of random distributions. ``draw`` never returns a negative value. Times are in
-    seconds.
-    """
+    """The base class of random distributions. ``draw`` never returns a negative value. Times are in seconds."""
 
     @abstractmethod
     def draw(self, chance: random.Random) -> float: ...

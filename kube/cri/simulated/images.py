@@ -57,9 +57,7 @@ class SimulatedImages:
         return not self._rules or rule_for(self._rules, spec.image) is None
 
     def _behaviour(self, spec: ImageSpec) -> PullBehaviour:
-        """Returns the pull behaviour. Pod annotations take precedence over rules. Raises
-        RuntimeServiceError.
-        """
+        """Returns the pull behaviour. Pod annotations take precedence over rules. Raises RuntimeServiceError."""
         try:
             found = pull_behaviour(spec.annotations, self._chance)
         except BehaviourError as error:
@@ -79,9 +77,7 @@ class SimulatedImages:
         self._pulls[image] = -1
 
     async def list_images(self) -> tuple[Image, ...]:
-        """Lists only the images that were pulled. Other images exist implicitly when a container uses
-        them.
-        """
+        """Lists only the images that were pulled. Other images exist implicitly when a container uses them."""
         return tuple(image_of(image) for image, tried in self._pulls.items() if tried < 0)
 
     async def remove_image(self, spec: ImageSpec) -> None:

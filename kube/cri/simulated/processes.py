@@ -54,9 +54,7 @@ class SimulatedProcesses:
             )
 
     def end(self, container: SimulatedContainer, code: int = KILLED_EXIT_CODE, reason: str = "") -> None:
-        """Marks a container as exited without emitting an event, since the caller already knows.
-        Idempotent.
-        """
+        """Marks a container as exited without emitting an event, since the caller already knows. Idempotent."""
         _cancel(container)
         status = container.status
         if status.state is ContainerState.EXITED:

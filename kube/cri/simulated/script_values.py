@@ -1,6 +1,4 @@
-"""The value types used in simulated container scripts, with their parsers and their descriptions for error
-messages.
-"""
+"""The value types used in simulated container scripts, with their parsers and their descriptions for error messages."""
 
 import random
 from collections.abc import Callable

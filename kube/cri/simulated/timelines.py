@@ -15,9 +15,7 @@ _PHASE: Final = re.compile(r"(.+?)(?:\.\.(.+?))?(?:\s+for\s+(.+))?", re.IGNORECA
 
 
 class Phase(Struct, frozen=True):
-    """A value that holds for ``seconds``. If ``to`` is set, the value changes linearly to ``to`` over that
-    time.
-    """
+    """A value that holds for ``seconds``. If ``to`` is set, the value changes linearly to ``to`` over that time."""
 
     value: Any
     seconds: float = inf

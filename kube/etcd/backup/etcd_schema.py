@@ -91,9 +91,7 @@ class _Small:
 
 
 class _Keys:
-    """The ``key`` bucket, which holds every version in revision order. Changes within one revision keep their
-    order.
-    """
+    """The ``key`` bucket, which holds every version in revision order. Changes within one revision keep their order."""
 
     name = KEY
 
@@ -141,9 +139,7 @@ class _Leases:
 
 
 def buckets_of(snapshot: Snapshot, state: StateSnapshot) -> Generator[None, None, tuple[BucketToWrite, ...]]:
-    """Returns etcd's buckets for a snapshot and its ``state``, sorted by name. Yields periodically while
-    sorting.
-    """
+    """Returns etcd's buckets for a snapshot and its ``state``, sorted by name. Yields periodically while sorting."""
     bases = yield from sort_in_steps(state.kv.bases, attrgetter("mod_revision", "key"))
     leases = yield from sort_in_steps(state.leases, lambda lease: lease.id % (1 << 64))
     return (

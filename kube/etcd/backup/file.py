@@ -21,16 +21,12 @@ from kube.store.raft.messages import ConfChange, Snapshot
 from kube.store.raft.storage import Storage
 
 BLOCK_BYTES: Final = 512
-"""The size of a bbolt file is a multiple of this. etcd's tools detect an appended digest from the
-remainder.
-"""
+"""The size of a bbolt file is a multiple of this. etcd's tools detect an appended digest from the remainder."""
 PIECE_BYTES: Final = 64 << 10
 DIGEST_BYTES: Final = 32
 _READ_BYTES: Final = 1 << 20
 _STEP: Final = 200
-"""The number of elements encoded between yields, so that a chunk of small elements is built in several
-steps.
-"""
+"""The number of elements encoded between yields, so that a chunk of small elements is built in several steps."""
 
 
 class BackupError(Exception):

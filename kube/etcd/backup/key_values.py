@@ -1,6 +1,4 @@
-"""Encodes and decodes ``mvccpb.KeyValue`` and etcd's other small messages, so that backups need no protobuf
-library.
-"""
+"""Encodes and decodes ``mvccpb.KeyValue`` and etcd's other small messages, so that backups need no protobuf library."""
 
 from kube.base.cache import memoize
 from kube.base.wire import protowire

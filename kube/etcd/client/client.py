@@ -190,9 +190,7 @@ class EtcdClient:
         return error.maybe_applied or isinstance(error, (*_NOT_APPLIED, TooManyRequestsError))
 
     def judged(self, error: StoreError) -> StoreError:
-        """Returns the error to raise after all retries. An UnreachableError is widened to name all
-        endpoints.
-        """
+        """Returns the error to raise after all retries. An UnreachableError is widened to name all endpoints."""
         if isinstance(error, UnreachableError):
             if self._connected:
                 self._connected = False

@@ -18,9 +18,7 @@ from kube.etcd.client.config import Etcd3Config, EtcdURLError
 from kube.etcd.protobuf.descriptors import Method, methods
 
 _BACKOFF: Final = Backoff(initial=0.1, cap=2.0)
-"""The back-off after an endpoint fails. During it, the endpoint is used only if all endpoints are backing
-off.
-"""
+"""The back-off after an endpoint fails. During it, the endpoint is used only if all endpoints are backing off."""
 
 _OPTIONS: Final = (
     ("grpc.enable_retries", 0),  # only this client knows which requests are safe to retry
@@ -76,9 +74,7 @@ class Endpoint:
 
 
 async def _ask_once(stream: Callable[..., Any], request: Any, **options: Any) -> Any:
-    """Sends one request on a new stream and returns the first response. etcd has no unary call to renew a
-    lease.
-    """
+    """Sends one request on a new stream and returns the first response. etcd has no unary call to renew a lease."""
     async for response in stream(iter((request,)), **options):
         return response
     raise grpc.aio.AioRpcError(
@@ -105,9 +101,7 @@ class Endpoints:
         return iter(tuple(self._all))
 
     def next(self) -> Endpoint:
-        """Returns the next endpoint that is not backing off, or else the endpoint whose back-off ends
-        first.
-        """
+        """Returns the next endpoint that is not backing off, or else the endpoint whose back-off ends first."""
         now = self._clock.monotonic()
         count = len(self._all)
         for step in range(count):

@@ -71,9 +71,7 @@ class FeedSubscription(Subscription):
             log.exception("the receiver of a watch failed, so the watch was ended", key=self.key)
 
     def finish(self, error: StoreError) -> None:
-        """Ends the watch with ``error``, which is sent to its sink as the last batch or raised from
-        ``next``.
-        """
+        """Ends the watch with ``error``, which is sent to its sink as the last batch or raised from ``next``."""
         try:
             self.end(error)
         except Exception:

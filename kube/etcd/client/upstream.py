@@ -132,9 +132,7 @@ async def _stream(
 
 
 def _from(revision: int, events: list[Any]) -> list[Any]:
-    """Drops events before ``revision``, which a member sends if it is lagging or reported a stale
-    revision.
-    """
+    """Drops events before ``revision``, which a member sends if it is lagging or reported a stale revision."""
     if events[0].kv.mod_revision >= revision:
         return events
     return [event for event in events if event.kv.mod_revision >= revision]

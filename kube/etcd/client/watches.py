@@ -49,9 +49,7 @@ class Watches:
         self._tasks = TaskOwner("etcd3", on_error=self._failed)
         self._feeds: dict[bool, Feed] = {}
         self._opening: dict[bool, asyncio.Future[StoreError | None]] = {}
-        """Futures for the feeds that are still opening. Each resolves to an error or None, and never
-        raises.
-        """
+        """Futures for the feeds that are still opening. Each resolves to an error or None, and never raises."""
         self._readers: dict[bool, asyncio.Task[None]] = {}
         """The tasks that read the feeds."""
         self._closed = False
@@ -196,9 +194,7 @@ class Watches:
             self._opened(error, prev_kv=prev_kv)
 
     def replaced(self, error: StoreError) -> None:
-        """Ends all watches because etcd was replaced, so the revisions that they wait for will never
-        arrive.
-        """
+        """Ends all watches because etcd was replaced, so the revisions that they wait for will never arrive."""
         for reader in self._readers.values():
             reader.cancel()
         for feed in self._feeds.values():
@@ -255,9 +251,7 @@ class Watches:
             log.info("the progress of quiet watches could not be updated", error=str(error))
 
     async def _sweep(self) -> None:
-        """Periodically sends bookmarks to idle watches that want them, and closes feeds that have no
-        watches.
-        """
+        """Periodically sends bookmarks to idle watches that want them, and closes feeds that have no watches."""
         while True:
             await self._clock.sleep(SWEEP)
             for flag, feed in tuple(self._feeds.items()):

@@ -133,9 +133,7 @@ class Forwarding:
 
 
 def take_forward(node: RawNode, forward: Forward) -> Forwarded:
-    """Handles a forwarded batch on the leader. Proposes it only if this member is the leader in the batch's
-    term.
-    """
+    """Handles a forwarded batch on the leader. Proposes it only if this member is the leader in the batch's term."""
     raft = node.raft
     first, error = 0, None
     if raft.term == forward.term and forward.items:
@@ -149,9 +147,7 @@ def take_forward(node: RawNode, forward: Forward) -> Forwarded:
 
 
 def _propose(node: RawNode, items: tuple[tuple[object, int], ...]) -> int:
-    """Proposes the items and returns the index of the first entry. Raises ProposalDroppedError or
-    ConfChangeError.
-    """
+    """Proposes the items and returns the index of the first entry. Raises ProposalDroppedError or ConfChangeError."""
     data, size = items[0]
     if isinstance(data, ConfChange):
         return node.propose_conf_change(data, size)

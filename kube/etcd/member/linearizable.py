@@ -21,9 +21,7 @@ class _Reader(msgspec.Struct, eq=False):
 
 
 class LinearizableReads:
-    """Batches reads into read index requests. ``ask(context)`` puts such a request into the member's
-    mailbox.
-    """
+    """Batches reads into read index requests. ``ask(context)`` puts such a request into the member's mailbox."""
 
     def __init__(self, ask: Callable[[int], bool], first_context: int) -> None:
         """``first_context`` is random, so that late responses meant for this member's previous process match

@@ -19,9 +19,7 @@ from kube.store.membership import MemberTable, member_id
 from kube.store.raft.messages import ConfChange, ConfChangeSingle, ConfChangeType
 
 HEALTH_INTERVAL = 5.0
-"""How many seconds members must have been connected before a member may be added or removed (etcd's
-HealthInterval).
-"""
+"""How many seconds members must have been connected before a member may be added or removed (etcd's HealthInterval)."""
 
 
 class StandaloneStore(LocalStore):
@@ -104,9 +102,7 @@ class StandaloneStore(LocalStore):
         await self.front.propose(change, CHANGE_BYTES)
 
     def _connected(self) -> int:
-        """Returns the number of voters, including this member, that have been connected for the health
-        interval.
-        """
+        """Returns the number of voters, including this member, that have been connected for the health interval."""
         since = self._clock.monotonic() - self._health_interval
         active = [self._network.active_since(each.id) for each in self.front.table.voters]
         own = any(each.id == self.front.id for each in self.front.table.voters)

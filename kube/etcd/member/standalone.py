@@ -101,9 +101,7 @@ def initial_snapshot(table: MemberTable) -> Snapshot:
 
 
 def memory_storage(table: MemberTable) -> MemoryStorage:
-    """Returns in-memory storage for a member. ``table`` is empty if the member is joining an existing
-    store.
-    """
+    """Returns in-memory storage for a member. ``table`` is empty if the member is joining an existing store."""
     storage = MemoryStorage(())
     if table.members:
         storage.apply_snapshot(initial_snapshot(table))

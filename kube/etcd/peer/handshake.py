@@ -13,9 +13,7 @@ class Channel(Enum):
     MESSAGES = "messages"
     SNAPSHOT = "snapshot"
     MEMBERS = "members"
-    """Requests the member table. Any peer with a valid certificate may do so, because a new member has no ID
-    yet.
-    """
+    """Requests the member table. Any peer with a valid certificate may do so, because a new member has no ID yet."""
 
 
 class Hello(msgspec.Struct, frozen=True, array_like=True):

@@ -75,9 +75,7 @@ class Receiver(Protocol):
 
 
 class Incoming:
-    """The accepting side of a peer connection. Implements ConnectionOwner. ``hello`` is None before the
-    handshake.
-    """
+    """The accepting side of a peer connection. Implements ConnectionOwner. ``hello`` is None before the handshake."""
 
     def __init__(
         self,
@@ -193,9 +191,7 @@ _SNAPSHOT_FRAMES = (FrameKind.SNAPSHOT, FrameKind.CHUNK, FrameKind.END)
 
 
 class _Strangers:
-    """Logs connections that close before their handshake. Identical warnings are logged once per ``REPEAT``
-    seconds.
-    """
+    """Logs connections that close before their handshake. Identical warnings are logged once per ``REPEAT`` seconds."""
 
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now
@@ -224,9 +220,7 @@ class Listener:
         self._strangers = _Strangers(clock.monotonic)
 
     async def listen(self, urls: tuple[str, ...]) -> tuple[str, ...]:
-        """Starts listening and returns the URLs with port 0 replaced by the actual port. Raises
-        ListenError.
-        """
+        """Starts listening and returns the URLs with port 0 replaced by the actual port. Raises ListenError."""
         return tuple([await self._listen(url) for url in urls])
 
     async def _listen(self, url: str) -> str:
@@ -258,9 +252,7 @@ class Listener:
     # ---- timeouts
 
     def sweep(self, timeout: float) -> None:
-        """Closes connections that missed the handshake timeout or have been silent for ``timeout``
-        seconds.
-        """
+        """Closes connections that missed the handshake timeout or have been silent for ``timeout`` seconds."""
         now = self._clock.monotonic()
         for incoming in tuple(self._incoming):
             connection = incoming.connection

@@ -75,9 +75,7 @@ class PromoteMember(msgspec.Struct, frozen=True, tag=True):
 
 
 class HashAt(msgspec.Struct, frozen=True, tag=True):
-    """Requests the hash of a member's key space at ``revision``. The member must have the same compacted
-    revision.
-    """
+    """Requests the hash of a member's key space at ``revision``. The member must have the same compacted revision."""
 
     revision: int
     compact_revision: int
@@ -178,9 +176,7 @@ class Encoder:
         self._entries: dict[int, tuple[tuple[Entry, ...], bytes]] = {}
 
     def encode(self, messages: Sequence[PeerMessage]) -> list[bytes]:
-        """Returns the payloads of the MESSAGES frames, in order. Raises CodecError if a message can't be
-        encoded.
-        """
+        """Returns the payloads of the MESSAGES frames, in order. Raises CodecError if a message can't be encoded."""
         payloads: list[bytes] = []
         batch: list[object] = []
         size = 0

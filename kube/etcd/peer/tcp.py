@@ -89,9 +89,7 @@ class TCPNetwork:
     # ---- PeerNetwork
 
     async def listen(self, urls: tuple[str, ...]) -> tuple[str, ...]:
-        """Starts listening and returns the URLs with port 0 replaced by the actual port. Raises
-        ListenError.
-        """
+        """Starts listening and returns the URLs with port 0 replaced by the actual port. Raises ListenError."""
         return await self._listener.listen(urls)
 
     def attach(self, member: int, inbox: Inbox) -> None:
@@ -121,9 +119,7 @@ class TCPNetwork:
                 incoming.connection.close("it was removed from the cluster")
 
     def send(self, messages: Sequence[Message]) -> None:
-        """Sends each peer its messages in as few frames as possible. Failures are reported to Raft and not
-        retried.
-        """
+        """Sends each peer its messages in as few frames as possible. Failures are reported to Raft and not retried."""
         by_peer: dict[int, list[PeerMessage]] = {}
         for message in messages:
             if type(message) is InstallSnapshot:

@@ -68,9 +68,7 @@ def package_of(name: str) -> str:
 
 
 def describe(text: str) -> dict[str, descriptor_pb2.FileDescriptorProto]:
-    """Parses a table into one file descriptor per package, like protoc's. Raises ValueError for an invalid
-    row.
-    """
+    """Parses a table into one file descriptor per package, like protoc's. Raises ValueError for an invalid row."""
     rows = [line.split("\t") for line in text.splitlines() if line and not line.startswith("#")]
     enums = {cells[1] for cells in rows if cells[0] == "value"}
     files: dict[str, descriptor_pb2.FileDescriptorProto] = {}

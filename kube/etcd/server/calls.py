@@ -200,9 +200,7 @@ def parse_timeout(text: str) -> float:
 
 
 class _Call:
-    """The base class of unary and streaming calls, which manages the deadline, the task and the final
-    status.
-    """
+    """The base class of unary and streaming calls, which manages the deadline, the task and the final status."""
 
     __slots__ = ("connection", "dispatcher", "endpoint", "head", "stream", "task", "timer")
 

@@ -56,9 +56,7 @@ class KVService(Service):
         return txn_response(result, self.header(result.revision))
 
     async def compact(self, request: messages.CompactionRequest) -> messages.CompactionResponse:
-        """``physical`` is ignored, because compacted revisions are unreadable as soon as this call
-        returns.
-        """
+        """``physical`` is ignored, because compacted revisions are unreadable as soon as this call returns."""
         await self.store.compact(request.revision)
         return messages.CompactionResponse(header=await self.current_header())
 

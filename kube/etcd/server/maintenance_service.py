@@ -81,9 +81,7 @@ class MaintenanceService(Service):
         )
 
     async def snapshot(self, call: StreamingCall) -> None:
-        """Streams a backup in chunks, each with the number of remaining bytes. Other tasks run between
-        chunks.
-        """
+        """Streams a backup in chunks, each with the number of remaining bytes. Other tasks run between chunks."""
         async for _ in call:
             break
         header = await self.current_header()
@@ -99,9 +97,7 @@ class MaintenanceService(Service):
         return messages.MoveLeaderResponse(header=await self.current_header())
 
     async def downgrade(self, request: messages.DowngradeRequest) -> messages.DowngradeResponse:
-        """Always fails with etcd's error for an invalid downgrade, because this store has no older
-        version.
-        """
+        """Always fails with etcd's error for an invalid downgrade, because this store has no older version."""
         if request.action == messages.DowngradeRequest.CANCEL:
             raise RpcError(Code.FAILED_PRECONDITION, "etcdserver: no inflight downgrade job")
         if not _VERSION.fullmatch(request.version):

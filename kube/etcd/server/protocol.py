@@ -100,9 +100,7 @@ class ServerProtocol(asyncio.Protocol):
 
     @property
     def greeted(self) -> bool:
-        """Whether the client has completed the HTTP/2 preface. HTTP/1 connections close after their first
-        response.
-        """
+        """Whether the client has completed the HTTP/2 preface. HTTP/1 connections close after their first response."""
         return self._http2 is not None and self._http2.greeted
 
     def ping(self) -> None:

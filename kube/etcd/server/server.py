@@ -116,9 +116,7 @@ class EtcdServer:
         self._acceptors.append(acceptor)
 
     def serve(self, listening: socket.socket) -> None:
-        """Serves without TLS on a socket that is already listening. The server takes ownership of the
-        socket.
-        """
+        """Serves without TLS on a socket that is already listening. The server takes ownership of the socket."""
         self._acceptors.append(Acceptor(self._protocols(None, pages_alone=False)))
         self._acceptors[-1].serve(listening)
 
@@ -153,9 +151,7 @@ class EtcdServer:
                     protocol.ping()
 
     async def aclose(self) -> None:
-        """Cancels streams with StoppedError, gives other calls a second to finish, and closes all
-        connections.
-        """
+        """Cancels streams with StoppedError, gives other calls a second to finish, and closes all connections."""
         for acceptor in self._acceptors:
             await acceptor.aclose()
         for call in tuple(self._dispatcher.streaming):

@@ -1,6 +1,4 @@
-"""Listens on a Unix socket for etcd's ``unix://`` URLs. The socket file is removed when the listener
-closes.
-"""
+"""Listens on a Unix socket for etcd's ``unix://`` URLs. The socket file is removed when the listener closes."""
 
 import contextlib
 import errno

@@ -37,9 +37,7 @@ _RESPONSE_BYTES: Final = 1_048_576
 by default.
 """
 _MAX_CONTROL: Final = 128
-"""The maximum number of queued control responses before the stream stops reading requests (etcd's
-ctrlStreamBufLen).
-"""
+"""The maximum number of queued control responses before the stream stops reading requests (etcd's ctrlStreamBufLen)."""
 _ENCODED: Final = 64
 """The number of encoded batches to cache for other watches that get the same events."""
 _FRAGMENT: Final = messages.WatchResponse(fragment=True).SerializeToString()
@@ -165,9 +163,7 @@ class StreamedWatch:
         self.handle: WatchStream | None = None
         self.subscribing: asyncio.Task[None] | None = None
         self.resume_revision = 0
-        """The revision to resubscribe from once ``pending`` has drained, or 0 while the watch is
-        subscribed.
-        """
+        """The revision to resubscribe from once ``pending`` has drained, or 0 while the watch is subscribed."""
         self.registered: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     def leave(self) -> None:

@@ -111,16 +111,12 @@ def is_node_critical(pod: Pod) -> bool:
 
 
 def is_critical(pod: Pod) -> bool:
-    """Returns whether a pod is critical: a static pod, a mirror pod, or a pod with system-critical
-    priority.
-    """
+    """Returns whether a pod is critical: a static pod, a mirror pod, or a pod with system-critical priority."""
     return is_mirror_pod(pod) or is_static_pod(pod) or (pod.spec.priority or 0) >= _CRITICAL_PRIORITY
 
 
 def _unassigned_memory(pod: Pod) -> int:
-    """Returns each container's share of the pod-level memory request that is not assigned to any
-    container.
-    """
+    """Returns each container's share of the pod-level memory request that is not assigned to any container."""
     spec = pod.spec
     if spec.resources is None or not is_pod_level_requests_set(spec):
         return 0

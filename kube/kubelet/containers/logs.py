@@ -17,9 +17,7 @@ PIECE: Final = 64 * 1024
 
 
 async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> AsyncGenerator[bytes, None]:
-    """Yields the log in chunks, then closes it. ``now`` is the wall-clock time that ``sinceSeconds`` is
-    relative to.
-    """
+    """Yields the log in chunks, then closes it. ``now`` is the wall-clock time that ``sinceSeconds`` is relative to."""
     try:
         number = _first(log, options, now)
         left = options.limit_bytes

@@ -39,9 +39,7 @@ def hostname(pod: Pod, cluster_domain: str) -> tuple[str, str]:
 
 
 def kernel_hostname(pod: Pod, cluster_domain: str) -> str:
-    """Returns the host name to set in the pod's UTS namespace. Raises ValueError if it is too long for the
-    kernel.
-    """
+    """Returns the host name to set in the pod's UTS namespace. Raises ValueError if it is too long for the kernel."""
     name, domain = hostname(pod, cluster_domain)
     if not (pod.spec.set_hostname_as_fqdn and domain):
         return name

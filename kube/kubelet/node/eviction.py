@@ -32,9 +32,7 @@ _SIGNALS: Final = {
     "imagefs.inodesFree": (INODES, DISK_PRESSURE),
     "pid.available": (PIDS, PID_PRESSURE),
 }
-"""Maps each eviction signal to the resource to reclaim and the node condition. Memory has the highest
-priority.
-"""
+"""Maps each eviction signal to the resource to reclaim and the node condition. Memory has the highest priority."""
 
 
 class Observation(msgspec.Struct, frozen=True):

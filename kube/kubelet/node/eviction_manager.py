@@ -67,9 +67,7 @@ class EvictionManager:
         self._host.after(PERIOD, self.start)
 
     async def synchronize(self) -> None:
-        """Updates the pressure conditions and evicts pods if necessary. Raises RuntimeServiceError or
-        OSError.
-        """
+        """Updates the pressure conditions and evicts pods if necessary. Raises RuntimeServiceError or OSError."""
         state, now = self._state, self._state.clock.now()
         found = await self._starved()
         self._seen |= {each.condition: now for each in found}
@@ -138,9 +136,7 @@ class EvictionManager:
     async def _usage(
         self, pod: Pod, stats: Mapping[str, PodSandboxStats], resource: str
     ) -> Mapping[str, int]:
-        """Returns the pod's usage of a resource per container. Disk usage also has an entry for each
-        volume.
-        """
+        """Returns the pod's usage of a resource per container. Disk usage also has an entry for each volume."""
         own = stats[pod.metadata.uid]
         if resource == MEMORY:
             return {each.name: each.memory.working_set_bytes or 0 for each in own.containers if each.memory}

@@ -61,9 +61,7 @@ class Heartbeat:
         self._interval = state.config.lease_renew_interval
         self._period = TURN * self._interval
         self._first = 0.0
-        """The randomly chosen time of the first heartbeat. Later heartbeats follow at multiples of the
-        interval.
-        """
+        """The randomly chosen time of the first heartbeat. Later heartbeats follow at multiples of the interval."""
         self._pause: asyncio.Future[float] | None = None
         """The current or most recent wait between two heartbeats."""
         self._failures = 0
@@ -239,9 +237,7 @@ class Heartbeat:
         self._images, self._pressures = images, pressures
 
     async def _write_status(self, images: tuple[Image, ...], now: float, *, due: bool) -> None:
-        """Updates the status of the cached Node, and retries with the latest Node after a conflict. Raises
-        ApiError.
-        """
+        """Updates the status of the cached Node, and retries with the latest Node after a conflict. Raises ApiError."""
         state = self._state
         for tries in range(1, STATUS_TRIES + 1):
             node = state.node

@@ -37,9 +37,7 @@ class LogRotation:
         self._host.after(PERIOD, self.start)
 
     async def rotate(self) -> None:
-        """Rotates every container log that has reached the maximum size. Raises RuntimeServiceError or
-        OSError.
-        """
+        """Rotates every container log that has reached the maximum size. Raises RuntimeServiceError or OSError."""
         runtime = self._state.runtime
         for uid in await runtime.list_pod_sandboxes():
             for container in (await runtime.pod_status(uid)).containers:

@@ -1,6 +1,4 @@
-"""The pod lifecycle steps that depend on the type of runtime. Named after
-pkg/kubelet/container/helpers.go.
-"""
+"""The pod lifecycle steps that depend on the type of runtime. Named after pkg/kubelet/container/helpers.go."""
 
 # ruff: noqa: ARG002  # the subclasses need the arguments
 
@@ -160,9 +158,7 @@ class RuntimeHelper:
     # Files
 
     def has_files(self) -> bool:
-        """Returns whether containers can have volumes that expose their pod's labels and annotations as
-        files.
-        """
+        """Returns whether containers can have volumes that expose their pod's labels and annotations as files."""
         return False
 
     def has_volumes(self, uid: str) -> bool:
@@ -189,9 +185,7 @@ def _names(pod: Pod) -> tuple[str, ...]:
 
 
 def _is_special(container: Container, script: Mapping[str, str]) -> bool:
-    """Returns whether a simulated container needs more than its image, command and literal environment
-    variables.
-    """
+    """Returns whether a simulated container needs more than its image, command and literal environment variables."""
     return (
         (bool(script) and "memory" in container.resources.limits)
         or any(each.value_from is not None for each in container.env)

@@ -35,9 +35,7 @@ class RuntimeOperations:
 
     @contextmanager
     def measured(self, method: str) -> Iterator[None]:
-        """Counts and times the enclosed block as a call to ``method`` of ``RuntimeService`` or
-        ``ImageService``.
-        """
+        """Counts and times the enclosed block as a call to ``method`` of ``RuntimeService`` or ``ImageService``."""
         name = method.replace("pod_sandboxes", "podsandbox").replace("pod_sandbox", "podsandbox")
         name = _NAMES.get(method, name)
         began = self._stopwatch()

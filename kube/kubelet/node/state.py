@@ -28,9 +28,7 @@ Declare = Callable[[Pod, Node, str], Mapping[str, float]]
 
 
 class DeclaredUsage(Struct):
-    """The resource usage that API objects declare for simulated containers. All simulated nodes share one
-    instance.
-    """
+    """The resource usage that API objects declare for simulated containers. All simulated nodes share one instance."""
 
     of: Declare | None = None
 
@@ -44,9 +42,7 @@ class NodeState:
     """The node's state, which survives a kubelet restart."""
 
     objects: ObjectManager
-    """Watches the objects that pods are waiting for. It owns tasks, so it is recreated each time the kubelet
-    starts.
-    """
+    """Watches the objects that pods are waiting for. It owns tasks, so it is recreated each time the kubelet starts."""
 
     def __init__(
         self,
@@ -133,9 +129,7 @@ class NodeState:
         await self._change.wait()
 
     def admit(self, pod: Pod, *, is_room_made: bool = False) -> Rejection | None:
-        """Returns a rejection, or None if the pod may run on this node; the caller then adds the pod to the
-        usage.
-        """
+        """Returns a rejection, or None if the pod may run on this node; the caller then adds the pod to the usage."""
         refusal, context = None, pod.spec.security_context
         if self.pressures:
             refusal = refuse_under_pressure(pod, self.pressures)

@@ -202,9 +202,7 @@ def _timeless(status: NodeStatus) -> NodeStatus:
 def _conditions(
     node: Node, now: float, errors: tuple[str, str], pressures: Collection[str]
 ) -> tuple[NodeCondition, ...]:
-    """Returns the conditions set by other components, followed by the kubelet's four conditions with Ready
-    last.
-    """
+    """Returns the conditions set by other components, followed by the kubelet's four conditions with Ready last."""
     own = _WITHOUT_PRESSURE | {
         type_: verdict for type_, verdict in _UNDER_PRESSURE.items() if type_ in pressures
     }
@@ -285,9 +283,7 @@ def _daemon_endpoints(port: int) -> NodeDaemonEndpoints:
 
 
 def _node_info(config: KubeletConfig, runtime_version: str) -> NodeSystemInfo:
-    """Builds the system info. The IDs are derived from the node name, so they are stable across kubelet
-    restarts.
-    """
+    """Builds the system info. The IDs are derived from the node name, so they are stable across kubelet restarts."""
     digest = sha256(config.node_name.encode()).hexdigest()
     return NodeSystemInfo(
         machine_id=digest[:32],

@@ -39,9 +39,7 @@ def refuse_sysctls(pod: Pod, unsafe: Iterable[str]) -> Rejection | None:
 
 
 def dotted(name: str) -> str:
-    """Converts a sysctl name to dot-separated form. In the slash-separated form, segments may contain
-    dots.
-    """
+    """Converts a sysctl name to dot-separated form. In the slash-separated form, segments may contain dots."""
     has_slashes = "/" in name and "." not in name.partition("/")[0]
     return name.translate(str.maketrans("/.", "./")) if has_slashes else name
 

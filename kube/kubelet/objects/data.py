@@ -10,9 +10,7 @@ from kube.kubelet.objects.references import Reference
 async def read_data(
     reader: ObjectReader, kind: type[ConfigMap | Secret], name: str, pod: Pod
 ) -> Mapping[str, bytes]:
-    """Returns the object's data, or an empty mapping if the object is missing (it may be optional). Raises
-    ApiError.
-    """
+    """Returns the object's data, or an empty mapping if the object is missing (it may be optional). Raises ApiError."""
     found = await reader.get(Reference(kind, name), pod.metadata.namespace)
     if isinstance(found, ConfigMap):
         return {**{key: value.encode() for key, value in found.data.items()}, **found.binary_data}

@@ -1,3 +1,1 @@
-"""Runs a pod on its node: decides what its containers need, starts and stops them, and reports the pod's
-status.
-"""
+"""Runs a pod on its node: decides what its containers need, starts and stops them, and reports the pod's status."""

@@ -277,7 +277,5 @@ def _annotations(type_: str, restart_policy: str) -> Mapping[str, str]:
 
 
 def _key(container: Container) -> str:
-    """Returns the container's back-off key. It includes the image, so that changing the image resets the
-    back-off.
-    """
+    """Returns the container's back-off key. It includes the image, so that changing the image resets the back-off."""
     return f"{container.name}/{container.image}"

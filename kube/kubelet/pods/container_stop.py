@@ -33,9 +33,7 @@ class ContainerStopper:
         return not self._killing
 
     def kill(self, pod: Pod, status: PodStatus, kill: Kill, background: Background) -> bool:
-        """Stops a container after a failed probe or an image change. Returns False if it is already being
-        stopped.
-        """
+        """Stops a container after a failed probe or an image change. Returns False if it is already being stopped."""
         container = kill.status
         if not self._announce(pod, container, kill.message):
             return False
@@ -57,9 +55,7 @@ class ContainerStopper:
         await self._node.runtime.remove_container(container.id)
 
     async def stop_all(self, pod: Pod, status: PodStatus, grace: float) -> None:
-        """Stops all containers, then the sidecars in reverse order. ``grace`` is the total grace period in
-        seconds.
-        """
+        """Stops all containers, then the sidecars in reverse order. ``grace`` is the total grace period in seconds."""
         clock = self._node.clock
         grace = max(grace, MIN_GRACE)
         end = clock.monotonic() + grace

@@ -25,9 +25,7 @@ from kube.kubelet.pods.prerequisites import VolumeCheck
 from kube.kubelet.pods.probe_manager import ProbeManager
 
 MAX_STEPS: Final = 64
-"""The maximum number of steps in one sync. It exceeds the number of containers that a pod starts
-sequentially.
-"""
+"""The maximum number of steps in one sync. It exceeds the number of containers that a pod starts sequentially."""
 RESET_SECONDS: Final = 1.0
 """The minimum interval between two RestartAllContainers actions. Upstream checks for exited containers once a
 second.
@@ -53,9 +51,7 @@ class PodRuntime:
         self.resetting = False
         """Whether all containers are being removed for RestartAllContainers."""
         self.replaced: Mapping[str, str] = EMPTY_MAP
-        """Maps each container name to the ID of the last instance that was killed because its image
-        changed.
-        """
+        """Maps each container name to the ID of the last instance that was killed because its image changed."""
         self.wake_at: float | None = None
         """The wall time at which the last sync asked to be run again."""
         self._node = node
@@ -66,9 +62,7 @@ class PodRuntime:
         self._sandbox_id: str | None = ""
         self._reset_due = 0.0
         self._has_changes = node.helper.has_volumes(pod.metadata.uid)
-        """Whether an object that backs a volume may have changed, for example while the kubelet was
-        restarting.
-        """
+        """Whether an object that backs a volume may have changed, for example while the kubelet was restarting."""
 
     @property
     def starter(self) -> ContainerStarter:
@@ -134,9 +128,7 @@ class PodRuntime:
         self.ended = "Failed", reason, message
 
     def _runs(self) -> bool:
-        """Returns whether all containers are running. This is a fast path for the common case after a
-        start.
-        """
+        """Returns whether all containers are running. This is a fast path for the common case after a start."""
         spec, containers = self.pod.spec, self.status.containers
         if spec.init_containers or len(containers) != len(spec.containers):
             return False
@@ -212,9 +204,7 @@ class PodRuntime:
         return False
 
     def release(self) -> None:
-        """Lets the next sync retry immediately, because an object that the pod refers to was created or
-        changed.
-        """
+        """Lets the next sync retry immediately, because an object that the pod refers to was created or changed."""
         self._has_changes = True
         self._volumes.release()
         self.starter.release()
@@ -261,9 +251,7 @@ class PodRuntime:
         await self._node.helper.remove(self.pod)
 
     def facts(self, *, terminal: bool) -> Facts:
-        """Returns the inputs for the pod's status. ``terminal`` means that no container will be started
-        again.
-        """
+        """Returns the inputs for the pod's status. ``terminal`` means that no container will be started again."""
         return Facts(
             runtime=self.status,
             runtime_name=self._node.runtime.name,

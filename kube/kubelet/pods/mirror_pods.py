@@ -17,9 +17,7 @@ from kube.kubelet.pods.status_manager import StatusManager
 
 
 class MirrorPod(StatusManager):
-    """The status manager for one static pod. ``node_uid`` returns the UID of the Node, which owns the mirror
-    pod.
-    """
+    """The status manager for one static pod. ``node_uid`` returns the UID of the Node, which owns the mirror pod."""
 
     def __init__(self, client: TypedClient, node_uid: Callable[[], str], log: Logger) -> None:
         super().__init__(client)
@@ -43,9 +41,7 @@ class MirrorPod(StatusManager):
         return replace(pod, status=status)
 
     async def _reconcile(self, pod: Pod) -> Pod:
-        """Returns a mirror pod for this version of the static pod, replacing an outdated mirror if
-        necessary.
-        """
+        """Returns a mirror pod for this version of the static pod, replacing an outdated mirror if necessary."""
         mirror = self.mirror or await self._get(pod)
         if mirror is not None and not is_mirror_of(mirror, pod):
             await self.delete(mirror)

@@ -153,9 +153,7 @@ class ProbeManager:
         return False
 
     def _counts(self, prober: Prober) -> bool:
-        """Returns whether the probe's result still matters. A result may arrive after the pod has begun
-        terminating.
-        """
+        """Returns whether the probe's result still matters. A result may arrive after the pod has begun terminating."""
         return not self._is_ending or prober.kind == "Readiness"
 
     def _complain(self, target: _Target, message: str) -> None:

@@ -104,9 +104,7 @@ class Resize:
         self._conditions.pop(RESIZE_PENDING, None)
 
     def fail(self, why: str, now: float) -> bool:
-        """Records a runtime error in the in-progress condition. Returns whether an event should be
-        recorded.
-        """
+        """Records a runtime error in the in-progress condition. Returns whether an event should be recorded."""
         old = self._conditions.get(RESIZE_IN_PROGRESS)
         generation = 0 if old is None else old.observed_generation
         self._set(RESIZE_IN_PROGRESS, generation, "Error", why, now)

@@ -55,9 +55,7 @@ class StaticPods:
         self._host = host
         self._folder = Path(state.config.static_pod_path) if state.config.static_pod_path else None
         self._files: dict[Path, tuple[tuple[int, int], Pod | None]] = {}
-        """Maps each manifest path to the file's (mtime, size) and its pod, which is None if the manifest is
-        invalid.
-        """
+        """Maps each manifest path to the file's (mtime, size) and its pod, which is None if the manifest is invalid."""
         self._running: dict[Name, _Running] = {}
         self._complaint = ""
         """The last error from reading the manifest directory."""

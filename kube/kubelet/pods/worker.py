@@ -222,9 +222,7 @@ class PodWorker:
         self.wake()
 
     async def _finish(self) -> None:
-        """Writes the final status after all containers have exited, and deletes the pod if deletion was
-        requested.
-        """
+        """Writes the final status after all containers have exited, and deletes the pod if deletion was requested."""
         uid = self.pod.metadata.uid
         self._node.release(uid)
         self._node.helper.ended(self.pod)
@@ -245,9 +243,7 @@ class PodWorker:
         self._host.gone(uid)
 
     async def _write_terminal_status(self) -> None:
-        """Writes the terminal status, unless the pod was rejected or had terminated before this kubelet saw
-        it.
-        """
+        """Writes the terminal status, unless the pod was rejected or had terminated before this kubelet saw it."""
         known = self._runtime.status.sandbox is not None
         if self._kill is not None and (known or not is_phase_terminal(self.pod.status.phase)):
             await self._write(terminated_status(self._status(terminal=True)))

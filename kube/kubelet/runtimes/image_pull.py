@@ -13,9 +13,7 @@ from kube.kubelet.objects.references import Reference
 
 
 async def pull_with_secrets(node: NodeState, pod: Pod, spec: ImageSpec) -> Image:
-    """Pulls an image, trying each of the pod's credentials until one works. Raises RuntimeServiceError or
-    ApiError.
-    """
+    """Pulls an image, trying each of the pod's credentials until one works. Raises RuntimeServiceError or ApiError."""
     found, missing = [], []
     for wanted in pod.spec.image_pull_secrets:
         secret = await node.objects.reader.get(Reference(Secret, wanted.name), pod.metadata.namespace)

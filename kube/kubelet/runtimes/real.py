@@ -186,9 +186,7 @@ class RealHelper(FilesHelper[MountedVolumes]):
 
 
 def _target_id(pod: Pod, container: Container, status: PodStatus) -> str:
-    """Returns the ID of the container that an ephemeral container targets, or an empty string. Raises
-    ValueError.
-    """
+    """Returns the ID of the container that an ephemeral container targets, or an empty string. Raises ValueError."""
     for each in pod.spec.ephemeral_containers:
         if each.name == container.name and each.target_container_name:
             target = status.find(each.target_container_name)

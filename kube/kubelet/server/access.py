@@ -43,9 +43,7 @@ class Access(Reviews):
         self._node = node
 
     async def refusal(self, user: UserInfo, method: str, path: str) -> str:
-        """Returns the Forbidden message if the user may not make the request, or an empty string. Raises
-        ApiError.
-        """
+        """Returns the Forbidden message if the user may not make the request, or an empty string. Raises ApiError."""
         verb, wanted = _VERBS.get(method, ""), subresources(path)
         for subresource in wanted:
             what = ResourceAttributes(

@@ -73,9 +73,7 @@ class KubeletServer:
         return lambda terminal: self._streaming.exec(container_id, command, terminal)
 
     def attach(self, namespace: str, name: str, container: str) -> Run:
-        """Returns a function that attaches a client's terminal to the container's main process. Raises
-        LookupError.
-        """
+        """Returns a function that attaches a client's terminal to the container's main process. Raises LookupError."""
         container_id = self._running(namespace, name, container)
 
         async def run(terminal: Terminal) -> int:

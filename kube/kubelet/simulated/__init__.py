@@ -1,3 +1,1 @@
-"""Simulated nodes: node groups, injected failures and pod rules. Simulated containers are in
-``kube.cri.simulated``.
-"""
+"""Simulated nodes: node groups, injected failures and pod rules. Simulated containers are in ``kube.cri.simulated``."""

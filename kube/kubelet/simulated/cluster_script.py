@@ -19,9 +19,7 @@ from kube.kubelet.simulated.pod_rules import PodRule, scripted, unscripted
 
 
 class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Describes a cluster's simulated nodes, pods, images and failures. Raises FieldError if a value is
-    invalid.
-    """
+    """Describes a cluster's simulated nodes, pods, images and failures. Raises FieldError if a value is invalid."""
 
     seed: int | None = None
     """The seed for random values. By default, they depend on the cluster's seed."""

@@ -13,9 +13,7 @@ TIMEOUT: Final = 10.0
 
 
 class NodeConnection:
-    """Implements ``kube.client.interface.Transport``. Forwards requests unchanged unless a fault is
-    injected.
-    """
+    """Implements ``kube.client.interface.Transport``. Forwards requests unchanged unless a fault is injected."""
 
     def __init__(self, name: str, make: Callable[[str], Transport], clock: Clock) -> None:
         """``make`` returns a new transport for a node's name."""
@@ -32,9 +30,7 @@ class NodeConnection:
         """The latency added to each request, in seconds."""
 
     async def disturb(self, *, is_cut: bool, is_mute: bool, delay: float) -> None:
-        """Sets the injected faults. Cutting the connection closes its watches, which restart once it is
-        restored.
-        """
+        """Sets the injected faults. Cutting the connection closes its watches, which restart once it is restored."""
         was_cut, changed = self.is_cut, self._changed
         self.is_cut, self.is_mute, self.delay = is_cut, is_mute, delay
         self._changed = asyncio.Event() if is_cut or is_mute or delay else None
@@ -60,9 +56,7 @@ class NodeConnection:
         await self._inner.aclose()
 
     async def _pass(self, request: Request) -> None:
-        """Delays or blocks the request according to the injected faults. Raises ConnectionFailedError on
-        timeout.
-        """
+        """Delays or blocks the request according to the injected faults. Raises ConnectionFailedError on timeout."""
         if self.delay:
             await self._clock.sleep(self.delay)
         try:

@@ -51,9 +51,7 @@ class NodeFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
     zone: str = ""
     labels: Mapping[str, str] = EMPTY_MAP
     at: AnyTime | None = None
-    """The time until the first failure, measured from the start of the cluster, or of the node if that is
-    later.
-    """
+    """The time until the first failure, measured from the start of the cluster, or of the node if that is later."""
     every: AnyTime | None = None
     """The interval between failures. Without ``at``, it is also the time until the first failure."""
     duration: AnyTime = field(name="for", default=inf)

@@ -1,6 +1,4 @@
-"""Groups of identical simulated nodes, as described in a ``kube up --simulation`` file or in Python. Does no
-I/O.
-"""
+"""Groups of identical simulated nodes, as described in a ``kube up --simulation`` file or in Python. Does no I/O."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -119,9 +117,7 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         )
 
     def emptiest_zones(self, nodes: Counter[str]) -> list[str]:
-        """Returns the group's zones, sorted by fewest nodes first. A group without zones returns one empty
-        string.
-        """
+        """Returns the group's zones, sorted by fewest nodes first. A group without zones returns one empty string."""
         return sorted(self.zones or ("",), key=nodes.__getitem__)
 
 
@@ -138,9 +134,7 @@ def group_of(groups: Iterable[NodeGroup], name: str, labels: Mapping[str, str]) 
 
 
 class AutoscalerOptions(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, rename="kebab"):
-    """Autoscaler options, named after the cluster-autoscaler flags. Raises FieldError if a value is
-    invalid.
-    """
+    """Autoscaler options, named after the cluster-autoscaler flags. Raises FieldError if a value is invalid."""
 
     expander: str = "least-waste"
     """A comma-separated list of expanders. Each expander breaks the ties of the previous one."""

@@ -37,9 +37,7 @@ _POLL_SECONDS: Final = 1.0
 
 
 class PlayedPods(SimulatedRuntime):
-    """A runtime for pods driven by KWOK Stages. A container ID consists of the pod UID and the container
-    name.
-    """
+    """A runtime for pods driven by KWOK Stages. A container ID consists of the pod UID and the container name."""
 
     def __init__(self, clock: Clock, after: After, chance: Chance, pods: Callable[[], Iterable[Pod]]) -> None:
         """``pods`` returns the pods on the node."""

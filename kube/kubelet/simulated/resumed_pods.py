@@ -46,9 +46,7 @@ def resume(runtime: SimulatedRuntime, pod: Pod, script: Mapping[str, str]) -> No
 
 
 def containers_of(pod: Pod) -> Iterator[tuple[Container, str, ApiStatus]]:
-    """Yields (container, type, status) for each container that has a status. The type is a CONTAINER_TYPE
-    value.
-    """
+    """Yields (container, type, status) for each container that has a status. The type is a CONTAINER_TYPE value."""
     spec, status = pod.spec, pod.status
     for containers, type_, statuses in (
         (spec.init_containers, "init", status.init_container_statuses),

@@ -1,6 +1,4 @@
-"""Replaces the scripted usage of simulated containers with the usage that API objects declare. Does no
-I/O.
-"""
+"""Replaces the scripted usage of simulated containers with the usage that API objects declare. Does no I/O."""
 
 from collections.abc import Callable, Mapping
 from typing import Final

@@ -35,9 +35,7 @@ class StatsPages:
         self._collector = self._collector_type(node)
 
     async def page(self, path: str, query: Mapping[str, Sequence[str]]) -> tuple[str, bytes] | None:
-        """Returns the content type and body for a path, or None for an unknown path. Raises
-        RuntimeServiceError.
-        """
+        """Returns the content type and body for a path, or None for an unknown path. Raises RuntimeServiceError."""
         match path.rstrip("/"):
             case "/stats/summary":
                 short = list(query.get("only_cpu_and_memory", ())) == ["true"]

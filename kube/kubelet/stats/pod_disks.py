@@ -25,9 +25,7 @@ Sizes = dict[Path, tuple[float, int, int]]
 
 
 class PodDisks:
-    """Measures the disk usage of pods. ``place`` returns a volume's path, given the pod UID and volume
-    name.
-    """
+    """Measures the disk usage of pods. ``place`` returns a volume's path, given the pod UID and volume name."""
 
     def __init__(self, containers: ContainerManager, place: Callable[[str, str], Path | None]) -> None:
         self._containers = containers

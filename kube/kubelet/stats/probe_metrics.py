@@ -41,8 +41,6 @@ def _results(probers: Iterable[tuple[Pod, str, Prober]]) -> Iterator[Sample]:
 
 
 def _container(pod: Pod, container_id: str) -> str:
-    """Returns the container's name, or an empty string if the pod's status does not have this container ID
-    yet.
-    """
+    """Returns the container's name, or an empty string if the pod's status does not have this container ID yet."""
     statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
     return next((each.name for each in statuses if each.container_id.endswith(container_id)), "")

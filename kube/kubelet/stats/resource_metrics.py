@@ -45,9 +45,7 @@ def resource_metrics(usage: NodeUsage | None) -> bytes:
 
 
 def _add(page: Metrics, what: str, labels: tuple[str, ...], owners: Iterable[Owner]) -> None:
-    """Adds the CPU, memory and swap metrics of nodes, pods or containers. Each value carries its sample's
-    timestamp.
-    """
+    """Adds the CPU, memory and swap metrics of nodes, pods or containers. Each value carries its sample's timestamp."""
     seconds: list[Sample] = []
     memory: list[Sample] = []
     swap: list[Sample] = []

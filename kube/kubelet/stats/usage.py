@@ -58,9 +58,7 @@ class Collector:
         """The last CPU sample of each container whose usage API objects declare, by container ID."""
 
     async def collect(self, pods: Iterable[Pod]) -> NodeUsage:
-        """Returns the current usage of the node and its running pods. Raises RuntimeServiceError or
-        OSError.
-        """
+        """Returns the current usage of the node and its running pods. Raises RuntimeServiceError or OSError."""
         node = self._node
         found = {each.uid: each for each in await node.runtime.list_pod_sandbox_stats()}
         now, samples = node.clock.now(), Samples()

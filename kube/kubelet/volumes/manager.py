@@ -58,9 +58,7 @@ class _Mounted:
         self.renew_at: dict[str, float] = {}
         """Maps each projected volume to the wall time of its next refresh, for example to renew a token."""
         self.on_disk: set[str] = set()
-        """The volumes with Secrets that an earlier release stored on disk and that running containers still
-        mount.
-        """
+        """The volumes with Secrets that an earlier release stored on disk and that running containers still mount."""
 
 
 class VolumeManager(ABC):
@@ -275,9 +273,7 @@ class ProgramVolumes(VolumeManager):
 
 
 class MountedVolumes(VolumeManager):
-    """The volume manager for real containers. ``run`` executes the mount commands in the node's
-    namespaces.
-    """
+    """The volume manager for real containers. ``run`` executes the mount commands in the node's namespaces."""
 
     def __init__(
         self,
@@ -345,9 +341,7 @@ class MountedVolumes(VolumeManager):
         return tuple(devices)
 
     def take_over(self, facts: PodFacts) -> None:
-        """Adopts the volumes of a pod that a previous process started, so that the next ``refresh`` rewrites
-        them.
-        """
+        """Adopts the volumes of a pod that a previous process started, so that the next ``refresh`` rewrites them."""
         mounted = self._pods[facts.pod.metadata.uid] = _Mounted(facts)
         for volume in facts.pod.spec.volumes:
             if has_secrets(volume) and self._disk_path(volume, mounted).exists():

@@ -29,9 +29,7 @@ _REFUSED: Final = {"Denied": "denied", "Failed": "failed"}
 
 
 class Credential(msgspec.Struct, frozen=True):
-    """A private key and certificate chain in PEM. ``refresh_at`` is the time at which they should be
-    renewed.
-    """
+    """A private key and certificate chain in PEM. ``refresh_at`` is the time at which they should be renewed."""
 
     key: bytes
     chain: bytes
@@ -39,9 +37,7 @@ class Credential(msgspec.Struct, frozen=True):
 
 
 class _Record(msgspec.Struct):
-    """The state of one pod certificate: the current credential, and the pending request with its private
-    key.
-    """
+    """The state of one pod certificate: the current credential, and the pending request with its private key."""
 
     current: Credential | None = None
     request: str = ""
@@ -101,9 +97,7 @@ class PodCertificates:
         record.request, record.key = (await self._client.create(request)).metadata.name, key
 
     async def _poll(self, pod: Pod, record: _Record) -> None:
-        """Reads the signer's decision. If the request was deleted, clears it so that a new request is
-        created.
-        """
+        """Reads the signer's decision. If the request was deleted, clears it so that a new request is created."""
         try:
             found = await self._client.get(
                 PodCertificateRequest, record.request, namespace=pod.metadata.namespace
@@ -125,9 +119,7 @@ class PodCertificates:
 
 
 def _key_and_proof(kind: str) -> tuple[bytes, bytes]:
-    """Generates a private key in PEM, and an empty CSR that proves possession of the key. Raises
-    ValueError.
-    """
+    """Generates a private key in PEM, and an empty CSR that proves possession of the key. Raises ValueError."""
     makers: Mapping[str, Callable[[], CertificateIssuerPrivateKeyTypes]] = {
         "RSA3072": lambda: rsa.generate_private_key(65537, 3072),
         "RSA4096": lambda: rsa.generate_private_key(65537, 4096),

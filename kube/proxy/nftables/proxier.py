@@ -76,9 +76,7 @@ class NftablesProxier:
             await self._end_udp_flows(served)
 
     async def probe(self) -> None:
-        """Checks kernel support by adding the most demanding kind of rule to a temporary table. Raises
-        ProxierError.
-        """
+        """Checks kernel support by adding the most demanding kind of rule to a temporary table. Raises ProxierError."""
         await self._run(_PROBE)
 
     async def clean_up(self) -> None:

@@ -35,9 +35,7 @@ class _Server:
 
 
 class UserspaceProxier:
-    """The userspace proxier. If an address can't be bound, the error is logged and the other addresses still
-    work.
-    """
+    """The userspace proxier. If an address can't be bound, the error is logged and the other addresses still work."""
 
     def __init__(self, network: Network, clock: Clock, chance: random.Random) -> None:
         self._network = network

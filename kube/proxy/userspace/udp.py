@@ -48,9 +48,7 @@ class _Flow(asyncio.DatagramProtocol):
         self._listener.answer(data, self._client)
 
     def error_received(self, _: Exception) -> None:
-        """Drops the flow when the endpoint rejects a packet, so that the next packet may go to another
-        endpoint.
-        """
+        """Drops the flow when the endpoint rejects a packet, so that the next packet may go to another endpoint."""
         self._listener.forget(self._client)
 
     def close(self) -> None:

@@ -24,9 +24,7 @@ Key = tuple[str, bytes]
 
 
 class Term(Struct, frozen=True):
-    """A parsed affinity term. ``weight`` is 0 for a required term, and negative for preferred
-    anti-affinity.
-    """
+    """A parsed affinity term. ``weight`` is 0 for a required term, and negative for preferred anti-affinity."""
 
     topology_key: str
     selector: Selector
@@ -53,9 +51,7 @@ class PodTerms(Struct, frozen=True):
 
 
 def _parsed(term: PodAffinityTerm, namespace: str, weight: int = 0) -> Term:
-    """Parses a term. A term with neither namespaces nor a namespace selector applies to its pod's
-    namespace.
-    """
+    """Parses a term. A term with neither namespaces nor a namespace selector applies to its pod's namespace."""
     means_own = not term.namespaces and term.namespace_selector is None
     return Term(
         term.topology_key,
@@ -92,9 +88,7 @@ def _split(
 
 
 class Placed(Struct, frozen=True, eq=False):
-    """An affinity term of assigned pods. ``rows`` maps each node row to the number of pods there that have
-    the term.
-    """
+    """An affinity term of assigned pods. ``rows`` maps each node row to the number of pods there that have the term."""
 
     name: tuple[Key, int]
     """The key of the pods' terms, and this term's index among them."""
@@ -226,9 +220,7 @@ class AffinityTerms:
 
 
 def _listed(terms: PodTerms, rows: Mapping[int, int]) -> Iterator[tuple[Placed, tuple[str, str] | None]]:
-    """Yields each term with every label under which it is indexed. A term whose selector matches nothing is
-    skipped.
-    """
+    """Yields each term with every label under which it is indexed. A term whose selector matches nothing is skipped."""
     forbidding = range(len(terms.affinity), len(terms.affinity) + len(terms.anti_affinity))
     for number, term in enumerate(terms):
         if term.selector == NOTHING:

@@ -30,9 +30,7 @@ class AssignedPod(Struct, eq=False, gc=False):
 
 
 class Cache:
-    """The scheduler cache. Nodes and pods may be added in any order. If a call raises, its changes are
-    undone.
-    """
+    """The scheduler cache. Nodes and pods may be added in any order. If a call raises, its changes are undone."""
 
     def __init__(self, watch_namespaces: Callable[[], Lister[Namespace]] = Lister) -> None:
         self.columns = Columns(AffinityTerms(watch_namespaces))

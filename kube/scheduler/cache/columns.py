@@ -32,9 +32,7 @@ Bools = npt.NDArray[np.bool_]
 AnyArray = npt.NDArray[Any]
 
 Change = tuple[int, Pod | None, int]
-"""A change log entry: (row, pod, 1 if added or -1 if removed). A change of allocatable resources is (row,
-None, 0).
-"""
+"""A change log entry: (row, pod, 1 if added or -1 if removed). A change of allocatable resources is (row, None, 0)."""
 
 _FIRST_CAPACITY: Final = 64
 _LOG_LIMIT: Final = 256
@@ -42,9 +40,7 @@ _LOG_LIMIT: Final = 256
 cheaper than that many row updates.
 """
 EXACT_LIMIT: Final = 1 << 45
-"""Below this limit, an amount times 100 is exact as a float, and so is the rounded quotient of two such
-amounts.
-"""
+"""Below this limit, an amount times 100 is exact as a float, and so is the rounded quotient of two such amounts."""
 
 
 def lowest_of(numbers: Ints) -> int:

@@ -22,9 +22,7 @@ DEFAULT_MEMORY: Final = 200 * 1024 * 1024
 """The requests that scoring assumes for a container that specifies no requests."""
 
 MAX_AMOUNT: Final = 2**52
-"""Amounts are capped at this value (4 PiB), so that they are exact as floats and their sums fit in 64
-bits.
-"""
+"""Amounts are capped at this value (4 PiB), so that they are exact as floats and their sums fit in 64 bits."""
 
 _MILLI: Final = NANO // 1000
 _NON_MISSING: Final = {CPU: DEFAULT_MILLI_CPU * _MILLI, MEMORY: DEFAULT_MEMORY * NANO}
@@ -133,9 +131,7 @@ class FactsTable:
 
 
 def node_speaks(pod: Pod) -> bool:
-    """Returns whether the resources in the pod's status differ from its spec, because a resize is in
-    progress.
-    """
+    """Returns whether the resources in the pod's status differ from its spec, because a resize is in progress."""
     status = pod.status
     if not status.container_statuses:
         return False

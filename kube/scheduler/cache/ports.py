@@ -47,9 +47,7 @@ class PortColumns:
         return dict(self._totals)
 
     def conflicting(self, port: HostPort) -> list[Counts]:
-        """Returns the columns that conflict with a port. The port is in use on any row where one of them is
-        nonzero.
-        """
+        """Returns the columns that conflict with a port. The port is in use on any row where one of them is nonzero."""
         ip, protocol, number = port
         keys = ((_ALL, protocol, number),) if ip == ANY_IP else (port, (ANY_IP, protocol, number))
         return [column for key in keys if (column := self._columns.get(key)) is not None]

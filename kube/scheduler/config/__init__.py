@@ -1,3 +1,1 @@
-"""Reads and validates a KubeSchedulerConfiguration as kube-scheduler does. The code that applies it lives
-elsewhere.
-"""
+"""Reads and validates a KubeSchedulerConfiguration as kube-scheduler does. The code that applies it lives elsewhere."""

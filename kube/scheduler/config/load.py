@@ -148,9 +148,7 @@ def _unknown_plugins(
 
 
 def _factory(plugin: PluginFactory) -> PluginFactory:
-    """Returns a factory for the plugin. A class without its own constructor is called without arguments or a
-    handle.
-    """
+    """Returns a factory for the plugin. A class without its own constructor is called without arguments or a handle."""
     require_sync("the factory of a scheduler plugin", plugin)
     if isinstance(plugin, type) and not any("__init__" in vars(each) for each in plugin.__mro__[:-1]):
         made: Callable[[], Any] = plugin
@@ -165,9 +163,7 @@ def _profile(
     ignored_resources: frozenset[str],
     percentage: int,
 ) -> Profile:
-    """Converts a profile. Errors are reported to ``field``, and the result is usable only if there are no
-    errors.
-    """
+    """Converts a profile. Errors are reported to ``field``, and the result is usable only if there are no errors."""
     args: dict[str, Any] = {}
     timeouts: dict[str, float] = {}
     for at, each in field.child("pluginConfig").each(written.plugin_config):

@@ -155,9 +155,7 @@ class _Search:
         return False
 
     def _positions(self, known: Candidates, constraints: Sequence[Constraint], start: int) -> Iterator[int]:
-        """Yields the positions, from ``start`` on, of devices that have not been ruled out for the
-        request.
-        """
+        """Yields the positions, from ``start`` on, of devices that have not been ruled out for the request."""
         for constraint in constraints:
             same = constraint.positions(self._inventory)
             if same is not None:
@@ -210,15 +208,11 @@ class _Search:
         )
 
     def _has_owner(self, request: Request, key: DeviceId) -> bool:
-        """Returns whether another claim owns the device exclusively. Requests with admin access ignore
-        ownership.
-        """
+        """Returns whether another claim owns the device exclusively. Requests with admin access ignore ownership."""
         return not request.has_admin_access and self._allocated.has_owner(key)
 
     def _matches(self, claim: int, request: Request, device: PooledDevice) -> bool:
-        """Returns whether the device matches the selectors of the class and the request, even if it is in
-        use.
-        """
+        """Returns whether the device matches the selectors of the class and the request, even if it is in use."""
         found = request.device_class
         match = self._selectors.match
         return match(found.spec.selectors, device, f"class {found.metadata.name}") and match(

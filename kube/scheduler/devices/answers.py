@@ -60,9 +60,7 @@ class Answers(Struct, eq=False):
     states: NDArray[np.int8]
     """For each row, whether its node is known to have the devices or to lack them."""
     devices: dict[int, list[list[Chosen]]] = field(default_factory=dict)
-    """Maps each row to the devices that each claim would get on that node. Stored only if the score depends
-    on them.
-    """
+    """Maps each row to the devices that each claim would get on that node. Stored only if the score depends on them."""
     common: dict[int, CommonAnswer] = field(default_factory=dict)
     """The shared results, keyed by inventory number."""
     positions: tuple[int, int] = (0, 0)

@@ -9,9 +9,7 @@ MOST_THINGS: Final = 100_000
 
 
 class ChangeLog(Generic[K]):
-    """A change log with one entry per key, not per change. Beyond ``MOST_THINGS`` entries, the oldest are
-    dropped.
-    """
+    """A change log with one entry per key, not per change. Beyond ``MOST_THINGS`` entries, the oldest are dropped."""
 
     def __init__(self) -> None:
         self.position = 0

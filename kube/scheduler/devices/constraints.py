@@ -16,9 +16,7 @@ class Constraint:
         """The attribute's (type, value) for each chosen device."""
 
     def covers(self, request: str) -> bool:
-        """Returns whether the constraint applies to a request, or to a subrequest named
-        ``request/subrequest``.
-        """
+        """Returns whether the constraint applies to a request, or to a subrequest named ``request/subrequest``."""
         return not self._requests or not self._requests.isdisjoint((request, request.partition("/")[0]))
 
     def positions(self, inventory: Inventory) -> Sequence[int] | None:

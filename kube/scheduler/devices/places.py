@@ -35,9 +35,7 @@ class Places(Struct, frozen=True, eq=False):
         return not self.reached(claim, view)[view.columns.valid[view.rows]].all()
 
     def _is_idle(self, user: ResourceClaimConsumerReference, pod: Pod) -> bool:
-        """Returns whether the consumer is the pod itself, or the pod's PodGroup with no member assigned to a
-        node.
-        """
+        """Returns whether the consumer is the pod itself, or the pod's PodGroup with no member assigned to a node."""
         if not is_group(user):
             return user.uid == pod.metadata.uid
         key = group_key(pod)

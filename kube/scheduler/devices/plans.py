@@ -87,9 +87,7 @@ class Planner:
         return {name: known[name] for name, amount in pod.facts.requests.items() if amount and name in known}
 
     def plans(self, pod: PodInfo, waiting: list[ResourceClaim]) -> Plans:
-        """Builds the pod's allocation plans. ``waiting`` holds its unallocated claims. Raises
-        AllocationError.
-        """
+        """Builds the pod's allocation plans. ``waiting`` holds its unallocated claims. Raises AllocationError."""
         columns, extended = self._columns, self.classes_for(pod)
         key_of = np.zeros(columns.size, np.int64)
         for i, name in enumerate(extended):

@@ -35,9 +35,7 @@ class PodClaims:
         return old is None or old.status.allocation is None or claim.status.allocation is not None
 
     def is_helped(self, pod: Pod, old: ResourceClaim | None, claim: ResourceClaim) -> bool:
-        """Returns whether devices were freed, or one of the pod's own claims was created or changed
-        status.
-        """
+        """Returns whether devices were freed, or one of the pod's own claims was created or changed status."""
         try:
             own = [each.metadata.uid for each in self.of(pod)]
         except NoClaimError:

@@ -34,9 +34,7 @@ it selects nodes per device.
 
 
 class Pools:
-    """Indexes all ResourceSlices, and caches the inventory of each node that was queried since the last
-    change.
-    """
+    """Indexes all ResourceSlices, and caches the inventory of each node that was queried since the last change."""
 
     def __init__(self, slices: Iterable[ResourceSlice]) -> None:
         self._slices: _Slices = {}
@@ -50,9 +48,7 @@ class Pools:
         self._shared: dict[_Place, _Slices] = {}
         """The slices that several nodes can access."""
         self._homes: dict[PoolId, Counter[str]] = {}
-        """Counts each pool's slices by node name. Slices for several nodes are counted under the empty
-        string.
-        """
+        """Counts each pool's slices by node name. Slices for several nodes are counted under the empty string."""
         self._known: dict[str, tuple[Mapping[str, str], Inventory]] = {}
         """Caches each node's inventory, with the node labels that it was computed for."""
         self._common: dict[tuple[_Place, ...], Inventory] = {}

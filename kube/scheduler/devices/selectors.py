@@ -1,6 +1,4 @@
-"""Evaluates the CEL device selectors of classes and claims. Semantics:
-k8s.io/dynamic-resource-allocation/cel.
-"""
+"""Evaluates the CEL device selectors of classes and claims. Semantics: k8s.io/dynamic-resource-allocation/cel."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -27,9 +25,7 @@ class SelectorError(Exception):
 
 
 class Selectors:
-    """Evaluates selectors and caches the result per device and expression, because most pods use the same
-    selectors.
-    """
+    """Evaluates selectors and caches the result per device and expression, because most pods use the same selectors."""
 
     def __init__(self) -> None:
         self._programs: LruCache[str, Program] = LruCache(_PROGRAMS)

@@ -35,9 +35,7 @@ class Diagnosis(Struct):
     state: Any = None
     """The cycle state, if a PreFilter plugin has rejected the pod."""
     trial: Any = None
-    """A ``trial.Trial``, with which PostFilter plugins test whether the pod would fit after removing other
-    pods.
-    """
+    """A ``trial.Trial``, with which PostFilter plugins test whether the pod would fit after removing other pods."""
     candidates: Any = ()
     """The preemption candidates that a PostFilter plugin chose from (``default_preemption.Candidate``)."""
     victims: tuple[Pod, ...] = ()

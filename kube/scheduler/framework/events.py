@@ -37,16 +37,12 @@ class Action(Flag):
 
 
 class Resource(StrEnum):
-    """The kinds that the built-in plugins watch. Events for other kinds use the kind's name as a plain
-    string.
-    """
+    """The kinds that the built-in plugins watch. Events for other kinds use the kind's name as a plain string."""
 
     NODE = "Node"
     ASSIGNED_POD = "AssignedPod"
     UNSCHEDULED_POD = "UnscheduledPod"
-    """A pod without a node. Hints receive updates only of the waiting pod itself, but additions of all
-    pods.
-    """
+    """A pod without a node. Hints receive updates only of the waiting pod itself, but additions of all pods."""
     PERSISTENT_VOLUME = "PersistentVolume"
     PERSISTENT_VOLUME_CLAIM = "PersistentVolumeClaim"
     STORAGE_CLASS = "StorageClass"
@@ -110,9 +106,7 @@ UNSCHEDULED_POD_ADD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, Action.ADD)
 
 
 HintFunction = Callable[[Pod, Any, Any], bool]
-"""Takes (waiting pod, old object, new object) and returns whether the event may have made the pod
-schedulable.
-"""
+"""Takes (waiting pod, old object, new object) and returns whether the event may have made the pod schedulable."""
 
 
 class ClusterEventWithHint(Struct, frozen=True):
@@ -121,9 +115,7 @@ class ClusterEventWithHint(Struct, frozen=True):
     event: ClusterEvent
     hint: HintFunction | None = None
     helps_only_users: Callable[[Any, Any], bool] | None = None
-    """Takes (old claim, new claim) and returns whether the hint is false for every pod that doesn't use the
-    claim.
-    """
+    """Takes (old claim, new claim) and returns whether the hint is false for every pod that doesn't use the claim."""
     helps_gated: bool = True
     """Whether the event can help a pod that the plugin's PreEnqueue gates."""
 

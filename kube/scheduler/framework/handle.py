@@ -38,9 +38,7 @@ class Handle(Struct, frozen=True):
     now: Callable[[], float] = lambda: 0.0
     """Returns the seconds since the epoch, for timestamps that plugins write."""
     later: Callable[[Callable[[], Awaitable[object]]], None] = lambda _: None
-    """Runs an API write in the background, for a plugin that can't await it. The write may fail with
-    ApiError.
-    """
+    """Runs an API write in the background, for a plugin that can't await it. The write may fail with ApiError."""
     record: Callable[[Pod, str, str, str], None] = lambda *_: None
     """Records an event for a pod, given the type, reason and message."""
     metrics: Metrics = field(default_factory=Metrics)

@@ -133,9 +133,7 @@ class Plugin(Protocol):
         """Called for every plugin, in reverse order, if anything fails after ``reserve``."""
 
     def permit(self, state: CycleState, pod: Pod, node_name: str) -> tuple[Status, float] | None:
-        """Returns a status and a timeout. If the status is Wait, the pod is rejected after that many
-        seconds.
-        """
+        """Returns a status and a timeout. If the status is Wait, the pod is rejected after that many seconds."""
 
     async def pre_bind(self, state: CycleState, pod: Pod, node_name: str) -> Status | None:
         """Prepares the binding. If it returns Wait, the pod stays in ``Handle.waiting_pods`` until the plugin
@@ -164,9 +162,7 @@ class VectorPlugin:
     rejection: Status
     """The status of rejected nodes, for a plugin that has only one rejection reason."""
     filter_all: Callable[[CycleState, PodInfo, View], AnyArray | None]
-    """Returns a code for each row, which is 0 or false if the pod fits. Returns None if it fits
-    everywhere.
-    """
+    """Returns a code for each row, which is 0 or false if the pod fits. Returns None if it fits everywhere."""
     score_all: Callable[[CycleState, PodInfo, View], Ints | None]
     """Returns a score for each row, or None if all scores are 0."""
 

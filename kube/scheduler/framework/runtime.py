@@ -71,9 +71,7 @@ class Framework:
             )
 
     def admit(self, pod: Pod) -> bool:
-        """Creates the lazily loaded plugins that this pod is the first to need, and returns whether there
-        were any.
-        """
+        """Creates the lazily loaded plugins that this pod is the first to need, and returns whether there were any."""
         if pod.spec is self._admitted:
             return False
         needed = [is_needed for is_needed in self._rare if is_needed(pod)]
@@ -207,9 +205,7 @@ class Framework:
     def wait(
         self, pod: Pod, node_name: str, plugins: Iterable[str], done: Callable[[Status], None]
     ) -> "WaitingPod":
-        """Adds the pod to ``waiting_pods`` until its plugins allow or reject it. ``done`` is called with the
-        result.
-        """
+        """Adds the pod to ``waiting_pods`` until its plugins allow or reject it. ``done`` is called with the result."""
         waiting = WaitingPod(pod, node_name, plugins, done)
         self.waiting_pods[pod.metadata.uid] = waiting
         return waiting

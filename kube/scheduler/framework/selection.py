@@ -1,6 +1,4 @@
-"""The plugins that select a node: Filter plugins, grouped by what their results depend on, and Score
-plugins.
-"""
+"""The plugins that select a node: Filter plugins, grouped by what their results depend on, and Score plugins."""
 
 from collections.abc import Iterable
 from typing import Any

@@ -25,9 +25,7 @@ class Code(IntEnum):
     WAIT = 4
     """Permit and PreBind: the pod waits until the plugin allows or rejects it."""
     SKIP = 5
-    """From PreFilter or PreScore: the plugin's Filter or Score is skipped. From Bind: another plugin binds
-    the pod.
-    """
+    """From PreFilter or PreScore: the plugin's Filter or Score is skipped. From Bind: another plugin binds the pod."""
     PENDING = 6
     """The pod does not fit now, but the plugin expects an event that will help."""
     UNKNOWN = 7

@@ -67,9 +67,7 @@ class DefaultPreemptionArgs(Struct, frozen=True):
 
 
 class _Known(Struct):
-    """Caches (row version, candidate or rejection status) for each row. The search starts at row
-    ``first``.
-    """
+    """Caches (row version, candidate or rejection status) for each row. The search starts at row ``first``."""
 
     state: Any
     first: int
@@ -91,17 +89,13 @@ class DefaultPreemption:
         self._known: LruCache[Any, _Known] = LruCache(_CACHE_SIZE)
 
     def pre_enqueue(self, pod: Pod) -> Status:
-        """Gates a pod while its victims are being deleted, because another attempt would choose more
-        victims.
-        """
+        """Gates a pod while its victims are being deleted, because another attempt would choose more victims."""
         if pod.metadata.uid not in self._handle.preempting:
             return SUCCESS
         return _RUNS if pod.spec.scheduling_group is None else _RUNS_FOR_GROUP
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
-        """No events are needed, because the scheduler requeues the pod once the deletion of its victims has
-        begun.
-        """
+        """No events are needed, because the scheduler requeues the pod once the deletion of its victims has begun."""
         return ()
 
     def post_filter(self, state: CycleState, pod: Pod, rejected: Diagnosis) -> tuple[str | None, Status]:  # noqa: ARG002  # required by the interface
@@ -183,9 +177,7 @@ class DefaultPreemption:
         return found, why
 
     def _known_for(self, trial: "Trial") -> "_Known":
-        """Returns the cached results for equivalent pods. They are valid until nodes or PodDisruptionBudgets
-        change.
-        """
+        """Returns the cached results for equivalent pods. They are valid until nodes or PodDisruptionBudgets change."""
         columns = trial.cache.columns
         state = columns.structure, self._budgets.resource_version, len(self._budgets)
         key = trial.signature, priority_of(trial.info.pod)

@@ -180,9 +180,7 @@ class DynamicResources(VectorPlugin):
         return _STATUSES[code]
 
     def post_filter(self, state: CycleState, pod: Pod, rejected: Diagnosis) -> tuple[None, Status]:
-        """Deallocates a claim that no other pod uses, because different devices might let all claims be
-        satisfied.
-        """
+        """Deallocates a claim that no other pod uses, because different devices might let all claims be satisfied."""
         claims: _Claims | None = state.data.get(self.name)
         if claims is None:
             return None, unschedulable("no new claims to deallocate")

@@ -43,9 +43,7 @@ class InterPodAffinityArgs(Struct, frozen=True):
 
     hard_pod_affinity_weight: int = 1
     ignore_preferred_terms_of_existing_pods: bool = False
-    """If true, existing pods' terms affect the score only if the incoming pod has preferred terms of its
-    own.
-    """
+    """If true, existing pods' terms affect the score only if the incoming pod has preferred terms of its own."""
 
     def __post_init__(self) -> None:
         weight = self.hard_pod_affinity_weight
@@ -63,17 +61,13 @@ class InterPodAffinity(VectorPlugin):
         self._terms = handle.columns.affinity
 
     def pre_enqueue(self, pod: Pod) -> Status:
-        """Parses the pod's terms early, so that the namespace watch is ready by the time the pod is
-        scheduled.
-        """
+        """Parses the pod's terms early, so that the namespace watch is ready by the time the pod is scheduled."""
         if pod.spec.affinity is not None:
             self._terms.of(pod)
         return SUCCESS
 
     def sign_pod(self, pod: PodInfo) -> Any:
-        """Pods are equivalent if they have the same terms and are matched by the same terms of existing
-        pods.
-        """
+        """Pods are equivalent if they have the same terms and are matched by the same terms of existing pods."""
         known = self._terms
         if pod.pod.spec.affinity is None and not known.by_label:
             return ()

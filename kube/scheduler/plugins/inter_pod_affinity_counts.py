@@ -50,9 +50,7 @@ Share = tuple[Domains, int]
 
 
 class Neighbours:
-    """The affinity counts for one kind of pod. They are built once and then updated as pods are added or
-    removed.
-    """
+    """The affinity counts for one kind of pod. They are built once and then updated as pods are added or removed."""
 
     def __init__(
         self, columns: Columns, pod: Pod, *, hard_weight: int, ignores_preferences_of_others: bool

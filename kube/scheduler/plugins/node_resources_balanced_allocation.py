@@ -80,9 +80,7 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
             )
 
     def _gain(self, facts: PodFacts, view: View) -> Ints:
-        """The fast scoring path, used when every node has all of the resources and they count for every
-        pod.
-        """
+        """The fast scoring path, used when every node has all of the resources and they count for every pod."""
         rows = view.rows
         after = []
         for i, name in enumerate(self._names):

@@ -37,9 +37,7 @@ _PODS_BIT: Final = 1
 _UNRESOLVABLE_BIT: Final = 2
 _FIRST_REQUEST_BIT: Final = 4
 _BITS: Final = 61
-"""The number of requests whose bits fit in a 64-bit code. Pods with more requests use Python integers as
-codes.
-"""
+"""The number of requests whose bits fit in a 64-bit code. Pods with more requests use Python integers as codes."""
 _FIRST: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 _NODE: Final = ClusterEvent(Resource.NODE, Action.ADD | Action.UPDATE_NODE_ALLOCATABLE)
 _POD_GONE: Final = ClusterEvent(Resource.ASSIGNED_POD, Action.DELETE | Action.UPDATE_POD_SCALE_DOWN)
@@ -59,9 +57,7 @@ class UtilizationShapePoint(Struct, frozen=True):
 
 
 class NodeResourcesFitArgs(Struct, frozen=True):
-    """``shape`` is the sorted scoring curve for RequestedToCapacityRatio. Only extended resources can be
-    ignored.
-    """
+    """``shape`` is the sorted scoring curve for RequestedToCapacityRatio. Only extended resources can be ignored."""
 
     strategy: Strategy = "LeastAllocated"
     resources: tuple[ResourceSpec, ...] = DEFAULT_RESOURCES
@@ -212,9 +208,7 @@ class NodeResourcesFit(VectorPlugin):
         return self._average(score, total if weights is None else weights + total)
 
     def _part(self, allocatable: Ints, free: Ints, *, exact: bool) -> Ints:
-        """Returns one resource's score from 0 to 100. The score is undefined on nodes that lack the
-        resource.
-        """
+        """Returns one resource's score from 0 to 100. The score is undefined on nodes that lack the resource."""
         divisor = np.maximum(allocatable, 1)
         match self._args.strategy:
             case "LeastAllocated":

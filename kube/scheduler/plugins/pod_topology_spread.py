@@ -39,9 +39,7 @@ _NODE: Final = ClusterEvent(
 
 
 class Spread:
-    """The number of pods in each domain for one constraint. Domain 0 holds the nodes without the topology
-    key.
-    """
+    """The number of pods in each domain for one constraint. Domain 0 holds the nodes without the topology key."""
 
     def __init__(self, constraint: Constraint, namespace: str, columns: Columns, counted: Bools) -> None:
         """``counted`` is a mask of the rows whose pods count toward their domain."""
@@ -107,9 +105,7 @@ class Spread:
         return self.constraint.is_hard and self._judge_again(domain, before, after)
 
     def _judge_again(self, domain: int, before: int, after: int) -> bool:
-        """Updates the verdicts after a domain's count changed by one. Returns whether they changed for other
-        rows.
-        """
+        """Updates the verdicts after a domain's count changed by one. Returns whether they changed for other rows."""
         sizes, most = self._sizes, self._most
         sizes[after] += 1
         sizes[before] -= 1

@@ -118,9 +118,7 @@ class ConstraintReader:
         return Constraints(namespace, tuple(items), needs_all_keys=not self._is_system)
 
     def _default_selector(self, pod: Pod) -> Selector:
-        """Combines the selectors of the pod's Services and its controller. The result is empty if it has
-        neither.
-        """
+        """Combines the selectors of the pod's Services and its controller. The result is empty if it has neither."""
         metadata = pod.metadata
         labels = metadata.labels.items()
         wanted: dict[str, str] = {}

@@ -33,9 +33,7 @@ class Unit(Struct, frozen=True, eq=False):
 
 
 class Units:
-    """Groups pods into preemption units. ``members`` maps each PodGroup to its pods, as ``Handle.gangs``
-    does.
-    """
+    """Groups pods into preemption units. ``members`` maps each PodGroup to its pods, as ``Handle.gangs`` does."""
 
     def __init__(
         self, groups: Lister[PodGroup], members: Mapping[str, Mapping[str, Pod]], cache: Cache
@@ -45,9 +43,7 @@ class Units:
         self._cache = cache
 
     def of(self, pods: Iterable[Pod]) -> list[Unit]:
-        """Returns the distinct units that these assigned pods belong to, including the units' pods on other
-        nodes.
-        """
+        """Returns the distinct units that these assigned pods belong to, including the units' pods on other nodes."""
         found: list[Unit] = []
         whole = set[str]()
         for pod in pods:

@@ -10,9 +10,7 @@ from kube.scheduler.framework.events import ClusterEvent, ClusterEventWithHint
 _LOG: Final = get_logger(__name__)
 
 Hints = Mapping[str, tuple[ClusterEventWithHint, ...]]
-"""The events that each plugin registered. A pod rejected by a plugin that is not listed is requeued on every
-event.
-"""
+"""The events that each plugin registered. A pod rejected by a plugin that is not listed is requeued on every event."""
 
 Listeners = tuple[tuple[str, ClusterEventWithHint], ...]
 """The (plugin name, event with hint) pairs that are registered for an event."""

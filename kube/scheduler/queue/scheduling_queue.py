@@ -152,9 +152,7 @@ class SchedulingQueue:
         return None if queued is None else self._begin(queued)
 
     def take(self, uid: str) -> QueuedPod | None:
-        """Pops a specific pod, regardless of its position. Returns None if it is gated or already in
-        flight.
-        """
+        """Pops a specific pod, regardless of its position. Returns None if it is gated or already in flight."""
         queued = self._pods.get(uid)
         if queued is None or queued.place in (GATED, IN_FLIGHT) or queued.binding is not None:
             return None
@@ -231,9 +229,7 @@ class SchedulingQueue:
         *,
         only: Callable[[Pod], bool] | None = None,
     ) -> int:
-        """Requeues the pods that an event may help and that pass the ``only`` filter. Returns their
-        number.
-        """
+        """Requeues the pods that an event may help and that pass the ``only`` filter. Returns their number."""
         self._rejections = 0
         self._events += 1
         if self.counts[IN_FLIGHT] and (old is None or size_of(old) <= _MAX_EVENT_BYTES):
@@ -311,9 +307,7 @@ class SchedulingQueue:
             self._activate(queued, why)
 
     def _is_gated(self, queued: QueuedPod, why: str) -> bool:
-        """Runs the PreEnqueue plugins. If one of them rejects the pod, marks the pod as gated and returns
-        True.
-        """
+        """Runs the PreEnqueue plugins. If one of them rejects the pod, marks the pod as gated and returns True."""
         queued.error = None
         try:
             status = self._pre_enqueue(queued.pod)

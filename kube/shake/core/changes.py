@@ -26,9 +26,7 @@ Steps = tuple[str | int, ...]
 
 
 class Sample(Struct, frozen=True):
-    """A sample custom resource. ``schema`` is the OpenAPI schema of the API version that ``manifest``
-    uses.
-    """
+    """A sample custom resource. ``schema`` is the OpenAPI schema of the API version that ``manifest`` uses."""
 
     ref: Ref
     manifest: Json
@@ -116,9 +114,7 @@ def _at(value: Any, steps: Steps) -> Any:
 
 
 def _replaced(whole: Any, steps: Steps, value: Any) -> Any:
-    """Returns a copy of ``whole`` with ``value`` at the path. A value of None removes the field or list
-    item.
-    """
+    """Returns a copy of ``whole`` with ``value`` at the path. A value of None removes the field or list item."""
     step = steps[0]
     inner = _replaced(whole[step], steps[1:], value) if steps[1:] else value
     if isinstance(step, int):
@@ -127,9 +123,7 @@ def _replaced(whole: Any, steps: Steps, value: Any) -> Any:
 
 
 def _variants(value: Any, schema: Json, steps: Steps) -> Iterator[tuple[Steps, Any, bool]]:
-    """Yields (path, new value, is immutable) for each possible field change. A new value of None removes the
-    field.
-    """
+    """Yields (path, new value, is immutable) for each possible field change. A new value of None removes the field."""
     if not isinstance(value, dict | list):
         yield from ((steps, each, False) for each in _other_values(value, schema, str(steps[-1])))
         return
@@ -189,9 +183,7 @@ def _other_values(value: Any, schema: Json, name: str) -> list[Any]:
 
 
 def _key(schema: Json) -> str:
-    """Returns a key for a map whose values have this schema. A map of quantities is assumed to be a
-    ResourceList.
-    """
+    """Returns a key for a map whose values have this schema. A map of quantities is assumed to be a ResourceList."""
     return "memory" if schema.get("x-kubernetes-int-or-string") else _WORD
 
 
@@ -208,9 +200,7 @@ def _new_item(items: Sequence[Any], schema: Json) -> Any:
 
 
 def _example(schema: Json, name: str, depth: int = _DEPTH) -> Any:
-    """Returns a small example value that differs from the schema's default, or None if there is no such
-    value.
-    """
+    """Returns a small example value that differs from the schema's default, or None if there is no such value."""
     kind, default = schema.get("type"), schema.get("default")
     if default is not None and not isinstance(default, dict | list):
         return next(iter(_other_values(default, schema, name)), None)

@@ -38,9 +38,7 @@ class Injection:
         """The old store revision that the ``stale`` fault serves to the operator."""
         self.serves_old_lists = False
         self.hidden: Ref | None = None
-        """The object whose current state the ``hide`` fault conceals, until a later write replaces that
-        state.
-        """
+        """The object whose current state the ``hide`` fault conceals, until a later write replaces that state."""
         self.lagging: set[str] = set()
         """The kinds whose events are held back."""
         self.was_killed = False

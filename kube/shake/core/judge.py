@@ -1,6 +1,4 @@
-"""Compares a trial with the fault-free baseline runs. Anything that varies among the baseline runs is
-ignored.
-"""
+"""Compares a trial with the fault-free baseline runs. Anything that varies among the baseline runs is ignored."""
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
@@ -44,17 +42,13 @@ def differences(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Differ
 
 
 def refusals(learned: Sequence[Run], trial: Run) -> list[Difference]:
-    """Returns the RBAC denials that occur only in the trial. Denials in the baseline runs are reported
-    separately.
-    """
+    """Returns the RBAC denials that occur only in the trial. Denials in the baseline runs are reported separately."""
     new = trial.refusals.difference(*(run.refusals for run in learned))
     return [Difference(f"RBAC refuses to let the operator {each}") for each in sorted(new)]
 
 
 def differences_before_fault(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Difference]:
-    """Returns the differences at checkpoints before the fault was injected, which the fault can't have
-    caused.
-    """
+    """Returns the differences at checkpoints before the fault was injected, which the fault can't have caused."""
     comparable = trial.checkpoints[: min(len(run.checkpoints) for run in learned)]
     early = [each for each in comparable if each.fault_at is None]
     return [*{each.what: each for run in early for each in differences(learned, run, masks)}.values()]

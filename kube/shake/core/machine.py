@@ -89,9 +89,7 @@ class Command(Enum):
 
 
 class Limits(Struct, frozen=True, kw_only=True):
-    """Timeouts in seconds. ``patience`` is how long an idle operator is given to recover from an unexpected
-    state.
-    """
+    """Timeouts in seconds. ``patience`` is how long an idle operator is given to recover from an unexpected state."""
 
     quiet: float
     patience: float
@@ -260,9 +258,7 @@ class TrialMachine:
         return self._silence >= seconds and self._injection.stage is Stage.NOTHING and self._is_back(seen)
 
     def _is_back(self, seen: Observation) -> bool:
-        """Returns whether the operator has connected and opened its watches, or the wait for that has timed
-        out.
-        """
+        """Returns whether the operator has connected and opened its watches, or the wait for that has timed out."""
         return (seen.has_called and seen.has_watches) or self._silence >= self._patience
 
     # -- fault handling

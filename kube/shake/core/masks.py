@@ -13,9 +13,7 @@ from kube.base.cache import LruCache
 Path = tuple[str, ...]
 """A field path, such as ``(".status", ".conditions", "[Ready]", ".reason")``."""
 Fields = dict[Path, list[str]]
-"""Maps each path to its sorted JSON-encoded values. List items can share a path, and their order is
-ignored.
-"""
+"""Maps each path to its sorted JSON-encoded values. List items can share a path, and their order is ignored."""
 
 TOUCH: Final = "kube-actors.dev/shaken"
 """The annotation that is added and removed again to give an object a new resourceVersion."""

@@ -1,6 +1,4 @@
-"""Detects fields that differ regardless of the fault, such as counters, and suggests ``--ignore`` patterns
-for them.
-"""
+"""Detects fields that differ regardless of the fault, such as counters, and suggests ``--ignore`` patterns for them."""
 
 import shlex
 from collections.abc import Iterable

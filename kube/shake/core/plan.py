@@ -134,9 +134,7 @@ def select(whole: Plan, only: Sequence[str], shard: tuple[int, int]) -> Plan:
 
 
 def _candidates(run: Run, names: Names, masks: Masks) -> Iterator[tuple[Fault, int | str]]:
-    """Yields each possible fault with either its rank (0 is the highest priority) or the reason to skip
-    it.
-    """
+    """Yields each possible fault with either its rank (0 is the highest priority) or the reason to skip it."""
     for kind in sorted(run.watches):
         is_changed = any(write.changed and write.ref.kind == kind for write in run.writes)
         yield Fault("hold", kind), 1 if is_changed else "at watches that get no events"

@@ -8,9 +8,7 @@ Writer = Literal["operator", "test", "cluster"]
 
 
 class Ref(Struct, frozen=True, order=True):
-    """An object reference. In a generated name, ``*`` replaces the random part, so several objects can share
-    a Ref.
-    """
+    """An object reference. In a generated name, ``*`` replaces the random part, so several objects can share a Ref."""
 
     kind: str
     namespace: str
@@ -73,9 +71,7 @@ class Pace(Struct, frozen=True, kw_only=True):
 
 class Run(Struct, frozen=True, kw_only=True):
     writes: tuple[Write, ...] = ()
-    """The writes in response order. Writes by cluster components are included only if they changed an
-    object.
-    """
+    """The writes in response order. Writes by cluster components are included only if they changed an object."""
     times: tuple[float, ...] = ()
     """The time of each write, excluding time in which a process was busy."""
     reads: tuple[Read, ...] = ()
@@ -88,9 +84,7 @@ class Run(Struct, frozen=True, kw_only=True):
     remove the evidence.
     """
     is_complete: bool = True
-    """False if the run stopped before the test finished, because of a failure or of differences at a
-    checkpoint.
-    """
+    """False if the run stopped before the test finished, because of a failure or of differences at a checkpoint."""
     suffixes: frozenset[str] = frozenset()
     """The random parts of the names that the server has generated."""
     secrets: frozenset[str] = frozenset()

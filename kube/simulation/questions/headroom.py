@@ -66,9 +66,7 @@ def _exhausted(message: str) -> list[str]:
 
 
 def _upper_bound(origin: Origin, workload: Deployment) -> int:
-    """Returns how many more replicas fit in the nodes' free resources. Other scheduling constraints may allow
-    fewer.
-    """
+    """Returns how many more replicas fit in the nodes' free resources. Other scheduling constraints may allow fewer."""
     used: dict[str, Amounts] = defaultdict(dict)
     for pod in origin.all(Pod):
         if not is_pod_terminal(pod):

@@ -1,6 +1,4 @@
-"""Object references in scenarios: ``deployment/web``, or ``shop/deployment/web`` with a namespace. Does no
-I/O.
-"""
+"""Object references in scenarios: ``deployment/web``, or ``shop/deployment/web`` with a namespace. Does no I/O."""
 
 from collections.abc import Iterable, Sequence
 from difflib import get_close_matches

@@ -1,6 +1,4 @@
-"""Plays a scenario on a running cluster: creates and deletes objects, executes the steps, and injects node
-failures.
-"""
+"""Plays a scenario on a running cluster: creates and deletes objects, executes the steps, and injects node failures."""
 
 import asyncio
 from collections.abc import Callable, Iterator

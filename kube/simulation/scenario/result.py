@@ -267,9 +267,7 @@ class Result(_Data, frozen=True, kw_only=True):
     steps: tuple[StepResult, ...] = ()
     expectations: tuple[Check, ...] = ()
     warnings: tuple[str, ...] = ()
-    """Warning Events about objects not covered by ``availability``, such as a Job that can't create its
-    pods.
-    """
+    """Warning Events about objects not covered by ``availability``, such as a Job that can't create its pods."""
     node_counts: Mapping[str, tuple[float, ...]] = {}
     """The number of nodes in each node group over time."""
     node_hours: float = 0.0
@@ -360,9 +358,7 @@ def conclude(
 
 
 def _place(resource: tuple[str, Level]) -> tuple[bool, str]:
-    """Sorts extended resources last, so that the standard resources get the same colors in compared
-    charts.
-    """
+    """Sorts extended resources last, so that the standard resources get the same colors in compared charts."""
     name, _ = resource
     return "/" in name, name
 

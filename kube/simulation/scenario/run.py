@@ -130,9 +130,7 @@ class ScenarioRun:
         return (OTHER, None) if group is None else (group.name, group.price)
 
     async def main(self) -> Result:
-        """Runs the scenario and returns its result. Raises ConfigFileError if the scenario turns out to be
-        invalid.
-        """
+        """Runs the scenario and returns its result. Raises ConfigFileError if the scenario turns out to be invalid."""
         is_virtual = isinstance(asyncio.get_running_loop(), VirtualTimeLoop)
         if is_virtual:
             if self.loaded.has_extenders:
@@ -242,9 +240,7 @@ _EFFECTS: Final[dict[FailureKind, str]] = {
 
 
 def _outages(scenario: Scenario, end: float) -> tuple[Outage, ...]:
-    """Returns the failures to mark in charts: those that happen once and hit all their nodes at the same
-    time.
-    """
+    """Returns the failures to mark in charts: those that happen once and hit all their nodes at the same time."""
     return tuple(
         [
             Outage(

@@ -35,9 +35,7 @@ _REPLACING: Final = ("Job", "ReplicaSet", "ReplicationController", "StatefulSet"
 
 
 class Steps:
-    """Executes steps. ``results`` has an entry for each started step, and one per node for steps that set
-    ``each``.
-    """
+    """Executes steps. ``results`` has an entry for each started step, and one per node for steps that set ``each``."""
 
     def __init__(
         self,
@@ -60,9 +58,7 @@ class Steps:
         self._explain = explain
 
     async def run(self, index: int, step: Step) -> None:
-        """Executes one step. If the cluster rejects it, the step is marked incomplete and the scenario
-        continues.
-        """
+        """Executes one step. If the cluster rejects it, the step is marked incomplete and the scenario continues."""
         entry = self._begin(step.what)
         try:
             completed = await self._act(index, step, entry)

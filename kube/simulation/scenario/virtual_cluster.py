@@ -42,9 +42,7 @@ class VirtualCluster(Cluster):
 
 
 class _Quiet:
-    """A ``kube.client.interface.Transport`` wrapper that drops unneeded Events and disables watch
-    timeouts.
-    """
+    """A ``kube.client.interface.Transport`` wrapper that drops unneeded Events and disables watch timeouts."""
 
     def __init__(self, inner: Transport, component: str) -> None:
         self._inner = inner

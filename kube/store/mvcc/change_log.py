@@ -1,6 +1,4 @@
-"""An ordered log of keyspace changes. Snapshots share its older segments, so taking a snapshot copies little
-data.
-"""
+"""An ordered log of keyspace changes. Snapshots share its older segments, so taking a snapshot copies little data."""
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence

@@ -82,9 +82,7 @@ class Compressor:
         self._kinds: LruCache[bytes, _Kind] = LruCache(_MAX_KINDS)
 
     def compress(self, kv: KeyValue) -> bool:
-        """Compresses the value in place, for everyone who shares ``kv``. Returns whether compression was
-        attempted.
-        """
+        """Compresses the value in place, for everyone who shares ``kv``. Returns whether compression was attempted."""
         value = kv.content
         if type(value) is not bytes or len(value) < _LEAST:
             return False

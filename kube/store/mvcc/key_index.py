@@ -15,9 +15,7 @@ _CHUNK = 512
 
 
 class KeyIndex:
-    """A sorted index of the keys in ``present``. The caller must report added and removed keys with
-    ``touch``.
-    """
+    """A sorted index of the keys in ``present``. The caller must report added and removed keys with ``touch``."""
 
     def __init__(self, present: Mapping[bytes, object]) -> None:
         self._present = present
@@ -109,9 +107,7 @@ class KeyIndex:
         self._size = len(self._present)
 
     def _rebuild_all(self) -> None:
-        """Rebuilds all chunks. The existing keys are already in order, so the sort treats them as a single
-        run.
-        """
+        """Rebuilds all chunks. The existing keys are already in order, so the sort treats them as a single run."""
         present = self._present
         if self.stale:
             keys = list(present)

@@ -97,9 +97,7 @@ class KVStore:
         self.live: dict[bytes, KeyValue] = {}
         """The current version of each key that exists."""
         self.dead: dict[bytes, KeyValue] = {}
-        """The tombstone of each key that was deleted after the compact revision and has not been
-        recreated.
-        """
+        """The tombstone of each key that was deleted after the compact revision and has not been recreated."""
         self.older: dict[bytes, Sequence[KeyValue]] = {}
         """Each key's superseded versions and tombstones, oldest first; see ``_retire``."""
         self.changes = ChangeLog()
@@ -204,9 +202,7 @@ class KVStore:
     # ---- reads
 
     def check_revision(self, revision: int) -> None:
-        """Raises CompactedError or FutureRevisionError if the revision can't be read. 0 means the current
-        revision.
-        """
+        """Raises CompactedError or FutureRevisionError if the revision can't be read. 0 means the current revision."""
         if revision > self.revision:
             raise FutureRevisionError(revision, self.revision)
         if 0 < revision < self.compact_revision:
@@ -240,9 +236,7 @@ class KVStore:
         return self._index.between(key, range_end)
 
     def range(self, key: bytes, range_end: bytes, revision: int = 0, limit: int = 0) -> list[KeyValue]:
-        """Returns the versions in the range at ``revision``, sorted by key. A ``limit`` of 0 means no
-        limit.
-        """
+        """Returns the versions in the range at ``revision``, sorted by key. A ``limit`` of 0 means no limit."""
         if 0 < revision < self.revision:
             return self._range_at(key, range_end, revision, limit)
         if not range_end:
@@ -268,9 +262,7 @@ class KVStore:
         return found
 
     def _known_between(self, key: bytes, range_end: bytes, portion: int) -> Iterator[bytes]:
-        """Yields, in order, the keys in the range that exist now or were deleted after the compact
-        revision.
-        """
+        """Yields, in order, the keys in the range that exist now or were deleted after the compact revision."""
         while True:
             live = self._index.first_between(key, range_end, portion)
             gone = self._dead_index.first_between(key, range_end, portion)
@@ -302,9 +294,7 @@ class KVStore:
         return changes.between(changes.position(start_revision), changes.end)
 
     def get_before(self, change: KeyValue) -> KeyValue | None:
-        """Returns the version before ``change``, or None if the key did not exist or that version is
-        compacted.
-        """
+        """Returns the version before ``change``, or None if the key did not exist or that version is compacted."""
         return (
             None
             if change.mod_revision == self.compact_revision

@@ -1,6 +1,4 @@
-"""Finds the watches that match a key, using a hash lookup for single keys and a binary search for
-prefixes.
-"""
+"""Finds the watches that match a key, using a hash lookup for single keys and a binary search for prefixes."""
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Collection
@@ -12,9 +10,7 @@ T = TypeVar("T")
 
 
 class _Prefix(Generic[T]):
-    """A node in the prefix tree. ``parent`` is the longest other indexed prefix that this prefix starts
-    with.
-    """
+    """A node in the prefix tree. ``parent`` is the longest other indexed prefix that this prefix starts with."""
 
     __slots__ = ("items", "parent", "prefix")
 
@@ -105,9 +101,7 @@ class WatchIndex(Generic[T]):
         self._adopt(at, node.prefix, node, node.parent)
 
     def _adopt(self, at: int, prefix: bytes, old: _Prefix[T] | None, new: _Prefix[T] | None) -> None:
-        """Changes the parent from ``old`` to ``new`` in the nodes under ``prefix``, starting at index
-        ``at``.
-        """
+        """Changes the parent from ``old`` to ``new`` in the nodes under ``prefix``, starting at index ``at``."""
         while at < len(self._prefixes) and self._prefixes[at].startswith(prefix):
             if self._nodes[at].parent is old:
                 self._nodes[at].parent = new
@@ -134,9 +128,7 @@ def _discard(items: dict[K, dict[T, None]], key: K, item: T) -> None:
 
 
 def _as_prefix(key: bytes, range_end: bytes) -> bytes | None:
-    """Returns the prefix that the range is equivalent to, or None. The range of all keys has the empty
-    prefix.
-    """
+    """Returns the prefix that the range is equivalent to, or None. The range of all keys has the empty prefix."""
     if key == ALL_KEYS_END and range_end == ALL_KEYS_END:
         return b""
     if range_end and range_end != ALL_KEYS_END and prefix_end(key) == range_end:

@@ -158,9 +158,7 @@ class WatchableStore:
                 self._give_history(watch, known[watch.unwanted], self.kv.revision)
 
     def _is_behind(self, watch: RangeWatcher) -> bool:
-        """Returns whether the watch needs history. An active watch that is up to date joins its group
-        instead.
-        """
+        """Returns whether the watch needs history. An active watch that is up to date joins its group instead."""
         if not watch.active or watch.group is not None:
             return False
         self.flush()  # flush first, because this watch will read the pending events from history

@@ -73,9 +73,7 @@ def _count_vote(raft: RaftState, voter: int, *, granted: bool) -> None:
 
 
 def on_request_vote(raft: RaftState, message: RequestVote) -> None:
-    """Handles a vote request. Learners vote too, because a learner may have been promoted without knowing it
-    yet.
-    """
+    """Handles a vote request. Learners vote too, because a learner may have been promoted without knowing it yet."""
     can_vote = (
         raft.vote == message.from_
         or (raft.vote == NO_NODE and raft.leader == NO_NODE)
@@ -141,9 +139,7 @@ def on_timeout_now(raft: RaftState, message: TimeoutNow) -> None:  # noqa: ARG00
 
 
 def quorum_active(raft: RaftState) -> bool:
-    """Returns whether a quorum has been in contact with the leader since the last call (dissertation
-    §6.2).
-    """
+    """Returns whether a quorum has been in contact with the leader since the last call (dissertation §6.2)."""
     active = {voter: raft.progress[voter].recent_active for voter in raft.voters.voters}
     for member, progress in raft.progress.items():
         progress.recent_active = member == raft.id

@@ -15,9 +15,7 @@ _FOLLOWER = Role.FOLLOWER
 
 
 def _follow(raft: RaftState, leader: int) -> None:
-    """Records contact with the current term's leader: a candidate steps down, and the election timer is
-    reset.
-    """
+    """Records contact with the current term's leader: a candidate steps down, and the election timer is reset."""
     if raft.role is not _FOLLOWER:
         raft.become_follower(raft.term, leader)
     raft.election_elapsed = 0

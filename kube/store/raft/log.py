@@ -1,6 +1,4 @@
-"""One member's Raft log: the entries in stable storage, followed by the entries that have not been persisted
-yet.
-"""
+"""One member's Raft log: the entries in stable storage, followed by the entries that have not been persisted yet."""
 
 from collections.abc import Sequence
 
@@ -65,9 +63,7 @@ class RaftLog:
             return False
 
     def is_up_to_date(self, index: int, term: int) -> bool:
-        """Returns whether a log that ends with this entry is at least as up to date as this log (Raft
-        §5.4.1).
-        """
+        """Returns whether a log that ends with this entry is at least as up to date as this log (Raft §5.4.1)."""
         return term > self.last_term or (term == self.last_term and index >= self.last_index)
 
     def entries(self, low: int, high: int) -> list[Entry]:
@@ -125,9 +121,7 @@ class RaftLog:
         self.last_index, self.last_term = last, term
 
     def append(self, entries: Sequence[Entry]) -> None:
-        """Appends entries, replacing any conflicting tail of the log. The replaced entries must be
-        uncommitted.
-        """
+        """Appends entries, replacing any conflicting tail of the log. The replaced entries must be uncommitted."""
         if not entries:
             return
         first = entries[0].index
@@ -149,9 +143,7 @@ class RaftLog:
         self.last_index, self.last_term = last.index, last.term
 
     def maybe_append(self, prev_index: int, prev_term: int, entries: Sequence[Entry]) -> bool:
-        """Performs steps 2 to 4 of AppendEntries (Raft figure 2). Returns False if the previous entry doesn't
-        match.
-        """
+        """Performs steps 2 to 4 of AppendEntries (Raft figure 2). Returns False if the previous entry doesn't match."""
         if prev_index == self.last_index and prev_term == self.last_term:
             if entries:
                 last = entries[-1]
@@ -187,9 +179,7 @@ class RaftLog:
     # ---- building a Ready
 
     def take_unstable(self) -> list[Entry]:
-        """Returns the unstable entries that no Ready has included yet. Call ``stable_to`` once they are
-        persisted.
-        """
+        """Returns the unstable entries that no Ready has included yet. Call ``stable_to`` once they are persisted."""
         entries = self.unstable[self.ready_end - self.unstable_start :]
         self.ready_end = self.last_index + 1
         return entries

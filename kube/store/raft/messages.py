@@ -61,9 +61,7 @@ class ConfChangeType(Enum):
 
 
 class ConfChangeSingle(msgspec.Struct, frozen=True, array_like=True):
-    """A change to the member ``node``. The application rejects a committed change by setting ``node`` to
-    NO_NODE.
-    """
+    """A change to the member ``node``. The application rejects a committed change by setting ``node`` to NO_NODE."""
 
     type: ConfChangeType
     node: int

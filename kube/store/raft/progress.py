@@ -91,9 +91,7 @@ class Progress:
             self.paused = count > 0
 
     def acknowledged(self, index: int) -> bool:
-        """Records that the follower's log matches up to ``index``. Returns False if that was already
-        known.
-        """
+        """Records that the follower's log matches up to ``index``. Returns False if that was already known."""
         if index >= self.next:
             self.next = index + 1
         if index <= self.match:

@@ -191,9 +191,7 @@ class Raft(RaftState):
     # ---- terms (Raft §5.1)
 
     def _step_newer_term(self, message: Message) -> bool:
-        """Handles a message with a newer term. Returns whether the message should still be passed to its
-        handler.
-        """
+        """Handles a message with a newer term. Returns whether the message should still be passed to its handler."""
         if isinstance(message, RequestVote):
             if self.in_lease() and not message.transfer:
                 return False  # ignore vote requests while in contact with the current leader

@@ -57,9 +57,7 @@ class RawNode:
         self._term, self._vote, self._commit = self.raft.term, self.raft.vote, self.raft.log.committed
         self._outstanding: Ready | None = None
         self.changed = False
-        """Whether a ConfChange has been applied whose commit index has not yet been persisted through a
-        Ready.
-        """
+        """Whether a ConfChange has been applied whose commit index has not yet been persisted through a Ready."""
 
     # ---- inputs
 
@@ -168,9 +166,7 @@ class RawNode:
         return ready
 
     def advance(self) -> bool:
-        """Acknowledges that the last Ready has been processed. Returns whether another Ready is already
-        available.
-        """
+        """Acknowledges that the last Ready has been processed. Returns whether another Ready is already available."""
         ready = self._outstanding
         if ready is None:
             raise AssertionError("advance without a Ready")

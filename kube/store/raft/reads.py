@@ -54,9 +54,7 @@ def recount_reads(raft: RaftState) -> None:
 
 
 def acknowledge_reads(raft: RaftState, member: int, round_: int) -> None:
-    """Records that ``member`` confirmed this leader in ``round_``, and responds to the reads that now have a
-    quorum.
-    """
+    """Records that ``member`` confirmed this leader in ``round_``, and responds to the reads that now have a quorum."""
     for read in raft.reads.acknowledge(member, round_, raft.voters):
         answer_read(raft, read)
 

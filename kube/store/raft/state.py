@@ -117,9 +117,7 @@ class RaftState:
         self.heartbeat_elapsed = 0
         self.election_timeout = 0
         self.urged = False
-        """Whether a TimeoutNow arrived while this member could not campaign. The next tick retries the
-        campaign.
-        """
+        """Whether a TimeoutNow arrived while this member could not campaign. The next tick retries the campaign."""
         self._reset_leadership()
         self._reset_election_timeout()
 
@@ -145,9 +143,7 @@ class RaftState:
         """
         self.reads = ReadOnly()
         self.early_reads: list[tuple[int, int]] = []
-        """The (requesting member, context) of each read that is waiting for the first commit of this leader's
-        term.
-        """
+        """The (requesting member, context) of each read that is waiting for the first commit of this leader's term."""
         self.transferee = NO_NODE
         """The target of the ongoing leadership transfer. The leader rejects proposals until the transfer ends
         (dissertation §3.10).

@@ -21,9 +21,7 @@ class Storage(Protocol):
     def initial_state(self) -> tuple[HardState, ConfState]: ...
 
     def first_index(self) -> int:
-        """Returns the index of the oldest entry in the log. All earlier entries are covered by the
-        snapshot.
-        """
+        """Returns the index of the oldest entry in the log. All earlier entries are covered by the snapshot."""
         ...
 
     def last_index(self) -> int: ...
@@ -44,9 +42,7 @@ class Storage(Protocol):
 
 
 class StableStorage(Storage, Protocol):
-    """The write interface that the application uses. ``log_size`` is the total size of the entries in
-    bytes.
-    """
+    """The write interface that the application uses. ``log_size`` is the total size of the entries in bytes."""
 
     log_size: int
 
@@ -63,9 +59,7 @@ class StableStorage(Storage, Protocol):
         ...
 
     def save_snapshot(self, snapshot: Snapshot) -> None:
-        """Stores a snapshot of this member's own state machine. The log is kept until ``compact`` is
-        called.
-        """
+        """Stores a snapshot of this member's own state machine. The log is kept until ``compact`` is called."""
         ...
 
     def apply_snapshot(self, snapshot: Snapshot) -> None:

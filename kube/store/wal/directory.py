@@ -176,9 +176,7 @@ def open_member(
 
 
 def open_one(path: Path, member: int, rng: random.Random) -> StoreDirectory:
-    """Opens a single member of any store in order to read its data. This call blocks. Raises
-    DataDirectoryError.
-    """
+    """Opens a single member of any store in order to read its data. This call blocks. Raises DataDirectoryError."""
 
     def members(_: Disk, stored: StoreFile | None) -> tuple[dict[int, WalStorage], int]:
         if stored is None or not stored.complete:
@@ -340,9 +338,7 @@ def create_members(
 
 
 def _clear_unfinished(disk: Disk, path: Path) -> None:
-    """Removes the files of an interrupted creation. Raises DataDirectoryError if members exist without a
-    store file.
-    """
+    """Removes the files of an interrupted creation. Raises DataDirectoryError if members exist without a store file."""
     directories = sorted(path.glob("member-*"))
     if directories and read_store_file(disk) is None:
         raise DataDirectoryError(f"{path} contains members of a store, but its {STORE_FILE} is missing")
@@ -352,9 +348,7 @@ def _clear_unfinished(disk: Disk, path: Path) -> None:
 
 
 def read_store_file(disk: Disk) -> StoreFile | None:
-    """Returns None if there is no store file. Raises DataDirectoryError if it is corrupt or has a newer
-    format.
-    """
+    """Returns None if there is no store file. Raises DataDirectoryError if it is corrupt or has a newer format."""
     if STORE_FILE not in disk.list():
         return None
     file = disk.open(STORE_FILE)

@@ -271,9 +271,7 @@ class Wal:
 
 
 def _mark_file(disk: Disk) -> File:
-    """Opens the sync mark file. It is created at its final size, so that writing to it never needs more
-    space.
-    """
+    """Opens the sync mark file. It is created at its final size, so that writing to it never needs more space."""
     if SYNCED in disk.list():
         return disk.open(SYNCED)
     file = disk.create(SYNCED)

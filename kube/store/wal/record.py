@@ -70,9 +70,7 @@ def record_at(data: memoryview, offset: int, salt: int) -> tuple[Record, int] | 
 
 
 def is_sound(head: bytes | memoryview, payload: bytes | memoryview, *, offset: int, salt: int) -> bool:
-    """Returns whether the frame header (FRAME_BYTES long) and payload form a valid record written at
-    ``offset``.
-    """
+    """Returns whether the frame header (FRAME_BYTES long) and payload form a valid record written at ``offset``."""
     magic, length, synced, crc = _FRAME.unpack(head)
     if magic != MAGIC or len(payload) != length:
         return False

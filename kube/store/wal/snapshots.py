@@ -20,9 +20,7 @@ from kube.store.wal.segment import Identity
 KEPT = 2
 """The number of snapshots kept on disk: the newest and one fallback."""
 SYNC_BYTES = 16 << 20
-"""A snapshot file is synced after every this many bytes, which bounds how long it can delay the log's
-syncs.
-"""
+"""A snapshot file is synced after every this many bytes, which bounds how long it can delay the log's syncs."""
 _NAME = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.snap")
 _encode = msgspec.msgpack.Encoder().encode
 _decode_identity = msgspec.msgpack.Decoder(Identity).decode

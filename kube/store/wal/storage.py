@@ -244,9 +244,7 @@ class WalStorage(MemoryStorage):
     # ---- snapshots of this member's state machine
 
     def on_snapshot_due(self, wanted: Callable[[Snapshot], None] | None) -> None:
-        """Registers a callback that receives each snapshot due for ``write_snapshot``. None unregisters
-        it.
-        """
+        """Registers a callback that receives each snapshot due for ``write_snapshot``. None unregisters it."""
         self._snapshot_wanted = wanted
         self._writing = False
 
@@ -267,9 +265,7 @@ class WalStorage(MemoryStorage):
             self._want_snapshot(make_room=True)
 
     def _want_snapshot(self, *, make_room: bool = False) -> None:
-        """Requests a snapshot write, unless a snapshot from the leader is pending, which ``settle`` writes
-        instead.
-        """
+        """Requests a snapshot write, unless a snapshot from the leader is pending, which ``settle`` writes instead."""
         if self._snapshot_wanted is not None and self._incoming is None:
             self._make_room |= make_room
             if not self._writing:
@@ -364,7 +360,5 @@ def _write_snapshot(disk: Disk, identity: Identity, snapshot: Snapshot, piece_by
 
 
 def first_snapshot(voters: tuple[int, ...]) -> Snapshot:
-    """Returns the empty snapshot that the members of a new store start from, with ``voters`` as its
-    configuration.
-    """
+    """Returns the empty snapshot that the members of a new store start from, with ``voters`` as its configuration."""
     return Snapshot(conf=ConfState(tuple(sorted(voters))))

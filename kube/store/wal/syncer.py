@@ -31,9 +31,7 @@ class InlineSyncer:
 
 
 class _Job:
-    """A unit of work for the syncer thread. ``finish`` runs on the caller's event loop and resolves
-    ``waiter``.
-    """
+    """A unit of work for the syncer thread. ``finish`` runs on the caller's event loop and resolves ``waiter``."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, work: Callable[[], Any]) -> None:
         self.loop = loop

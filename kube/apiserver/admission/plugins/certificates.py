@@ -82,9 +82,7 @@ class ClusterTrustBundleAttest(_SignerRights):
 
 
 class CertificateSubjectRestriction:
-    """Rejects client certificate requests for the group `system:masters`, whose members bypass
-    authorization.
-    """
+    """Rejects client certificate requests for the group `system:masters`, whose members bypass authorization."""
 
     name = "CertificateSubjectRestriction"
     operations = CREATE

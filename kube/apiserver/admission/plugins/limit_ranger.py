@@ -32,9 +32,7 @@ class LimitRanger:
         self.configured_by = stores["", "limitranges"].storage.presence
 
     async def _applying(self, ctx: AdmissionContext) -> Sequence[LimitRange]:
-        """Returns the LimitRanges to apply. Pods are checked on create and resize, and PVCs on every
-        write.
-        """
+        """Returns the LimitRanges to apply. Pods are checked on create and resize, and PVCs on every write."""
         if ctx.operation == "UPDATE":
             is_other = ctx.resource.plural == "pods" and not ctx.subresource
             if is_other or ctx.old_object.metadata.deletion_timestamp:
@@ -61,9 +59,7 @@ class LimitRanger:
 
 
 def with_defaults(pod: Pod, limit_range: LimitRange) -> Pod:
-    """Returns the pod with the LimitRange's defaults applied to its containers and listed in an
-    annotation.
-    """
+    """Returns the pod with the LimitRange's defaults applied to its containers and listed in an annotation."""
     requests: dict[str, Quantity] = {}
     limits: dict[str, Quantity] = {}
     for item in limit_range.spec.limits:

@@ -27,9 +27,7 @@ _MAX_KEPT: Final = 16_384
 
 
 class Lookup:
-    """Reads the objects of one resource from its watch cache. Results are memoized until the watch cache
-    changes.
-    """
+    """Reads the objects of one resource from its watch cache. Results are memoized until the watch cache changes."""
 
     def __init__(self, store: Store) -> None:
         self._storage = store.storage
@@ -77,9 +75,7 @@ class Lookup:
         return found
 
     async def list(self, namespace: str = "") -> list[Any]:
-        """Returns the objects in one namespace, or in all of them. The list is shared and must not be
-        modified.
-        """
+        """Returns the objects in one namespace, or in all of them. The list is shared and must not be modified."""
         found: list[Any] | None = self._memo.get(namespace)
         if found is None:
             if not self._storage.holds_state:
@@ -97,9 +93,7 @@ class Lookup:
 
 
 def refusal(ctx: AdmissionContext, why: object) -> ApiError:
-    """Returns a 403 error like upstream's admission.NewForbidden, using generateName if the object has no
-    name.
-    """
+    """Returns a 403 error like upstream's admission.NewForbidden, using generateName if the object has no name."""
     name = ctx.name
     if not name and ctx.object is not None:
         meta = ctx.object.metadata

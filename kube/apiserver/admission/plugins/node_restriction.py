@@ -36,9 +36,7 @@ _RESTRICTED: Final = ".node-restriction.kubernetes.io"
 _NODE_SIGNERS: Final = ("kubernetes.io/kubelet-serving", "kubernetes.io/kube-apiserver-client-kubelet")
 
 Check = Callable[[AdmissionContext, str], Coroutine[Any, Any, None] | None]
-"""Raises ApiError if the given node may not make the request. Returns a coroutine if it needs to look up an
-object.
-"""
+"""Raises ApiError if the given node may not make the request. Returns a coroutine if it needs to look up an object."""
 
 
 class NodeRestriction:
@@ -175,9 +173,7 @@ class NodeRestriction:
             raise refusal(ctx, f"pod {quote(where)} {why}")
 
     async def _may_use_any_pod(self, ctx: AdmissionContext) -> bool:
-        """Returns whether the node may request certificates from this signer even if the pod does not mount
-        them.
-        """
+        """Returns whether the node may request certificates from this signer even if the pod does not mount them."""
         asked = Attributes(
             user=ctx.user,
             verb="request-serviceaccounts-podcertificate-signer",
@@ -200,9 +196,7 @@ def _mounts_signer(pod: Pod, signer: str) -> bool:
 
 
 def _has_audience(pod: Pod, audience: str) -> bool:
-    """Any audience is accepted if the pod may have a CSI volume, because CSI drivers can request tokens
-    too.
-    """
+    """Any audience is accepted if the pod may have a CSI volume, because CSI drivers can request tokens too."""
     for volume in pod.spec.volumes:
         if (
             volume.csi is not None
@@ -260,9 +254,7 @@ def _node(ctx: AdmissionContext, node: str) -> None:
 
 
 def _forbidden_labels(new: Mapping[str, str], old: Mapping[str, str]) -> list[str]:
-    """Returns the changed labels that a kubelet may not set, because they could attract other pods to its
-    node.
-    """
+    """Returns the changed labels that a kubelet may not set, because they could attract other pods to its node."""
     if new == old:
         return []
     changed = {key for key, _ in new.items() ^ old.items()}

@@ -58,9 +58,7 @@ class PodSecurity:
         self._pods = Lookup(stores["", "pods"])
 
     async def validate(self, ctx: AdmissionContext) -> None:
-        """Raises ApiError: 403 for a pod that violates the enforced standard, 422 for invalid namespace
-        labels.
-        """
+        """Raises ApiError: 403 for a pod that violates the enforced standard, 422 for invalid namespace labels."""
         name = (ctx.resource.group, ctx.resource.plural)
         if name == _NAMESPACES:
             _check_labels(ctx)

@@ -83,9 +83,7 @@ class Priority:
 
 
 def _default_of(classes: Iterable[PriorityClass]) -> PriorityClass | None:
-    """Returns the default PriorityClass. If a race has created several, the one with the lowest value
-    wins.
-    """
+    """Returns the default PriorityClass. If a race has created several, the one with the lowest value wins."""
     found: PriorityClass | None = None
     for each in classes:
         if each.global_default and (found is None or each.value < found.value):

@@ -22,9 +22,7 @@ MOUNT_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 VOLUME_PREFIX: Final = "kube-api-access-"
 
 _DEFAULT_ATTEMPTS: Final = 10
-"""How often to look for a namespace's default ServiceAccount, which its controller may not have created
-yet.
-"""
+"""How often to look for a namespace's default ServiceAccount, which its controller may not have created yet."""
 _ATTEMPT_SECONDS: Final = (0.1, 0.2)
 
 _TOKEN: Final = v1.ProjectedVolumeSource(
@@ -65,9 +63,7 @@ class ServiceAccountAdmission:
         self._clock = clock
         self._chance = chance
         self._completed = once_for_equals(self._complete)
-        """Pods from the same template share the resulting spec, including the random name of the token
-        volume.
-        """
+        """Pods from the same template share the resulting spec, including the random name of the token volume."""
 
     async def admit(self, ctx: AdmissionContext) -> v1.Pod:
         pod: v1.Pod = ctx.object

@@ -19,9 +19,7 @@ from kube.apiserver.admission.policies.params import ConfigurationError, Params
 from kube.apiserver.admission.versions import Versions
 
 _EXCLUDED: Final = frozenset(("authentication.k8s.io", "authorization.k8s.io"))
-"""The API groups of token and access reviews. Policies skip them, because rejecting them would break the
-cluster.
-"""
+"""The API groups of token and access reviews. Policies skip them, because rejecting them would break the cluster."""
 
 
 class Invocation(Struct, frozen=True):
@@ -83,9 +81,7 @@ class Invocations:
         ]
 
     async def namespace(self, subject: Attributes) -> Any:
-        """Returns the value of `namespaceObject`, which is null for cluster-scoped objects. Raises ApiError
-        (404).
-        """
+        """Returns the value of `namespaceObject`, which is null for cluster-scoped objects. Raises ApiError (404)."""
         if not subject.namespace or subject.kind == ("", "v1", "Namespace"):
             return None
         found = await self._matcher.namespace(subject.namespace)

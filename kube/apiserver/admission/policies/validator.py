@@ -27,9 +27,7 @@ class Outcome(Struct, frozen=True):
     annotations: Sequence[tuple[str, str]] = ()
     """The (key, value) audit annotations."""
     faults: Sequence[Denial] = ()
-    """Errors from evaluating audit annotations. They reject the request regardless of the binding's
-    actions.
-    """
+    """Errors from evaluating audit annotations. They reject the request regardless of the binding's actions."""
 
 
 class Validator(CompiledPolicy):

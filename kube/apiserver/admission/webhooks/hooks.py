@@ -59,9 +59,7 @@ class Hooks:
         self._hooks: tuple[Hook, ...] = ()
 
     def of(self, configurations: Sequence[Configuration]) -> tuple[Hook, ...]:
-        """Returns the webhooks of all configurations. Callers must pass a new list whenever a configuration
-        changes.
-        """
+        """Returns the webhooks of all configurations. Callers must pass a new list whenever a configuration changes."""
         if configurations is not self._configurations:
             parsed = {}
             for each in configurations:

@@ -26,9 +26,7 @@ class Dispatcher:
         self._caller = Caller(parts, "validating")
 
     async def validate(self, ctx: AdmissionContext, configurations: Sequence[Configuration]) -> None:
-        """Calls all matching webhooks. If several fail, raises the error of the first in configuration
-        order.
-        """
+        """Calls all matching webhooks. If several fail, raises the error of the first in configuration order."""
         subject = attributes(ctx)
         if is_exempt(subject):
             return

@@ -40,9 +40,7 @@ class ConnectionHandler:
         ports: PodPorts,
         remote: "Callable[[], RemoteKubelets]",
     ) -> None:
-        """``remote`` returns the client for kubelets in other processes. It is only called when one is
-        needed.
-        """
+        """``remote`` returns the client for kubelets in other processes. It is only called when one is needed."""
         self._backend = backend
         self._ports = ports
         self._find_kubelet = find_kubelet

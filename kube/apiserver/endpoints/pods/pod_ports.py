@@ -20,9 +20,7 @@ class PodPorts:
     def __init__(
         self, pods: Objects, find_kubelet: FindKubelet, remote: "Callable[[], RemoteKubelets]"
     ) -> None:
-        """``remote`` returns the client for kubelets in other processes. It is only called when one is
-        needed.
-        """
+        """``remote`` returns the client for kubelets in other processes. It is only called when one is needed."""
         self._pods = pods
         self._find_kubelet = find_kubelet
         self._remote = remote

@@ -130,9 +130,7 @@ async def _send(data: Channel, writer: asyncio.StreamWriter) -> None:
 
 
 class _Work:
-    """The tasks that serve one client's forwarded connections. They are cancelled when the client
-    disconnects.
-    """
+    """The tasks that serve one client's forwarded connections. They are cancelled when the client disconnects."""
 
     def __init__(self, connection: Upgradable) -> None:
         self._owner = connection.tasks

@@ -64,9 +64,7 @@ class CertificateApprovalStrategy(StatusStrategy):
 
 
 def _with_stored(new: Conditions, old: Conditions, kind: str) -> Conditions:
-    """Restores the stored conditions of type `kind`, unless their number has changed, which validation
-    rejects.
-    """
+    """Restores the stored conditions of type `kind`, unless their number has changed, which validation rejects."""
     stored = [each for each in old if each.type == kind]
     if sum(each.type == kind for each in new) != len(stored):
         return new

@@ -25,9 +25,7 @@ a request header.
 
 
 class TokenReviews(Action):
-    """Serves TokenReviews. An unknown token is not an error; the response has ``authenticated`` set to
-    false.
-    """
+    """Serves TokenReviews. An unknown token is not an error; the response has ``authenticated`` set to false."""
 
     def __init__(self, tokens: BearerAuthenticator) -> None:
         self._tokens = tokens

@@ -25,9 +25,7 @@ from kube.apiserver.registry.store import Store
 
 KIND: Final = "TokenRequest.authentication.k8s.io"
 EXTENDED_SECONDS: Final = 365 * 86400
-"""The extended lifetime of the tokens that admission mounts into pods, for clients that never reload their
-token.
-"""
+"""The extended lifetime of the tokens that admission mounts into pods, for clients that never reload their token."""
 
 _BOUND: Final = {"Pod": "pods", "Node": "nodes", "Secret": "secrets"}
 

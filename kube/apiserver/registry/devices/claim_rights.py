@@ -58,9 +58,7 @@ async def check_rights(
 
 
 async def _refusal(authorizer: Authorizer, asked: Attributes, verbs: Sequence[str]) -> str:
-    """Returns "" if the user is authorized for any of the verbs, otherwise the denial message for the first
-    verb.
-    """
+    """Returns "" if the user is authorized for any of the verbs, otherwise the denial message for the first verb."""
     refusals: list[str] = []
     for verb in verbs:
         asked = replace(asked, verb=verb)
@@ -83,9 +81,7 @@ def changed_drivers(new: Sequence[AllocatedDeviceStatus], old: Sequence[Allocate
 
 
 def _is_on_node_of(ctx: Context, allocation: AllocationResult) -> bool:
-    """Returns whether the user is a service account whose pod runs on the single node that the allocation
-    selects.
-    """
+    """Returns whether the user is a service account whose pod runs on the single node that the allocation selects."""
     node = _only_node(allocation.node_selector)
     is_account = ctx.user.username.startswith(SERVICE_ACCOUNT_PREFIX)
     return bool(node) and is_account and tuple(ctx.user.extra.get(NODE_NAME, ())) == (node,)

@@ -80,9 +80,7 @@ class DeviceClaimStatusStrategy(StatusStrategy):
 
 
 class TaintedDevicesStrategy(Strategy):
-    """The strategy for ResourceSlices and DeviceTaintRules. A taint's `timeAdded` defaults to the current
-    time.
-    """
+    """The strategy for ResourceSlices and DeviceTaintRules. A taint's `timeAdded` defaults to the current time."""
 
     def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
         return super().prepare_for_create(ctx, _dated(obj, ctx.now))
@@ -93,9 +91,7 @@ class TaintedDevicesStrategy(Strategy):
 
 class DeviceTaintRuleStrategy(TaintedDevicesStrategy):
     def prepare_for_update(self, ctx: Context, new: DeviceTaintRule, old: DeviceTaintRule) -> DeviceTaintRule:
-        """Resets the taint's `timeAdded` when its effect changes, because toleration periods are measured
-        from it.
-        """
+        """Resets the taint's `timeAdded` when its effect changes, because toleration periods are measured from it."""
         taint, before = new.spec.taint, old.spec.taint
         if taint.effect != before.effect and taint.time_added == before.time_added:
             new = replace(new, spec=replace(new.spec, taint=replace(taint, time_added=None)))

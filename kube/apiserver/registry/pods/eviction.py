@@ -24,9 +24,7 @@ from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.interface import ListOptions, Selection
 
 MAX_DISRUPTED_PODS: Final = 2000
-"""The maximum number of evictions that a PodDisruptionBudget can grant before its controller confirms
-them.
-"""
+"""The maximum number of evictions that a PodDisruptionBudget can grant before its controller confirms them."""
 CONFLICT_ATTEMPTS: Final = 20
 
 _EVICTED: Final = StatusResult(meta_v1.Status(status="Success", code=201), created=True)
@@ -98,9 +96,7 @@ class EvictionRest(Action):
             raise
 
     async def _budget_of(self, pod: Pod) -> PodDisruptionBudget | None:
-        """Returns the PodDisruptionBudget that selects the pod, if any. Raises ApiError (500) if there are
-        several.
-        """
+        """Returns the PodDisruptionBudget that selects the pod, if any. Raises ApiError (500) if there are several."""
         meta = pod.metadata
         listed = await self._budgets.storage.get_list(
             ListOptions(selection=Selection(namespace=meta.namespace))
@@ -166,9 +162,7 @@ def _may_become_ready(pod: Pod) -> bool:
 
 
 def _may_go_unhealthy(pod: Pod, budget: PodDisruptionBudget) -> bool:
-    """Returns whether the pod is not ready and can be evicted without counting against the
-    PodDisruptionBudget.
-    """
+    """Returns whether the pod is not ready and can be evicted without counting against the PodDisruptionBudget."""
     if is_pod_ready(pod):
         return False
     if budget.spec.unhealthy_pod_eviction_policy == "AlwaysAllow":

@@ -98,9 +98,7 @@ class ServiceProxyRest:
         raise service_unavailable(f"no endpoints available for service {quote(name)}")
 
     async def _is_pod(self, ctx: Context, name: str, ip: str) -> bool:
-        """Returns whether the IP really belongs to the pod, since users can put any address in an
-        EndpointSlice.
-        """
+        """Returns whether the IP really belongs to the pod, since users can put any address in an EndpointSlice."""
         try:
             pod: Pod = (await self._pods.get(replace(ctx, name=name))).object
         except ApiError as error:

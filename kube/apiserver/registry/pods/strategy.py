@@ -149,9 +149,7 @@ def _with_kept_generations(
 
 
 def _own_metadata(new: ObjectMeta, old: ObjectMeta) -> ObjectMeta:
-    """Returns the old metadata, except for the fields that any update may set (upstream's
-    ResetObjectMetaForStatus).
-    """
+    """Returns the old metadata, except for the fields that any update may set (upstream's ResetObjectMetaForStatus)."""
     return replace(
         old,
         resource_version=new.resource_version,
@@ -173,9 +171,7 @@ class ResizeStrategy(StatusStrategy):
     subresource: ClassVar[str] = "resize"
 
     def prepare_for_update(self, ctx: Context, new: Pod, old: Pod) -> Pod:
-        """Keeps only resource changes. Changes to the container list are left in, so that validation rejects
-        them.
-        """
+        """Keeps only resource changes. Changes to the container list are left in, so that validation rejects them."""
         spec = _resized(new.spec, old.spec)
         if spec is None:
             return _counted(new, old)

@@ -27,9 +27,7 @@ _FIRST_EXAMPLE: Final = 32769
 
 
 class ServiceRange(msgspec.Struct, frozen=True):
-    """The ``--service-cluster-ip-range`` and ``--service-node-port-range`` settings. The port range is
-    inclusive.
-    """
+    """The ``--service-cluster-ip-range`` and ``--service-node-port-range`` settings. The port range is inclusive."""
 
     cluster_ips: str = DEFAULT_CIDR
     first_node_port: int = 30000
@@ -37,16 +35,12 @@ class ServiceRange(msgspec.Struct, frozen=True):
 
 
 def _static_ports(size: int) -> int:
-    """Returns the size of the static node port band: 1/32 of the range, between 16 and 128 ports
-    (KEP-3668).
-    """
+    """Returns the size of the static node port band: 1/32 of the range, between 16 and 128 ports (KEP-3668)."""
     return 0 if size < 32 else min(max(16, size // 32), 128)
 
 
 class _HeldPorts:
-    """A watch sink that tracks the node ports of all stored Services, including those written by other API
-    servers.
-    """
+    """A watch sink that tracks the node ports of all stored Services, including those written by other API servers."""
 
     def __init__(self, allocator: NumberAllocator) -> None:
         self._allocator = allocator

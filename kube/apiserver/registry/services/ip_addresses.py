@@ -19,9 +19,7 @@ MANAGED_BY: Final = "ipaddress.kubernetes.io/managed-by"
 ALLOCATOR: Final = "ipallocator.k8s.io"
 _FAMILY: Final = "ipaddress.kubernetes.io/ip-family"
 _LEGACY: Final = re.compile(r"(?:^|\.)0\d|:")
-"""Matches IPs that may not be in canonical form: IPv4 addresses with leading zeros, and all IPv6
-addresses.
-"""
+"""Matches IPs that may not be in canonical form: IPv4 addresses with leading zeros, and all IPv6 addresses."""
 _LABELS: Final = {family: {_FAMILY: family, MANAGED_BY: ALLOCATOR} for family in ("IPv4", "IPv6")}
 _MANAGED_FIELDS: Final = Raw(
     b'{"f:metadata":{"f:labels":{".":{},"f:%s":{},"f:%s":{}}},'

@@ -85,9 +85,7 @@ class IPAllocator:
             await self._addresses.storage.delete(self._addresses.unchecked_key("", name_of(ip)))
 
     async def try_take(self, ip: str) -> None:
-        """The dry-run version of ``take``, which only checks that the IP is in range. Raises
-        AllocationError.
-        """
+        """The dry-run version of ``take``, which only checks that the IP is in range. Raises AllocationError."""
         if not _contains(await self._spans(), ip):
             valid = self._default.get(family_of(ip), "")
             raise AllocationError(
@@ -105,9 +103,7 @@ class IPAllocator:
         await self._addresses.storage.start()
 
     async def write(self, ctx: Context, service: Service, ip: str) -> bool:
-        """Creates the IPAddress. Returns False if it already exists. Raises InvalidAddressError or
-        ApiError.
-        """
+        """Creates the IPAddress. Returns False if it already exists. Raises InvalidAddressError or ApiError."""
         if not service.metadata.name:
             raise InvalidAddressError(ip)
         wanted = ip_address(ip, service, ctx.now)
@@ -130,9 +126,7 @@ class IPAllocator:
         return _contains(_spans_of(cidrs), ip)
 
     async def _spans(self) -> _Spans:
-        """Returns the address ranges available for allocation, starting with the default range. Raises
-        ApiError.
-        """
+        """Returns the address ranges available for allocation, starting with the default range. Raises ApiError."""
         await self.ranges.start()
         memo = self.ranges.memo
         if IPAllocator not in memo:

@@ -48,9 +48,7 @@ def fault_of_service(
 
 
 def fault_of_address(address: IPAddress, parent: Service | None) -> Fault | None:
-    """Checks an allocator-managed IPAddress that is past its grace period. Returns None if it is
-    consistent.
-    """
+    """Checks an allocator-managed IPAddress that is past its grace period. Returns None if it is consistent."""
     if ip_addresses.has_address(parent, address):
         return None
     name, of = address.metadata.name, address.spec.parent_ref or ParentReference()

@@ -24,9 +24,7 @@ class Span(NamedTuple):
     static: int
 
     def search(self, chance: Chance) -> Iterator[int]:
-        """Yields all numbers in allocation order: the dynamic band, then the static band, each from a random
-        offset.
-        """
+        """Yields all numbers in allocation order: the dynamic band, then the static band, each from a random offset."""
         dynamic = self.first + self.static
         for first, size in ((dynamic, self.last + 1 - dynamic), (self.first, self.static)):
             if size > 0:

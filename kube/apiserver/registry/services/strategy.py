@@ -41,9 +41,7 @@ class ServiceStrategy(Strategy):
         self.ips = allocator.ips
 
     async def allocate(self, ctx: Context, new: Service, old: Service | None, undo: Undo) -> Service:
-        """Allocates cluster IPs and node ports. Raises ApiError 422 if a requested value is taken or out of
-        range.
-        """
+        """Allocates cluster IPs and node ports. Raises ApiError 422 if a requested value is taken or out of range."""
         name = new.metadata.name
         if _has_node_ports(new.spec):
             await self._allocator.load_ports()

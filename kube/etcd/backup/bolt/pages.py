@@ -77,9 +77,7 @@ def encode_meta(page: int, meta: Meta) -> bytes:
 
 
 def decode_meta(page: bytes) -> Meta | str:
-    """Decodes a meta page from its first META_BYTES. If the page is invalid, returns the reason as a
-    string.
-    """
+    """Decodes a meta page from its first META_BYTES. If the page is invalid, returns the reason as a string."""
     if len(page) < META_BYTES:
         return "it is cut off"
     body = page[PAGE.size : PAGE.size + META_BODY.size]
@@ -116,9 +114,7 @@ def encode_leaf(page: int, further: int, elements: list[tuple[bytes, bytes]], fl
 
 
 def encode_branch(page: int, further: int, children: list[tuple[bytes, int]]) -> bytes:
-    """Encodes a branch node without padding. ``children`` holds the first key and the page ID of each
-    child.
-    """
+    """Encodes a branch node without padding. ``children`` holds the first key and the page ID of each child."""
     at = BRANCH_ELEMENT.size * len(children)
     fixed = [PAGE.pack(page, BRANCH, len(children), further)]
     for key, child in children:

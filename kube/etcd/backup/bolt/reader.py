@@ -20,9 +20,7 @@ from kube.etcd.backup.bolt.pages import (
 )
 
 _META_PLACES: Final = tuple(1 << power for power in range(9, 25))
-"""The offsets at which to look for the second meta page if the first is invalid and the page size is
-unknown.
-"""
+"""The offsets at which to look for the second meta page if the first is invalid and the page size is unknown."""
 _ROOT_PARENT: Final = 1
 """A placeholder parent for the root bucket. Page 1 is a meta page, so it is never part of a tree."""
 _MISPLACED: Final = "an element is outside of its page, or overlaps another element"

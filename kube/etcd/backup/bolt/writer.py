@@ -39,9 +39,7 @@ _FREELIST_PAGE: Final = 2
 
 
 class Bucket(Protocol):
-    """A bucket to write. Keys must be unique, non-empty and ascending, and both passes must see the same
-    entries.
-    """
+    """A bucket to write. Keys must be unique, non-empty and ascending, and both passes must see the same entries."""
 
     @property
     def name(self) -> bytes: ...
@@ -123,9 +121,7 @@ class BulkWriter:
         """The size of the file in bytes; known after ``lay_out``."""
 
     def lay_out(self) -> Iterator[None]:
-        """Runs the first pass, which assigns pages. Yields periodically so that the caller can do other
-        work.
-        """
+        """Runs the first pass, which assigns pages. Yields periodically so that the caller can do other work."""
         behind = _FREELIST_PAGE + 1
         for bucket in self._buckets:
             tree = _Tree()

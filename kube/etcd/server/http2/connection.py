@@ -22,9 +22,7 @@ _MAX_ENDED_STREAMS: Final = 512
 _MAX_FRAME: Final = 65_536
 """The largest frame to send, if the peer accepts that size."""
 _RESETS: Final = 1_000
-"""The number of stream resets and other overhead frames that a peer may send, plus one per completed
-response.
-"""
+"""The number of stream resets and other overhead frames that a peer may send, plus one per completed response."""
 _PING_STRIKES: Final = 2
 _QUEUED: Final = 8_388_608
 """The connection is congested when more than this many bytes are queued across all streams and ``output``."""
@@ -80,9 +78,7 @@ class Connection:
         """The stream ID, flags and data of a header block that is waiting for CONTINUATION frames."""
         self._ended_early: dict[int, None] = {}
         self._blocked: dict[Stream, None] = {}
-        """Streams that have data and stream window, but are blocked by the connection window or the
-        transport.
-        """
+        """Streams that have data and stream window, but are blocked by the connection window or the transport."""
         self._queued = 0
         """The total bytes queued on all streams."""
         self._unwritten = 0
@@ -205,9 +201,7 @@ class Connection:
             self._write(frames.frame(frames.HEADERS, frames.END_HEADERS, stream.id, block))
 
     def send_data(self, stream: Stream, data: bytes) -> None:
-        """Sends as much as flow control allows and queues the rest. The caller must keep ``stream.queued``
-        bounded.
-        """
+        """Sends as much as flow control allows and queues the rest. The caller must keep ``stream.queued`` bounded."""
         size = len(data)
         if stream.ended or not size:
             return
@@ -417,9 +411,7 @@ class Connection:
             stream.receiver.data(data, ended=ended)
 
     def _on_late_frame(self, id_: int) -> None:
-        """Handles a frame for a closed stream, which is allowed if the peer may not have seen the close
-        yet.
-        """
+        """Handles a frame for a closed stream, which is allowed if the peer may not have seen the close yet."""
         if id_ > self._last_stream or not id_ & 1:
             raise ConnectionFault(
                 ErrorCode.PROTOCOL_ERROR, "a frame belongs to a stream that was never opened"
@@ -597,9 +589,7 @@ class Connection:
         self._pump()
 
     def _count_nuisance(self, what: str) -> None:
-        """Limits frames that are cheap to send but costly to handle. Each completed response allows one
-        more.
-        """
+        """Limits frames that are cheap to send but costly to handle. Each completed response allows one more."""
         self._resets += 1
         if self._resets > _RESETS + self._answered:
             raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, f"too many {what}")

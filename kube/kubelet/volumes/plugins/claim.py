@@ -40,9 +40,7 @@ async def set_up(volume: Volume, context: SetUp) -> Source:
 
 
 class Claimed(NamedTuple):
-    """The directory or device behind a PVC. ``is_managed`` means that a pod's fsGroup is applied to its
-    files.
-    """
+    """The directory or device behind a PVC. ``is_managed`` means that a pod's fsGroup is applied to its files."""
 
     path: Path
     read_only: bool
@@ -59,9 +57,7 @@ async def claimed_folder(
     *,
     extra_mounts: tuple[ExtraMount, ...] = (),
 ) -> Claimed:
-    """Resolves a bound PVC to its directory or device. Raises ApiError, OSError, ValueError or
-    RuntimeServiceError.
-    """
+    """Resolves a bound PVC to its directory or device. Raises ApiError, OSError, ValueError or RuntimeServiceError."""
     claim = await client.get(PersistentVolumeClaim, claim_name, namespace=namespace)
     if claim.status.phase != "Bound" or not claim.spec.volume_name:
         raise ValueError(f"PVC {namespace}/{claim_name} is not bound")

@@ -28,9 +28,7 @@ async def set_up(volume: Volume, context: SetUp) -> Source:
 
 
 def _memory_size(source: EmptyDirVolumeSource, context: SetUp) -> int:
-    """Returns the smallest of the volume's size limit, the pod's memory limit and the node's memory, in
-    bytes.
-    """
+    """Returns the smallest of the volume's size limit, the pod's memory limit and the node's memory, in bytes."""
     sizes = [
         value(each) for each in (source.size_limit, context.allocatable.get("memory")) if each is not None
     ]

@@ -34,9 +34,7 @@ async def set_up(volume: Volume, context: SetUp) -> Source:
 
 
 def find_on_host(path: str, mounts: Iterable[ExtraMount]) -> tuple[str, bool]:
-    """Returns the host path for a path inside the node, and whether it is read-only. The innermost mount
-    wins.
-    """
+    """Returns the host path for a path inside the node, and whether it is read-only. The innermost mount wins."""
     for mount in sorted(mounts, key=lambda each: len(each.node_path), reverse=True):
         if Path(path).is_relative_to(mount.node_path):
             return str(mount.host_path / Path(path).relative_to(mount.node_path)), mount.read_only

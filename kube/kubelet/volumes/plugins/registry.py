@@ -21,9 +21,7 @@ PLUGINS: Final[Mapping[str, Callable[[Volume, SetUp], Awaitable[Source]]]] = {
 
 
 async def set_up(volume: Volume, context: SetUp) -> Source:
-    """Sets up a volume with the plugin for its type. Raises ApiError, OSError, RuntimeServiceError or
-    ValueError.
-    """
+    """Sets up a volume with the plugin for its type. Raises ApiError, OSError, RuntimeServiceError or ValueError."""
     for field, plugin in PLUGINS.items():
         if getattr(volume, field) is not None:
             return await plugin(volume, context)

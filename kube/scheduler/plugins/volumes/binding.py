@@ -147,9 +147,7 @@ class VolumeBinding(VectorPlugin):
         return status
 
     async def _write(self, plan: Plan, claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> None:
-        """Binds the chosen volume to the PVC, or requests provisioning on the selected node. Raises
-        ApiError.
-        """
+        """Binds the chosen volume to the PVC, or requests provisioning on the selected node. Raises ApiError."""
         client, metadata = self._handle.client, claim.metadata
         assert client is not None, "a scheduler without a client cannot bind volumes"
         if volume is not None:

@@ -78,9 +78,7 @@ class Volumes:
         self.selected: dict[str, str] = {}
         """Maps each PVC UID to its selected node, until the cache shows the selection."""
         self.taken: dict[str, str] = {}
-        """Maps each volume name to the UID of the PVC that it was chosen for, until the cache shows the
-        binding.
-        """
+        """Maps each volume name to the UID of the PVC that it was chosen for, until the cache shows the binding."""
         self._buckets: dict[_Bucket, dict[str, PersistentVolume]] = {}
         """The volumes that PVCs can bind to, by bucket and name."""
         for volume in self.volumes:

@@ -19,9 +19,7 @@ WAIT: Final = Status(Code.WAIT)
 
 
 class Plan(Struct, eq=False):
-    """A pod's chosen node and its unbound PVCs, each with the chosen volume, or None if a new volume is
-    provisioned.
-    """
+    """A pod's chosen node and its unbound PVCs, each with the chosen volume, or None if a new volume is provisioned."""
 
     pod: Pod
     node: str
@@ -57,9 +55,7 @@ def _of_volume(plan: Plan, known: Volumes, name: str) -> Status:
 
 
 def _of_claim(plan: Plan, known: Volumes, columns: Columns, old: PersistentVolumeClaim) -> Status:
-    """Checks that the PVC is bound to a volume that the node can use. A provisioner may have created it
-    elsewhere.
-    """
+    """Checks that the PVC is bound to a volume that the node can use. A provisioner may have created it elsewhere."""
     key = meta_namespace_key(old)
     if not known.claims.reached(plan.versions.get(key, "0")):
         return WAIT

@@ -113,9 +113,7 @@ class VolumeRestrictions(VectorPlugin):
 
 
 def _claim_names(pod: Pod) -> Iterable[str]:
-    """Returns the pod's PVC names. Generic ephemeral volumes are skipped, because no other pod can use
-    them.
-    """
+    """Returns the pod's PVC names. Generic ephemeral volumes are skipped, because no other pod can use them."""
     sources = (volume.persistent_volume_claim for volume in pod.spec.volumes)
     return [source.claim_name for source in sources if source is not None]
 

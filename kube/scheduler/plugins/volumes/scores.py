@@ -33,9 +33,7 @@ class Utilization:
         np.copyto(sizes, size if is_shared else sizes + size, where=rows)
 
     def scores(self) -> tuple[Ints, Bools]:
-        """Returns the free percentage averaged over the classes, and a mask of the rows that have any
-        class.
-        """
+        """Returns the free percentage averaged over the classes, and a mask of the rows that have any class."""
         total, count = np.zeros(self._rows, np.int64), np.zeros(self._rows, np.int64)
         for used, requests, sizes in self._classes.values():
             fits = used & (sizes > 0) & (requests <= sizes)

@@ -32,9 +32,7 @@ class StorageCapacities:
         return found
 
     def room(self, claim: PersistentVolumeClaim, storage_class: StorageClass, columns: Columns) -> Sizes:
-        """Returns, for each row, the size in bytes of the largest accessible storage that can hold the
-        PVC.
-        """
+        """Returns, for each row, the size in bytes of the largest accessible storage that can hold the PVC."""
         found = np.zeros(columns.size)
         for each in self._sufficient(claim, storage_class):
             if each.capacity is not None:

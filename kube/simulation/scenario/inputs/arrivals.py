@@ -12,9 +12,7 @@ from kube.simulation.scenario.inputs.definition import Arrivals
 
 
 class Task(Struct, frozen=True, kw_only=True, gc=False):
-    """A row of a trace: ``count`` pods with the given resource requests, each running for ``duration``
-    seconds.
-    """
+    """A row of a trace: ``count`` pods with the given resource requests, each running for ``duration`` seconds."""
 
     at: float
     duration: float | None = None

@@ -31,9 +31,7 @@ Manifest = str | dict[str, Any] | list[dict[str, Any]]
 
 
 class Arrivals(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Specifies when copies of a workload are created: at random times, in bursts, or according to a
-    trace.
-    """
+    """Specifies when copies of a workload are created: at random times, in bursts, or according to a trace."""
 
     poisson: Rate | None = None
     burst: Count | None = None
@@ -54,9 +52,7 @@ class Arrivals(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 class Workload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A workload in a scenario. If ``arrivals`` is omitted, its objects are created when the simulation
-    starts.
-    """
+    """A workload in a scenario. If ``arrivals`` is omitted, its objects are created when the simulation starts."""
 
     name: str
     manifest: Manifest | UnsetType = UNSET
@@ -75,9 +71,7 @@ class Workload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 class Nodes(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Selects the nodes that match all of the given fields. ``node`` is a name pattern in which ``*`` is a
-    wildcard.
-    """
+    """Selects the nodes that match all of the given fields. ``node`` is a name pattern in which ``*`` is a wildcard."""
 
     node: str = ""
     zone: str = ""
@@ -104,9 +98,7 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     at: Seconds
     drain: Nodes | str | None = None
     each: Literal["uncordon", "remove"] | None = None
-    """If set, nodes are drained one at a time, and each is uncordoned or removed once its pods have been
-    replaced.
-    """
+    """If set, nodes are drained one at a time, and each is uncordoned or removed once its pods have been replaced."""
     timeout: Seconds | None = None
     remove: Nodes | str | None = None
     scale: str = ""
@@ -152,9 +144,7 @@ class Load(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 class Expectation(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, rename="camel"):
-    """Limits that the result must meet. If ``workload`` is omitted, the replica limits apply to every
-    workload.
-    """
+    """Limits that the result must meet. If ``workload`` is omitted, the replica limits apply to every workload."""
 
     workload: str = ""
     min_ready: Ready | None = None

@@ -60,9 +60,7 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
     """Maps each step's index to the object that it scales or deletes."""
     loads: Mapping[str, TimeSeries] = {}
     expected: tuple[str, ...] = ()
-    """The target of each expectation: an object reference, the name of a scenario workload, or "" for all
-    workloads.
-    """
+    """The target of each expectation: an object reference, the name of a scenario workload, or "" for all workloads."""
     scheduler: Path | Mapping[str, Any] | None = None
     """A valid KubeSchedulerConfiguration."""
     profiles: tuple[str, ...] = (DEFAULT_SCHEDULER_NAME,)

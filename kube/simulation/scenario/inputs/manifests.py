@@ -1,6 +1,4 @@
-"""Builds a workload's objects from its manifests, with names and resource requests for each arrival. Does no
-I/O.
-"""
+"""Builds a workload's objects from its manifests, with names and resource requests for each arrival. Does no I/O."""
 
 from collections.abc import Callable, Iterable, Sequence
 from math import isinf

@@ -22,17 +22,13 @@ _NODE_AUTOSCALERS: Final = ("cluster-autoscaler", "karpenter")
 
 
 def calls_a_server(obj: Any) -> bool:
-    """Returns whether the object makes the API server call an external server, which is impossible in virtual
-    time.
-    """
+    """Returns whether the object makes the API server call an external server, which is impossible in virtual time."""
     is_webhook = isinstance(obj, MutatingWebhookConfiguration | ValidatingWebhookConfiguration)
     return is_webhook or (isinstance(obj, APIService) and obj.spec.service is not None)
 
 
 def note(sentence: str, names: Sequence[str]) -> tuple[str, ...]:
-    """Returns a one-element tuple with the sentence followed by the names, or an empty tuple if there are no
-    names.
-    """
+    """Returns a one-element tuple with the sentence followed by the names, or an empty tuple if there are no names."""
     return (f"{sentence}: {listed(list(dict.fromkeys(names)))}",) if names else ()
 
 

@@ -21,9 +21,7 @@ from kube.store.kv import KeyValue
 T = TypeVar("T")
 
 _AUTOSCALERS_OFF: Final = "Switched off these autoscalers"
-"""Prefix of a dump's note that autoscalers are disabled. The note is dropped because scenarios enable them
-again.
-"""
+"""Prefix of a dump's note that autoscalers are disabled. The note is dropped because scenarios enable them again."""
 
 
 class Origin(Struct, frozen=True, kw_only=True):
@@ -54,9 +52,7 @@ class Origin(Struct, frozen=True, kw_only=True):
 
     @property
     def time(self) -> float:
-        """The time at which the snapshot was taken. For a dump, this is one second after its latest
-        timestamp.
-        """
+        """The time at which the snapshot was taken. For a dump, this is one second after its latest timestamp."""
         stamps = [obj.metadata.creation_timestamp for obj in self.stored.values()]
         stamps += [each.last_heartbeat_time for node in self.all(Node) for each in node.status.conditions]
         stamps += [each.last_transition_time for pod in self.all(Pod) for each in pod.status.conditions]

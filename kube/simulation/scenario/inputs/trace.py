@@ -76,9 +76,7 @@ def read(data: bytes, source: str) -> Trace:
 
 
 def read_series(data: bytes, source: str) -> Trace:
-    """Parses a time series of CPU usage into tasks that each have a ``cpu`` request. Raises
-    ConfigFileError.
-    """
+    """Parses a time series of CPU usage into tasks that each have a ``cpu`` request. Raises ConfigFileError."""
     columns = {"time": replace(COLUMNS["time"], names=("time", "timestamp", "date")), "cpu": COLUMNS["cpu"]}
     return _read(Table(data, source, columns, "time"), required="cpu")
 

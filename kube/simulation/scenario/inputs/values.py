@@ -1,6 +1,4 @@
-"""Parses the scenario values that have their own syntax, such as ``1h30m``, ``40/min`` and ``80%``. Does no
-I/O.
-"""
+"""Parses the scenario values that have their own syntax, such as ``1h30m``, ``40/min`` and ``80%``. Does no I/O."""
 
 import re
 from collections.abc import Callable
@@ -48,9 +46,7 @@ class Rate(float):
 
 
 class Ready(str):
-    """A minimum number of ready replicas, as a count (``2``) or as a percentage of the desired replicas
-    (``80%``).
-    """
+    """A minimum number of ready replicas, as a count (``2``) or as a percentage of the desired replicas (``80%``)."""
 
     __slots__ = ()
     ALLOWED: Final = "a number of replicas such as 2, or a share up to 100% such as 80%"

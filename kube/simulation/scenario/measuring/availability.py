@@ -56,9 +56,7 @@ class GapRecord(Struct, kw_only=True):
         return self.ready / self.desired if self.desired else 1.0
 
     def explain(self, found: Iterable[Finding]) -> None:
-        """Adds causes to the gap. Over the limit, only the first cause and the most recent causes are
-        kept.
-        """
+        """Adds causes to the gap. Over the limit, only the first cause and the most recent causes are kept."""
         self.causes.update({each.reason: each.text for each in found})
         for reason in list(self.causes)[1 : 1 - _MOST_CAUSES]:
             del self.causes[reason]
@@ -154,9 +152,7 @@ class Tracker:
         self.unexplained: dict[Replicas, None] = {}
         """The workloads with an open gap whose pods have changed since the gap was last diagnosed."""
         self.windows: dict[object, Losses] = {}
-        """The open observation windows. Replica losses are recorded in every entry until the caller removes
-        it.
-        """
+        """The open observation windows. Replica losses are recorded in every entry until the caller removes it."""
         self.epoch = 0.0
         """The cluster's wall-clock time at the start of the run."""
         self._length = length

@@ -19,9 +19,7 @@ from kube.simulation.scenario.measuring.periods import PERIODS, Counts, Level, S
 WORKLOAD_LABEL: Final = "simulate.kube-actors.dev/workload"
 """The pod label that names the scenario workload the pod belongs to."""
 BLINK: Final = 1.0
-"""Unready intervals shorter than this many seconds are ignored, because the pod is just starting or
-stopping.
-"""
+"""Unready intervals shorter than this many seconds are ignored, because the pod is just starting or stopping."""
 
 
 class Stage(Enum):
@@ -71,9 +69,7 @@ class WorkloadRecord:
 
 
 class NodeRecord:
-    """A node's readiness and utilization over time. Utilization is the requested fraction of its scarcest
-    resource.
-    """
+    """A node's readiness and utilization over time. Utilization is the requested fraction of its scarcest resource."""
 
     def __init__(self, length: float) -> None:
         self.zone = ""
@@ -111,9 +107,7 @@ class Collector:
         self.nodes: dict[str, NodeRecord] = {}
         self.requested: dict[str, Level] = defaultdict(lambda: Level(length))
         self.allocatable: dict[str, Level] = defaultdict(lambda: Level(length))
-        """``requested`` and ``allocatable`` are per-resource totals over the nodes that are ready and not
-        cordoned.
-        """
+        """``requested`` and ``allocatable`` are per-resource totals over the nodes that are ready and not cordoned."""
         self.waiting: dict[str, float] = {}
         """Maps each unscheduled pod's UID to its creation time."""
         self.unready: dict[str, float] = {}
@@ -269,9 +263,7 @@ def is_refusal(scheduled: PodCondition | None) -> bool:
 
 
 def obstacle(pod: Pod) -> str:
-    """Returns why a container of the pod can't start, or an empty string if all are running or starting
-    normally.
-    """
+    """Returns why a container of the pod can't start, or an empty string if all are running or starting normally."""
     for each in (*pod.status.init_container_statuses, *pod.status.container_statuses):
         waiting = each.state.waiting
         if waiting is not None and waiting.reason not in ("ContainerCreating", "PodInitializing"):

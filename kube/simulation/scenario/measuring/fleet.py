@@ -11,9 +11,7 @@ _HOUR: Final = 3600
 
 
 class Fleet:
-    """Tracks node counts and cost. A node is billed for as long as its Node object exists, even if it is not
-    ready.
-    """
+    """Tracks node counts and cost. A node is billed for as long as its Node object exists, even if it is not ready."""
 
     def __init__(self, length: float, classify: Callable[[Node], tuple[str, float | None]]) -> None:
         """``classify`` returns a node's group and its hourly price, or None if it has no price."""

@@ -29,9 +29,7 @@ _PASSING: Final = (
 )
 """Warning reasons that are normal until a new workload and its pods exist."""
 _LASTING: Final = 8
-"""A normally transient warning is reported once it has occurred this many times, which takes an HPA two
-minutes.
-"""
+"""A normally transient warning is reported once it has occurred this many times, which takes an HPA two minutes."""
 
 
 class Measurements:
@@ -41,9 +39,7 @@ class Measurements:
         self.fleet = fleet
         self.log = log
         self.warnings: dict[tuple[str, str], str] = {}
-        """Maps (object, reason) to the latest warning Event's message, such as for a Job that can't create
-        pods.
-        """
+        """Maps (object, reason) to the latest warning Event's message, such as for a Job that can't create pods."""
 
     def pod(self, now: float, old: Pod | None, new: Pod | None) -> None:
         self.collector.pod(now, old, new)

@@ -1,6 +1,4 @@
-"""Fixed-size time series. A run is divided into equal periods, so memory does not depend on its length. Does
-no I/O.
-"""
+"""Fixed-size time series. A run is divided into equal periods, so memory does not depend on its length. Does no I/O."""
 
 from array import array
 from collections import Counter

@@ -9,9 +9,7 @@ from kube.simulation.scenario.measuring.collector import WORKLOAD_LABEL, Stage, 
 
 
 class PodRow(Struct, kw_only=True, gc=False):
-    """One pod's CSV row. Times are seconds since the start of the run, or None if the event has not
-    happened.
-    """
+    """One pod's CSV row. Times are seconds since the start of the run, or None if the event has not happened."""
 
     namespace: str
     pod: str

@@ -73,9 +73,7 @@ def round_numbers(end: float, most: int) -> list[float]:
 
 
 def stacked(series: Series, scale: Scale, palette: str = "c") -> str:
-    """Draws a stacked area chart with the first series at the bottom. The ``l`` palette has no warning
-    colors.
-    """
+    """Draws a stacked area chart with the first series at the bottom. The ``l`` palette has no warning colors."""
     base = [0.0] * max(map(len, series.values()), default=0)
     shapes = []
     for index, values in enumerate(series.values()):
@@ -101,9 +99,7 @@ def lines(series: Series, scale: Scale) -> str:
 
 
 def replicas(ready: Sequence[float], desired: Sequence[float], scale: Scale) -> str:
-    """Draws a sparkline for a table cell. Replicas that are desired but not ready appear in the warning
-    color.
-    """
+    """Draws a sparkline for a table cell. Replicas that are desired but not ready appear in the warning color."""
     areas = [
         f'<path class="area {colour}" d="M{_steps(values, scale)}V{scale.y(0):.1f}H{LEFT}Z"/>'
         for colour, values in (("c1", desired), ("c0", ready))

@@ -1,6 +1,4 @@
-"""Describes what users of the cluster would have noticed, in one sentence and then per workload. Does no
-I/O.
-"""
+"""Describes what users of the cluster would have noticed, in one sentence and then per workload. Does no I/O."""
 
 import re
 from collections import Counter
@@ -17,9 +15,7 @@ _INSUFFICIENT: Final = re.compile(r"Insufficient ([\w./-]*\w)|Too many (pods)")
 
 
 def problems(result: Result) -> list[str]:
-    """Returns a phrase for each type of problem, worst first. Each workload is counted only under its worst
-    problem.
-    """
+    """Returns a phrase for each type of problem, worst first. Each workload is counted only under its worst problem."""
     states = Counter(map(_severity, result.availability))
     rows, longest = (
         result.workloads,
@@ -156,9 +152,7 @@ def _describe(gap: Gap, each: Availability) -> str:
 
 
 def step_remarks(result: Result) -> Iterator[str]:
-    """Yields a line for each step. For a node-by-node drain, only nodes whose drain was blocked get their own
-    line.
-    """
+    """Yields a line for each step. For a node-by-node drain, only nodes whose drain was blocked get their own line."""
     for each in result.steps:
         if each.obstacle or not each.node:
             yield f"At {span(each.begin)}, {each.what}: {_ending(each)}"
